@@ -1,0 +1,2679 @@
+-- The schema meridian, as `meridian postgres install` makes it for bigint tenants, with a global table and a child table.
+-- It is for reading: pg_dump 18 has written it, without owners and rights. The sources, with more comments, are in src/stored.
+-- To write it again: node_modules/.bin/vitest run schema-file --update
+
+CREATE SCHEMA meridian;
+
+CREATE FUNCTION meridian.admit(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return meridian.look_up(tenant);
+end $$;
+
+CREATE FUNCTION meridian.admit_change(part regclass, was bigint, becomes bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  root regclass := coalesce(pg_partition_root(part), part);
+  tenant bigint;
+  tags text collate "C" := '';
+  change text collate "C" := format('%s %L %L', root::oid, was, becomes);
+  owned bigint[] := '{}';
+  reference name;
+begin
+  if current_setting('meridian.changed', true) = change then return; end if;
+  foreach tenant in array array[coalesce(was, '0'::bigint), coalesce(becomes, '0'::bigint)] loop
+    tags := tags || concat('/', tenant, ';');
+    if tenant < 0 then perform meridian.admit(tenant); end if;
+    if meridian.owns(tenant) then owned := owned || tenant; end if;
+  end loop;
+  if cardinality(owned) = 1 then
+    -- A database that has lost this one too knows nothing about the owners.
+    perform meridian.admit(owned[1]);
+    raise exception using errcode = '0A000', table = root::text,
+      message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
+        coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
+      hint = case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end
+        || ' Or insert a new row and delete the old one, in two transactions.';
+  end if;
+  foreach tenant in array array[becomes, was] loop
+    if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
+  end loop;
+  if was is null then reference := meridian.key_of_any_tenant(part); end if;
+  if reference is not null and not meridian.holds_all(part) then
+    raise exception using errcode = '0A000', table = root::text, constraint = reference,
+      message = format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %I', root, reference),
+      hint = 'Insert a new row, and delete the old one.';
+  end if;
+  insert into meridian.tenant_change values (pg_current_xact_id(), meridian.now_ms(), root, tags);
+  perform set_config('meridian.changed', change, true);
+end $$;
+
+CREATE FUNCTION meridian.admit_global(relation regclass) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  entry text := concat(' ', relation::oid, ';');
+begin
+  if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
+  perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
+  if current_setting('meridian.global', true) <> '' then return false; end if;
+  perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
+  perform meridian.admit('0'::bigint);
+  if current_setting('meridian.watched', true) = 'on' then
+    raise info using errcode = 'MD002', message = 'meridian: this transaction writes global rows',
+      table = current_setting('meridian.global');
+  end if;
+  return true;
+end $$;
+
+CREATE FUNCTION meridian.after_hole() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  insert into meridian.proof (id, has_hole) values (old.term, true) on conflict (id) do update set has_hole = true;
+  perform meridian.end_stream(old.term);
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.announce(publication text, before text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  execute format('alter publication %I set (publish = ''insert, update, delete'', publish_via_partition_root = true)', publication);
+  insert into meridian.stamp values (publication, meridian.stamp_of(publication), '') on conflict (name) do update
+    set own = excluded.own, other = case when stamp.own = before then stamp.other else coalesce(before, excluded.own) end;
+end $$;
+
+CREATE FUNCTION meridian.application_path() RETURNS text
+    LANGUAGE sql STABLE
+    AS $_$
+  with listed as (select relowner, relnamespace from meridian.listed_table join pg_class c on c.oid = relation
+                  where relnamespace <> 'meridian'::regnamespace)
+  select concat_ws(', ', 'pg_catalog', string_agg(path, ', ' order by rank, path), 'pg_temp') from (
+    select replace(substr(entry, length('search_path=') + 1), '"$user"', 'pg_catalog'), 2 * (setrole = 0)::integer + (setdatabase = 0)::integer
+      from pg_db_role_setting, unnest(setconfig) entry
+      where starts_with(entry, 'search_path=') and entry <> 'search_path=' and (setrole = 0 or setrole in (select relowner from listed))
+        and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+    union select 'public', 4
+    union select relnamespace::regnamespace::text, 5 from listed
+    union select extnamespace::regnamespace::text, 6 from pg_extension) paths (path, rank) $_$;
+
+
+SET default_tablespace = '';
+
+SET default_table_access_method = heap;
+
+CREATE TABLE meridian.mark (
+    shard text NOT NULL,
+    term text NOT NULL,
+    generation bigint NOT NULL,
+    epoch bigint NOT NULL,
+    n bigint NOT NULL,
+    wall_ms bigint NOT NULL,
+    barrier text,
+    ended boolean DEFAULT false NOT NULL,
+    tables text NOT NULL,
+    columns text NOT NULL,
+    synchronous text,
+    timeline text,
+    level integer DEFAULT 0 NOT NULL,
+    freezes integer DEFAULT 0 NOT NULL,
+    frozen_at text,
+    boot text DEFAULT ''::text NOT NULL,
+    prior_boot text DEFAULT ''::text NOT NULL,
+    lsn numeric DEFAULT 0 NOT NULL,
+    handover jsonb
+)
+WITH (fillfactor='10');
+
+CREATE FUNCTION meridian.apply_news(stream jsonb, m meridian.mark, news jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  own text := stream ->> 'name';
+  kind text := news ->> 'kind';
+  self text := (select node from meridian.agent);
+  next bigint := meridian.next_version();
+  is_sound boolean := meridian.is_sound(own, m.tables);
+  -- A copy may begin to follow a stream that lacks a new table, if it lacks that too.
+  is_open boolean := meridian.is_sound(own, stream ->> 'tables');
+  is_compared boolean := exists (select from meridian.proof where id = m.term and split_part(compared, ' ', 2) = pg_backend_pid()::text);
+  handed text;
+  is_overtaken boolean := false;
+  item jsonb;
+  part record;
+  had jsonb;
+  copy jsonb;
+begin
+  if kind = 'handover' and is_sound and meridian.is_sound(m.handover ->> 'stream', m.tables) then
+    -- It must have stopped at this very mark. Later marks name the handover too, and after a restore one of them can be its first.
+    select subname into handed from meridian.mark join pg_catalog.pg_subscription on subname = handover ->> 'stream'
+      where handover = m.handover and n = m.n and term = split_part(subname, '_', 2) and not subenabled
+        and subdbid = (select oid from pg_catalog.pg_database where datname = current_database());
+  end if;
+  for item in select jsonb_array_elements(news -> 'items') loop
+    for part in select * from meridian.copies_in(decode(item ->> 'start', 'hex'), decode(item ->> 'end', 'hex')) loop
+      had := part.document;
+      copy := (item -> 'copy') || jsonb_strip_nulls(jsonb_build_object('tables', stream -> 'tables', 'unproven', had -> 'unproven'));
+      if kind = 'leave' then
+        continue when not item -> 'to' ? self or had ->> 'stream' is distinct from own;
+        copy := jsonb_set(had - 'stream' - 'source', '{position}', (had -> 'position') ||
+          jsonb_build_object('n', m.n, 'wallMs', m.wall_ms, 'boot', m.boot, 'lsn', m.lsn, 'doubted', true));
+      elsif kind = 'handover' then
+        continue when (had ->> 'stream' = handed and had #> '{position,term}' = copy #> '{position,term}') is not true;
+        copy := '{"unproven": {}}' || copy;
+      elsif had ->> 'stream' is distinct from own then
+        is_overtaken := is_overtaken or (had ->> 'state' = 'leading' and not copy -> 'position' ? 'barrier'
+          and (had #>> '{position,generation}')::bigint > (copy #>> '{position,generation}')::bigint);
+        continue when not (is_open and item -> 'to' ? self and meridian.continues(had, item) and had -> 'tables' = stream -> 'tables');
+      elsif copy -> 'position' ? 'barrier' and not is_compared then
+        copy := '{"unproven": {}}' || copy;
+      end if;
+      if kind = 'leave' or copy -> 'position' ? 'barrier' then
+        copy := jsonb_set(copy || '{"state": "sealed"}', '{position}', (copy -> 'position') || case
+          when copy -> 'unproven' ? 'difference' then '{"doubted": true, "differs": true}'
+          when not is_sound then '{"doubted": true}' else '{}' end::jsonb);
+      else
+        copy := copy || jsonb_build_object('state', 'following', 'stream', own, 'source', stream -> 'source');
+      end if;
+      perform meridian.put_copy(part.start_key, part.end_key, copy, next);
+    end loop;
+  end loop;
+  -- The sender writes keys that this database has taken over. To go on would confirm commits that wait for this standby.
+  if is_overtaken then perform meridian.end_stream(m.term); end if;
+  -- A barrier is on disk before anybody sees it.
+  perform meridian.durable(), pg_notify('meridian_copies', '');
+end $$;
+
+CREATE FUNCTION meridian.ask_readers() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  sent tid;
+begin
+  perform meridian.durable(), set_config('meridian.asked', pg_current_wal_insert_lsn()::text, false);
+  insert into meridian.signal values ('{}', null) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
+
+CREATE FUNCTION meridian.assert_filters(seen bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if exists (select from meridian.filter where narrowed > seen) then
+    raise exception using errcode = 'MD001', message = 'meridian: a filter has changed since it was read';
+  end if;
+end $$;
+
+CREATE FUNCTION meridian.assert_guarded() RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    AS $$
+declare
+  what text := (select min(case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them', c.oid::regclass)) from (
+  with recursive part (root, oid) as (
+    select relation, relation::oid from meridian.listed_table where tenant_column is not null
+    union all select root, inhrelid from part join pg_inherits on inhparent = part.oid join pg_class on pg_class.oid = inhrelid and relispartition
+  ) table part) part join meridian.listed_table t on t.relation = part.root left join pg_class c on c.oid = part.oid where c.oid is not null and (select count(*) from pg_trigger
+      where tgrelid = c.oid and tgname = any('{meridian_guard_write,meridian_guard_delete}') and tgenabled in ('R', 'A')) < 2);
+begin
+  if what is not null then raise exception 'meridian: %', what; end if;
+end $$;
+
+CREATE FUNCTION meridian.at_burial() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "IntervalStyle" TO 'postgres'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET lc_monetary TO 'C'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+declare
+  all_graves jsonb;
+begin
+  if not exists (select from meridian.burial where ctid = new.ctid) then return null; end if;
+  with taken as (delete from meridian.burial returning graves)
+  select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
+  perform meridian.try_cascade(all_graves);
+  -- That may have taken long, and the fence has checked the lease before it.
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_change() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  target regclass := to_regclass(new.news ->> 'table');
+  before bigint := nullif(current_setting('meridian.inserted', true), '');
+  inserted bigint;
+begin
+  if not meridian.skips(new.news ->> 'was') or meridian.skips(new.news ->> 'becomes') then return null; end if;
+  select sum(pg_stat_get_xact_tuples_inserted(part)) into inserted from (select target union select relid from pg_partition_tree(target)) parts (part);
+  perform set_config('meridian.inserted', case new.news ->> 'change' when 'before' then concat(inserted) else '' end, true);
+  if new.news ->> 'change' = 'after' and (inserted > before) is not true then
+    perform meridian.give_up_tenant(meridian.own_stream(), new.news ->> 'becomes');
+  end if;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_commit() RETURNS trigger
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  held text := current_setting('meridian.gates');
+begin
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then
+    return null;
+  end if;
+  perform meridian.check_gates();
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_freeze() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  own integer := (select freezes from meridian.schema);
+begin
+  if new.freezes > own then
+    -- This waits for a change that is about to commit.
+    select freezes into own from meridian.schema for share;
+  end if;
+  if new.freezes = own or (new.freezes < own and new.barrier = old.barrier) then return new; end if;
+  raise exception 'meridian: the stream waits until its owner and this database have the same schema';
+end $$;
+
+CREATE FUNCTION meridian.at_global_commit() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  held text collate "C" := current_setting('meridian.gates', true);
+begin
+  -- One of the gates is that of the home. The check of the lease comes last.
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
+  if held <> '' then perform meridian.check_gates(); end if;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_handover() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if meridian.own_stream() = new.handover ->> 'stream' then perform meridian.end_stream(new.term); end if;
+  return new;
+end $$;
+
+CREATE FUNCTION meridian.at_ids() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  insert into meridian.drawn select document ->> 'source', (new.news ->> 'n')::bigint, (new.news ->> 'freezes')::integer, new.news -> 'ids'
+    from meridian.stream where name = meridian.own_stream() and document ->> 'kind' = 'steady' and new.news -> 'ids' <> 'null'
+    on conflict (source) do update set (n, freezes, ids) = (excluded.n, excluded.freezes, excluded.ids);
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.at_signal() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  own text := meridian.own_stream();
+  stream jsonb := (select document from meridian.stream where name = own);
+  m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
+  has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+begin
+  if stream is null then return null; end if;
+  -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
+  if new.mark = '{}' then
+    perform meridian.durable() from meridian.stream where name = own for key share skip locked;
+    return null;
+  end if;
+  m.term := split_part(own, '_', 2);
+  if has_news then perform meridian.await_news(own, m, new.news); end if;
+  if exists (select from meridian.mark where shard = '' and term = m.term) then
+    update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = m.term;
+  else
+    insert into meridian.mark select (m).*;
+  end if;
+  -- After a hole, the update is refused.
+  has_news := found and has_news;
+  if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
+  if has_news then perform meridian.apply_news(stream, m, new.news); end if;
+  if m.barrier is not null then perform meridian.durable(); end if;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.await_news(own text, m meridian.mark, news jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  begun bigint := meridian.now_ms();
+  temporary text := m.handover ->> 'stream';
+  item jsonb;
+  what text;
+begin
+  while news ->> 'kind' = 'handover' and meridian.now_ms() < begun + 2000
+      and exists (select from pg_catalog.pg_subscription join meridian.stream on name = subname where name = temporary and subenabled) loop
+    perform pg_sleep(0.002);
+  end loop;
+  for item in select value from jsonb_array_elements(news -> 'items')
+      where value ? 'from' and value -> 'to' ? (select node from meridian.agent) loop
+    loop
+      what := meridian.awaited(own, item);
+      exit when what is null or (what = 'stream' and meridian.now_ms() >= begun + 2000);
+      if meridian.now_ms() >= begun + 20000 then
+        raise exception 'meridian: the stream waits until the agent of this database has listed its lost transactions';
+      end if;
+      perform pg_sleep(case what when 'list' then 0.05 else 0.002 end);
+    end loop;
+  end loop;
+end $$;
+
+CREATE FUNCTION meridian.await_readers(node text DEFAULT ''::text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + 3000;
+begin
+  while exists (
+    select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+    where database = current_database() and active and node in ('', f.reader)
+      and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
+      and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
+      and not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000))
+  loop
+    if meridian.now_ms() > end_ms then return false; end if;
+    perform pg_sleep(0.002);
+  end loop;
+  return true;
+end $$;
+
+CREATE FUNCTION meridian.await_tables() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  begun bigint := meridian.now_ms();
+begin
+  while exists (
+  select from meridian.filled_table, pg_catalog.pg_subscription s
+  where subname = meridian.own_stream() and subdbid = (select oid from pg_catalog.pg_database where datname = current_database())
+    and relation in (select relation from meridian.listed_table where tenant_column is not null)
+    and relation not in (select srrelid from pg_catalog.pg_subscription_rel where srsubid = s.oid)) loop
+    if meridian.now_ms() >= begun + 20000 then
+      raise exception 'meridian: the stream waits until the agent of this database has given it the new tables';
+    end if;
+    perform pg_sleep(0.01);
+  end loop;
+  return new;
+end $$;
+
+CREATE FUNCTION meridian.awaited(own text, item jsonb) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  base jsonb := item -> 'from';
+begin
+  return (select min(case
+      when document ->> 'state' in ('leading', 'retired') then 'list'
+      when not base ? 'barrier' then case when document ->> 'state' = 'following' and document -> 'source' = base -> 'node' then 'stream' end
+      when document ->> 'state' in ('following', 'sealed') and exists (
+        select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.name <> own and s.document ->> 'kind' = 'steady' and s.document -> 'source' = base -> 'node'
+          and m.n < (base ->> 'n')::bigint and m.wall_ms > meridian.now_ms() - 5000) then 'stream' end)
+    from meridian.copies_in(decode(item ->> 'start', 'hex'), decode(item ->> 'end', 'hex')) where (document #>> '{position,generation}')::bigint < (item -> 'copy' #>> '{position,generation}')::bigint and not meridian.continues(document, item));
+end $$;
+
+CREATE FUNCTION meridian.awaits_cascade(relation text, key jsonb) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  r record;
+  is_waiting boolean;
+begin
+  for r in select * from meridian.references_to(jsonb_build_array(jsonb_build_object('relation', relation, 'key', key))) where action in ('c', 'n', 'd') loop
+    execute format('select exists (select from %s c, %s where %s)', r.child, r.source, r.refers) into is_waiting using r.keys;
+    if is_waiting then return true; end if;
+  end loop;
+  return false;
+end $$;
+
+CREATE FUNCTION meridian.begin_cascade() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "IntervalStyle" TO 'postgres'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET lc_monetary TO 'C'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $_$
+declare
+  image jsonb;
+  graves jsonb;
+  sets_default boolean;
+  stand_in text := '-';
+begin
+  if current_setting('meridian.rows', true) = 'unfenced'
+    or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid)) then return null; end if;
+  execute meridian.image_query(tg_relid) into image using old;
+  select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd') into graves, sets_default
+    from meridian.referable_keys(tg_relid, image);
+  if graves is null then return null; end if;
+  if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
+    raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
+      hint = 'Run meridian postgres install again.';
+  end if;
+  insert into meridian.tombstone select * from jsonb_populate_recordset(null::meridian.tombstone, graves) on conflict do nothing;
+  -- After SET DEFAULT, PostgreSQL wants no referring row left, unless the key exists again. try_cascade checks in its place.
+  if sets_default then
+    stand_in := meridian.unseen(format('insert into %s (%s) overriding system value select %2$s from (select ($1).*) r', tg_relid::regclass,
+      (select string_agg(quote_ident(attname), ', ') from pg_attribute where attrelid = tg_relid and attnum > 0 and not attisdropped and attgenerated = '')), old);
+  end if;
+  perform meridian.mark_cascade(true);
+  perform set_config('meridian.rows', concat('cascade ', pg_trigger_depth(), ' ', stand_in, ' ', current_setting('meridian.rows', true)), true);
+  return null;
+end $_$;
+
+CREATE FUNCTION meridian.bound(end_key bytea) RETURNS bytea
+    LANGUAGE sql IMMUTABLE
+    RETURN COALESCE(NULLIF(end_key, '\x'::bytea), decode(repeat('ff'::text, 1025), 'hex'::text));
+
+CREATE FUNCTION meridian.cascade(graves jsonb, tenant bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  r record;
+  setters jsonb := (select jsonb_agg(jsonb_build_object('name', f.name, 'child', f.child, 'resets', f.resets,
+    'refers', format('exists (select from %s where %s)', f.source, f.condition))) from meridian.references_to(graves) f where action in ('n', 'd'));
+  other record;
+  condition text;
+  resets jsonb;
+  is_shared boolean;
+  is_left boolean;
+begin
+  perform set_config(name, tenant::text, true) from (select name from meridian.tenant_setting union select 'meridian.key') names;
+  for r in select * from meridian.references_to(graves) where action in ('c', 'n', 'd') loop
+    continue when tenant is not null and r.tenant_column is null;
+    condition := r.condition || case when r.tenant_column is null then ''
+      when tenant is null then format(' and c.%I is null', r.tenant_column)
+      else format(' and c.%I::bigint operator(pg_catalog.=) $2', r.tenant_column) end;
+    -- The second update of a row would check all its foreign keys, and fail at one whose action is still due.
+    resets := r.resets;
+    for other in select * from jsonb_to_recordset(setters) f (name name, child text, resets jsonb, refers text)
+        where r.action <> 'c' and f.child = r.child and f.name <> r.name loop
+      execute format('select exists (select from %s c, %s where %s and %s)', r.child, r.source, condition, other.refers)
+        into is_shared using r.keys, tenant;
+      continue when not is_shared;
+      resets := (select jsonb_object_agg(key, format('case when %s then %s else c.%I end', other.refers, value, key))
+        from jsonb_each_text(other.resets)) || resets;
+    end loop;
+    perform meridian.write_as_application(case r.action
+      when 'c' then format('delete from %s c using %s where %s', r.child, r.source, condition)
+      else format('update %s c set %s from %s where %s', r.child,
+        (select string_agg(format('%I = %s', key, value), ', ') from jsonb_each_text(resets)), r.source, condition) end, r.keys, tenant);
+    execute format('select exists (select from %s c, %s where %s)', r.child, r.source, condition) into is_left using r.keys, tenant;
+    if is_left and r.action = 'd' then
+      raise exception using errcode = '23503', constraint = r.name,
+        message = format('meridian: the default of the foreign key %I is the row that is deleted', r.name);
+    elsif is_left then
+      -- To commit would run that trigger again at each sweep.
+      raise exception using errcode = 'MD011', constraint = r.name,
+        message = format('a trigger or rule keeps the rows of %s', regexp_replace(r.child, '^only ', ''));
+    end if;
+  end loop;
+end $_$;
+
+CREATE FUNCTION meridian.change_of(root regclass, old jsonb, new jsonb) RETURNS text
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    SET synchronize_seqscans TO 'off'
+    AS $_$
+declare
+  title text := (select concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname) from pg_class c where oid = root);
+  horizon integer := age((pg_sequence_last_value('meridian.seen_before') % 4294967296)::text::xid);
+  part record;
+  found_rows record;
+begin
+  if root = 'meridian.seen'::regclass then
+    return case when old <> 'null' then 'a table or a stream was not as Meridian needs it' end;
+  elsif root = 'meridian.stamp'::regclass then
+    return (select min(format('the publication %s was changed', key)) from jsonb_each(old) where value <> new -> key);
+  end if;
+  if old -> 'columns' <> new -> 'columns' then return format('the columns of %s were changed', title); end if;
+  if not new -> 'labels' @> (old -> 'labels') then return format('a label of an enum in %s was renamed', title); end if;
+  for part in select key::oid::regclass as name, was.value as was, now.value as now, (select reltuples from pg_class where oid = key::oid)
+      from jsonb_each(old -> 'parts') was full join jsonb_each(new -> 'parts') now using (key) where was.value is distinct from now.value loop
+    if part.now is null then return format('the table %s lost a partition, or got one with rows', title); end if;
+    if part.was -> 'triggers' <> part.now -> 'triggers' then return format('the triggers of Meridian on %s were changed', title); end if;
+    -- ATTACH changes each column. CREATE TABLE ... PARTITION OF does not, and the rows of that one are all streamed.
+    continue when part.was is null and exists (select from pg_attribute a join pg_attribute made using (attrelid)
+      where attrelid = part.name and a.attnum > 0 and made.attnum = -1 and a.xmin = made.xmin and a.cmin = made.cmin and not a.attisdropped);
+    execute format('lock table only %s in access share mode nowait', part.name);
+    execute format('select count(*) > 0 as has_any, bool_or(age(xmin) not between -100000000 and $1) as has_old
+      from (select xmin from only %s limit 10000) first', part.name) into found_rows using horizon;
+    if part.was is null then
+      if found_rows.has_any then return format('the table %s lost a partition, or got one with rows', title); end if;
+    -- VACUUM FULL, CLUSTER and SET TABLESPACE keep the rows as they are, and the first two count them. A rewrite makes all anew.
+    elsif found_rows.has_old is not true and (found_rows.has_any or part.reltuples < 0 and part.was -> 'place' = part.now -> 'place') then
+      return format('the table %s was rewritten or truncated', title);
+    end if;
+  end loop;
+  return null;
+exception when insufficient_privilege or undefined_table or syntax_error then
+  return format('the table %s was rewritten or truncated', title);
+end $_$;
+
+CREATE FUNCTION meridian.changes_tenant(moment text, part regclass, place tid, was bigint, becomes bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if (current_setting('meridian.migrating', true) = 'on') is not true then perform meridian.admit_change(part, was, becomes); end if;
+  return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
+end $$;
+
+CREATE FUNCTION meridian.check_gates() RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  entry text;
+  doubted bigint;
+  its_lease integer;
+  until_ms bigint;
+begin
+  foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
+    if strpos(entry, ':') > 0 then
+      -- The fence of 0.4.0 has admitted it.
+      doubted := split_part(entry, ':', 2);
+    else
+      -- The lease first: it may be renewed for others as soon as the shard has left it.
+      until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
+      doubted := case when split_part(entry, '/', 3)::integer < greatest(pg_sequence_last_value('meridian.revoked'),
+          case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
+        then split_part(entry, '/', 1) end;
+    end if;
+    if doubted is not null then
+      select lease, meridian.lease_end(lease) into its_lease, until_ms from meridian.shard where opening = doubted;
+      perform from meridian.shard where opening = doubted and lease = its_lease and state <> 'closed'
+        and (xmax = '0' or not current_setting('transaction_isolation') in ('repeatable read', 'serializable'));
+      if not found then until_ms := null; end if;
+    end if;
+    if until_ms is null then
+      perform meridian.refuse('NOT_LEADER', 'This database lost the range before the commit.');
+    elsif until_ms <= date_part('epoch', clock_timestamp()) * 1000 then
+      perform meridian.refuse('NO_REGION_LEASE', 'The lease ended before the commit.');
+    end if;
+  end loop;
+end $$;
+
+CREATE FUNCTION meridian.check_visit() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  copy jsonb := (select document from meridian.copy
+    where start_key <= decode(substr(current_setting('meridian.visitor'), 2), 'hex') order by start_key desc limit 1);
+  written text := current_setting('meridian.globals');
+  why text;
+begin
+  if copy ->> 'state' = 'leading' then return; end if;
+  select min(case
+      when locktype = 'advisory' then case when objsubid = 1 or not (classid::int8 between 1296388612 and 1296388740 or classid::int8 - 1297088512 between 0 and 1048575) then 'takes an advisory lock' end
+      when t.relation is null or mode = 'RowExclusiveLock' then null
+      when mode = 'AccessShareLock' then case
+        when (copy ->> 'state' in ('following', 'retired', 'sealed') and copy -> 'refusal' is null) is not true
+          then format('reads %s, but the home has no copy of its tenant', t.relation)
+        when current_setting('transaction_isolation') = 'serializable' then format('reads %s as serializable', t.relation) end
+      -- The checks of foreign keys take this lock too.
+      when mode = 'RowShareLock' and exists (select from pg_constraint where contype = 'f' and (
+        confrelid = t.relation and strpos(written, concat(' ', conrelid, ';')) > 0
+        or conrelid = t.relation and strpos(written, concat(' ', 'meridian.tombstone'::regclass::oid, ';')) > 0)) then null
+      else format('locks rows of %s', t.relation) end) into why
+    from pg_locks l left join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation) and tenant_column <> ''
+    where pid = pg_backend_pid();
+  if why is null then return; end if;
+  raise exception using errcode = '0A000', table = current_setting('meridian.global'),
+    message = format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
+    hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
+end $$;
+
+CREATE FUNCTION meridian.continues(copy jsonb, item jsonb) RETURNS boolean
+    LANGUAGE plpgsql IMMUTABLE
+    AS $$
+declare
+  at jsonb := copy -> 'position';
+  base jsonb := item -> 'from';
+  later bigint := (item -> 'copy' #>> '{position,generation}')::bigint - (copy #>> '{position,generation}')::bigint;
+begin
+  return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
+    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier' or at -> 'lsn' = base -> 'lsn')
+    when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
+end $$;
+
+CREATE FUNCTION meridian.copies_in(a bytea, b bytea) RETURNS TABLE(start_key bytea, end_key bytea, document jsonb, version bigint)
+    LANGUAGE sql STABLE
+    AS $$
+  select greatest(c.start_key, a), lead(c.start_key, 1, b) over (order by c.start_key), c.document::jsonb, c.version
+  from meridian.copy c where c.start_key < meridian.bound(b)
+    and c.start_key >= coalesce((select x.start_key from meridian.copy x where x.start_key <= a order by 1 desc limit 1), a) $$;
+
+CREATE FUNCTION meridian.doubt(own text, doubt jsonb) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    AS $$
+declare
+  source jsonb := (select document -> 'source' from meridian.stream where name = own);
+  lasts boolean := doubt ? 'lasts';
+  next bigint;
+begin
+  if lasts and not exists (select from meridian.copy where stream = coalesce(own, stream) and document #> '{unproven,lasts}' is null) then return; end if;
+  next := meridian.next_version();
+  update meridian.copy set version = next,
+    document = (document::jsonb || jsonb_build_object('unproven', doubt || jsonb_build_object('since', next)))::json
+  where stream = coalesce(own, stream) or not lasts and case document ->> 'state'
+    when 'sealed' then own is null or (document #> '{position,node}')::jsonb = source
+    when 'leading' then own is null and document #> '{position,barrier}' is not null end;
+end $$;
+
+CREATE FUNCTION meridian.drop_row() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  if tg_op = 'UPDATE' and exists (select from pg_trigger where tgrelid = tg_relid and tgname = 'meridian_guard_delete' and tgenabled in ('R', 'A')) then
+    execute format('delete from only %s where ctid = $1', tg_relid::regclass) using old.ctid;
+  end if;
+  return null;
+end $_$;
+
+CREATE FUNCTION meridian.durable() RETURNS text
+    LANGUAGE sql
+    RETURN set_config('synchronous_commit'::text, CASE WHEN (strpos(current_setting('synchronous_standby_names'::text), 'meridian_'::text) > 0) THEN 'local'::text ELSE 'on'::text END, true);
+
+CREATE FUNCTION meridian.end_cascade() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "IntervalStyle" TO 'postgres'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET lc_monetary TO 'C'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $_$
+declare
+  said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\d+) (\S+) (.*)$');
+  image jsonb;
+begin
+  if said[1] is distinct from pg_trigger_depth()::text or current_setting('meridian.rows', true) = 'unfenced'
+    or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid)) then return null; end if;
+  perform meridian.mark_cascade(false), set_config('meridian.rows', said[3], true);
+  if said[2] <> '-' then
+    perform meridian.unseen(format('delete from only %s s where ctid = %L and s.* *= $1', tg_relid::regclass, said[2]), old);
+  end if;
+  execute meridian.image_query(tg_relid) into image using old;
+  insert into meridian.burial select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key))
+    from meridian.referable_keys(tg_relid, image);
+  return null;
+end $_$;
+
+CREATE FUNCTION meridian.end_stream(id text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  subscription name;
+begin
+  for subscription in select subname from pg_catalog.pg_subscription
+      where starts_with(subname, 'meridian_' || id || '_')
+        and subdbid = (select oid from pg_catalog.pg_database where datname = current_database()) loop
+    execute format('alter subscription %I disable', subscription);
+  end loop;
+end $$;
+
+CREATE FUNCTION meridian.fence_changes(seen integer) RETURNS jsonb
+    LANGUAGE plpgsql
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
+    AS $$
+declare
+  ends bigint[] := meridian.lease_ends();
+begin
+  return (select jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
+      'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
+      'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
+      'rows', array(select jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening, case when ends[lease] is null then 'closed' else state end, lease, shut)
+                    from meridian.shard where since < f.version and version > since and version <= f.version),
+      'leases', (select jsonb_object_agg(n, least(a, b)) from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)),
+      'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
+    from meridian.fence f, meridian.installation i,
+      lateral (select case when f.version - seen between 0 and 1000 then seen else 0 end as since) known);
+end $$;
+
+CREATE FUNCTION meridian.follow(target regclass, image anyelement, whose text) RETURNS boolean
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+declare
+  statement text;
+  changed bigint;
+begin
+  select format('update %1$s c set %2$I = p.%3$I from %4$s p where %5$s and %6$s and c.%2$I::text is distinct from p.%3$I::text collate "C"%7$s',
+      target, t.attname, link.tenant, link.parent, link.matches, given, case when t.attnotnull or whose = 'child' then format(' and p.%I is not null', link.tenant) end)
+    into statement from meridian.child_table c, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
+  order by attname = c.tenant_column desc limit 1) t, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v,
+      meridian.parent_link(c, v.attnum, 'c') link,
+      lateral (select case whose when 'parent' then is_given else matches end from meridian.parent_link(c, v.attnum, '($1)')) one (given)
+    where c.relation = target and given is not null;
+  if statement is null then return false; end if;
+  -- The application's triggers run. The statement has only qualified names.
+  perform set_config('search_path', meridian.application_path(), true);
+  execute statement using image;
+  get diagnostics changed = row_count;
+  return changed > 0;
+end $_$;
+
+CREATE FUNCTION meridian.follow_parent() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  child record;
+  link record;
+  is_kept boolean;
+  own text;
+  was text;
+  wanted text;
+  is_loose boolean;
+  has_parent boolean;
+begin
+  select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  from meridian.child_table c cross join lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
+  order by attname = c.tenant_column desc limit 1) t left join lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v on true
+  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  if not found then return new; end if;
+  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
+    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
+      into is_kept using new, old;
+    if is_kept then return new; end if;
+  end if;
+
+  -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
+  select name, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
+      own_key, tenant, parent, matches) as lookup into link
+    from meridian.parent_link(child, child.attnum, '($1)');
+  execute format('select ($1).%1$I::text, ($2).%1$I::text, * from %2$s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
+    into own, was, is_loose, has_parent, wanted using new, case tg_op when 'UPDATE' then old else new end;
+
+  if wanted is not null and own is distinct from wanted then
+    if tg_when = 'AFTER' then
+      -- Both may have changed since. A new row has been written under another tenant, and the streams of that one carry it.
+      if not meridian.follow(child.relation, new, 'child') or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and (tg_op = 'UPDATE' or not exists (select from meridian.filter group by reader
+  having not bool_or(json_array_length(keys) = 1 and keys::text !~ '"(start|end)": *"[^"]'))) then return null; end if;
+    elsif own is null or tg_op = 'UPDATE' and (own = was or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.') then
+      return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+    elsif tg_op = 'UPDATE' then
+      -- The application may give the parent this tenant next.
+      perform set_config('meridian.parent_due', 'on', true);
+      return new;
+    end if;
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.name,
+      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+      hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
+        when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
+        else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
+  end if;
+  if tg_when = 'AFTER' or has_parent then return new; end if;
+
+  -- The key may be deferred. The commit then compares the tenants.
+  if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
+  if own is not null or tg_op = 'UPDATE' then return new; end if;
+  wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
+    (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
+  -- Until then, the home has the row.
+  if wanted is null and child.is_required and not is_loose and col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' then
+    select low into wanted from meridian.shard where start_key = '';
+  end if;
+  if wanted is null and child.is_required then
+    raise exception using errcode = case when is_loose then '23502' else '23503' end,
+      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.name, ''),
+      message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
+      hint = 'Insert the parent first, or name its tenant with meridian.key.';
+  end if;
+  if wanted is null then return new; end if;
+  return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+end $_$;
+
+CREATE FUNCTION meridian.forbid() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if current_setting('meridian.migrating', true) = 'on' then return null; end if;
+  raise exception using errcode = '0A000', hint = tg_argv[1],
+    message = format('meridian: %s is not allowed on the sharded table %I', tg_argv[0], tg_table_name);
+end $$;
+
+CREATE FUNCTION meridian.gauge(kind text, gate integer) RETURNS bigint
+    LANGUAGE plpgsql
+    AS $$
+begin
+  return coalesce((
+    select case when kind = 'meridian.until_' then meridian.lease_end(lease) when state = 'open' then opening else -opening end
+    from meridian.shard s where s.gate = gauge.gate and state <> 'closed' and meridian.lease_end(lease) is not null
+      and (xmax = '0' or not current_setting('transaction_isolation') in ('repeatable read', 'serializable'))), 0);
+end $$;
+
+CREATE FUNCTION meridian.give_up_tenant(own text, tenant text) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  is_home boolean := coalesce(tenant = '0', true);
+  a bytea := case when is_home then '' else convert_to(lpad(tenant, 19, '0'), 'UTF8') end;
+  b bytea := case when is_home then convert_to('0000000000000000001', 'UTF8') else a || decode('01', 'hex') end;
+  next bigint := meridian.next_version();
+begin
+  perform meridian.put_copy(part.start_key, part.end_key, part.document - 'stream' - 'source' || jsonb_build_object('state', 'sealed', 'position',
+      part.document -> 'position' || jsonb_strip_nulls(jsonb_build_object('n', m.n, 'wallMs', m.wall_ms, 'boot', m.boot, 'lsn', m.lsn, 'doubted', true))), next)
+    from meridian.copies_in(a, b) part left join meridian.mark m on m.shard = '' and m.term = split_part(own, '_', 2)
+    where part.document ->> 'state' = 'following' and part.document ->> 'stream' = own;
+  if found then perform set_config('meridian.accepted', '', true), pg_notify('meridian_copies', ''); end if;
+end $$;
+
+CREATE FUNCTION meridian.guard_keys() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "IntervalStyle" TO 'postgres'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET lc_monetary TO 'C'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+declare
+  has_old_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
+  query text;
+  old_image jsonb := '{}';
+  new_image jsonb;
+  r record;
+begin
+  if current_setting('meridian.rows', true) = 'unfenced'
+    or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid)) then return new; end if;
+  if tg_op = 'INSERT' and not has_old_snapshot and not exists (select from meridian.tombstone) then return new; end if;
+  query := meridian.image_query(tg_relid);
+  execute query into new_image using new;
+  if tg_op = 'UPDATE' then execute query into old_image using old; end if;
+  if old_image = new_image then return new; end if;
+  for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
+    if r.action <> 'p' then
+      continue when meridian.holds_all(tg_relid);
+      raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
+        message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
+        hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
+    end if;
+    -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
+    insert into meridian.tombstone values (r.relation, r.key) on conflict do nothing;
+  end loop;
+  if tg_when = 'BEFORE' then return new; end if;
+  for r in select relation, key from meridian.referable_keys(tg_relid, new_image) where action <> 'p'
+      except select relation, key from meridian.referable_keys(tg_relid, old_image) loop
+    if exists (select from meridian.tombstone where relation = r.relation and key = r.key) then
+      if meridian.holds_all(tg_relid) and not meridian.awaits_cascade(r.relation, r.key) then
+        delete from meridian.tombstone where relation = r.relation and key = r.key;
+        continue;
+      end if;
+      raise exception using errcode = '55000', schema = tg_table_schema, table = tg_table_name,
+        message = format('meridian: a row of %s with this key was deleted, and its cascade has not ended in all regions', r.relation),
+        hint = 'Use another key, or try again later. If it lasts, see meridian status.';
+    end if;
+    -- A tombstone that the snapshot hides fails this with 40001.
+    continue when not has_old_snapshot;
+    begin
+      insert into meridian.tombstone values (r.relation, r.key) on conflict do nothing;
+      raise sqlstate 'MD010';
+    exception when sqlstate 'MD010' then null;
+    end;
+  end loop;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.has_mark_after(stream text, ms bigint) RETURNS boolean
+    LANGUAGE sql STABLE
+    AS $$
+  select exists (select from meridian.mark where shard = '' and term = split_part(stream, '_', 2) and wall_ms > ms) $$;
+
+CREATE FUNCTION meridian.holds_all(part regclass) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  entry text := concat(' ', part::oid, ';');
+  s record;
+begin
+  if strpos(current_setting('meridian.holds_all', true), entry) > 0 then return true; end if;
+  perform pg_advisory_xact_lock_shared(1296388676, version) from meridian.fence;
+  select bool_and(start_key = below) and bool_or(end_key = '') as is_whole, bool_and(opening is null or state = 'open') as is_open,
+      (select version from meridian.fence) as seen into s
+    from (select *, lag(end_key, 1, '') over (order by start_key) as below from meridian.shard) shards;
+  if s.is_whole is not true then return false; end if;
+  if not s.is_open or pg_sequence_last_value('meridian.narrowed') > s.seen then
+    perform meridian.refuse('RANGE_FROZEN', 'This write concerns all tenants, and a range is not open.');
+  end if;
+  insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), '/*;', entry, '');
+  perform set_config('meridian.holds_all', concat(current_setting('meridian.holds_all', true), entry), true);
+  return true;
+end $$;
+
+CREATE FUNCTION meridian.id_sequences() RETURNS TABLE(sequence regclass, name text, step bigint, cache bigint, top bigint)
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $$
+#variable_conflict use_column
+begin
+  return query select seqrelid::regclass, seqrelid::regclass::text, seqincrement, seqcache, least(seqmax, min(case coalesce(nullif(typbasetype, 0), atttypid)
+  when 'int2'::regtype then 32767 when 'int4'::regtype then 2147483647 end))
+    from (
+  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
+    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
+  union all select objid, refobjid, refobjsubid from pg_sequence
+    join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
+  union all select refobjid, attrelid, attnum from pg_depend
+    join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
+    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)) feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence
+      join pg_attribute on (attrelid, attnum) = (relation, number) join pg_type y on y.oid = atttypid
+    where tenant_column is not null and seqincrement > 0 and seqincrement % 16 = 0 and not seqcycle
+      and has_sequence_privilege(seqrelid, 'select') and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')
+    group by seqrelid, seqincrement, seqcache, seqmax having not bool_or(attname = tenant_column);
+end $$;
+
+CREATE FUNCTION meridian.image_query(part regclass) RETURNS text
+    LANGUAGE plpgsql STABLE
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET enable_hashjoin TO 'off'
+    SET enable_mergejoin TO 'off'
+    AS $_$
+begin
+  return (select concat('select jsonb_build_object(', string_agg(format('%L, %s', attname, (
+  select format(case
+    when y.typoutput::text ~ '(^|[.])citextout$' then 'lower(%s::text collate "default")'
+    when exists (select from pg_cast join pg_type source on source.oid = castsource
+                 where casttarget = 'json'::regtype and source.typoutput = y.typoutput and source.typtype = 'b' and source.oid > 16383)
+      then 'case when num_nulls(%1$s) = 0 then concat(%1$s) end'
+    else '%s' end, format('($1).%I', attname))
+  from pg_type y where y.oid = atttypid)), ', '), ')')
+    from (select distinct attname, atttypid from pg_trigger join pg_constraint c on c.oid = tgconstraint
+      and tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
+      and not exists (select from meridian.listed_table t
+                      where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '') join pg_attribute on attrelid = confrelid and attnum = any(confkey)) referred);
+end $_$;
+
+CREATE FUNCTION meridian.is_sound(stream text, tables text) RETURNS boolean
+    LANGUAGE sql
+    AS $_$
+  select exists (select from meridian.stream s join pg_catalog.pg_subscription sub on subname = s.name
+    where s.name = $1 and document ->> 'tables' = $2 and document ->> 'timeline' = meridian.timeline()
+      and subdbid = (select oid from pg_catalog.pg_database where datname = current_database())
+      and not exists (select from pg_catalog.pg_subscription_rel where srsubid = sub.oid and srsubstate <> 'r')
+      and not exists (select from meridian.proof where id = split_part($1, '_', 2) and has_hole)) $_$;
+
+CREATE FUNCTION meridian.is_source(own text, tenant text) RETURNS boolean
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+begin
+  perform pg_advisory_xact_lock_shared(1296388697, hashtext(own));
+  return coalesce((select stream = own or version is null from meridian.copy
+    where start_key <= convert_to(lpad(tenant, 19, '0'), 'UTF8') order by start_key desc limit 1), false);
+end $$;
+
+CREATE FUNCTION meridian.keep_barrier() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null) then
+    raise exception using errcode = 'MD001', message = 'meridian: a migration keeps the writes paused';
+  end if;
+  return new;
+end $$;
+
+CREATE FUNCTION meridian.key_of_any_tenant(part regclass) RETURNS name
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  k record;
+begin
+  for k in select conname, conrelid, conkey from pg_trigger join pg_constraint c on c.oid = tgconstraint
+        join meridian.listed_table t on t.relation = coalesce(pg_partition_root(conrelid), conrelid) and t.tenant_column <> ''
+      where tgrelid in (part, pg_partition_root(part)) and confrelid = tgrelid and conparentid = 0
+        and not exists (select from pg_attribute where attrelid = conrelid and attnum = any(conkey) and attname = t.tenant_column) loop
+    if not to_regproc('meridian.follow') is not null then return k.conname; end if;
+    perform from meridian.child_table c, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v where relation = k.conrelid and attnum = any(k.conkey);
+    if not found then return k.conname; end if;
+  end loop;
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.lead_children() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+begin
+  perform meridian.follow(relation, new, 'parent') from meridian.child_table where parent = coalesce(pg_partition_root(tg_relid), tg_relid);
+  return null;
+end $$;
+
+CREATE FUNCTION meridian.lease_end(lease integer) RETURNS bigint
+    LANGUAGE sql
+    RETURN pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass);
+
+CREATE FUNCTION meridian.lease_ends() RETURNS bigint[]
+    LANGUAGE plpgsql
+    AS $$
+begin
+  return array[pg_sequence_last_value('meridian.lease_1'),
+    pg_sequence_last_value('meridian.lease_2'),
+    pg_sequence_last_value('meridian.lease_3'),
+    pg_sequence_last_value('meridian.lease_4'),
+    pg_sequence_last_value('meridian.lease_5'),
+    pg_sequence_last_value('meridian.lease_6'),
+    pg_sequence_last_value('meridian.lease_7'),
+    pg_sequence_last_value('meridian.lease_8'),
+    pg_sequence_last_value('meridian.lease_9'),
+    pg_sequence_last_value('meridian.lease_10'),
+    pg_sequence_last_value('meridian.lease_11'),
+    pg_sequence_last_value('meridian.lease_12'),
+    pg_sequence_last_value('meridian.lease_13'),
+    pg_sequence_last_value('meridian.lease_14'),
+    pg_sequence_last_value('meridian.lease_15'),
+    pg_sequence_last_value('meridian.lease_16'),
+    pg_sequence_last_value('meridian.lease_17'),
+    pg_sequence_last_value('meridian.lease_18'),
+    pg_sequence_last_value('meridian.lease_19'),
+    pg_sequence_last_value('meridian.lease_20'),
+    pg_sequence_last_value('meridian.lease_21'),
+    pg_sequence_last_value('meridian.lease_22'),
+    pg_sequence_last_value('meridian.lease_23'),
+    pg_sequence_last_value('meridian.lease_24'),
+    pg_sequence_last_value('meridian.lease_25'),
+    pg_sequence_last_value('meridian.lease_26'),
+    pg_sequence_last_value('meridian.lease_27'),
+    pg_sequence_last_value('meridian.lease_28'),
+    pg_sequence_last_value('meridian.lease_29'),
+    pg_sequence_last_value('meridian.lease_30'),
+    pg_sequence_last_value('meridian.lease_31'),
+    pg_sequence_last_value('meridian.lease_32')];
+end $$;
+
+CREATE FUNCTION meridian.look_for_changes() RETURNS jsonb
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    AS $$
+declare
+  horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
+  digest bigint := (select coalesce(sum(hashtext(xmin::text)), 0) from (select xmin from pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't' union all select xmin from pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table) union all select xmin from pg_trigger where not tgisinternal union all select xmin from pg_inherits union all select xmin from pg_enum union all select xmin from pg_publication union all select xmin from pg_publication_rel union all select xmin from meridian.listed_table union all select xmin from meridian.stamp union all select xmin from meridian.seen) versions) + (select count(*) from pg_subscription where subskiplsn <> '0/0');
+  is_calm boolean := true;
+  changed record;
+  what text;
+  lasting text;
+  place text;
+  doubt jsonb;
+begin
+  -- An upgrade and uninstall change the triggers.
+  if not exists (select from meridian.installation where complete and version >= 4) then
+    delete from meridian.seen;
+    return '{}';
+  end if;
+  if digest = pg_sequence_last_value('meridian.seen_catalog') then
+    perform setval('meridian.seen_before', horizon);
+    return '{}';
+  end if;
+  place := (select 'in the database of ' || node || ', ' from meridian.agent);
+  lasting := coalesce((
+    select min(case when c.oid is null then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('was dropped. Run `meridian postgres install` in every region, with a tables file that lacks it', c.oid::regclass)
+      when c.relkind = 'r' and c.relpersistence <> 'p' then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('is unlogged, so its rows are not copied. Run: ALTER TABLE %s SET LOGGED', c.oid::regclass)
+      when c.relkind = 'f' then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('is a foreign partition, so its rows are not copied. Detach it', c.oid::regclass)
+      when c.oid = t.relation and (exists (select from pg_inherits where inhrelid = c.oid)
+      or c.relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid)) then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has got a parent, or a child by INHERITS, whose rows are not copied. Undo that', c.oid::regclass)
+      when c.oid is not null and (select count(*) from pg_trigger
+      where tgrelid = c.oid and tgname = any('{meridian_guard_write,meridian_guard_delete}') and tgenabled in ('R', 'A')) < 2 then case when c.oid is null then 'a listed table ' else format('the table %s ', concat((select nspname || '.' from pg_namespace where oid = c.relnamespace and nspname <> 'public'), c.relname)) end
+     || format('has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them', c.oid::regclass) end) from (
+  with recursive part (root, oid) as (
+    select relation, relation::oid from meridian.listed_table where tenant_column is not null
+    union all select root, inhrelid from part join pg_inherits on inhparent = part.oid join pg_class on pg_class.oid = inhrelid and relispartition
+  ) table part) part join meridian.listed_table t on t.relation = part.root left join pg_class c on c.oid = part.oid),
+    (select min(format('the publication %s has other options than the agent gave it', breaker)) from (select pubname from meridian.stamp join pg_publication on pubname = name where not (pubinsert and pubupdate and pubdelete and pubviaroot) or pubtruncate) found (breaker)), (select min(format('the subscription %s was told to skip a transaction', breaker)) from (select subname from pg_subscription join meridian.stream on name = subname
+      where subdbid = (select oid from pg_database where datname = current_database()) and subskiplsn <> '0/0') found (breaker)));
+  for changed in select relation, now.state, states, last
+      from (select * from meridian.table_states() union all select 'meridian.seen', coalesce(to_jsonb(lasting), 'null')) now
+      full join (select relation, array_agg(state order by n desc) as states, max(n) as last from meridian.seen group by 1) was using (relation)
+      where states is distinct from array[now.state] loop
+    is_calm := false;
+    if what is null and changed.state <> all(changed.states) then
+      begin
+        what := meridian.change_of(changed.relation, changed.states[1], changed.state);
+      exception when lock_not_available then continue;
+      end;
+    end if;
+    delete from meridian.seen where relation = changed.relation and n <= changed.last;
+    insert into meridian.seen (relation, state) select changed.relation, changed.state where changed.state is not null;
+  end loop;
+  if what is not null then raise log 'meridian: the copies are in doubt, because %', what; end if;
+  -- A rollback would not take this back.
+  if is_calm then perform setval('meridian.seen_before', horizon); end if;
+  if is_calm and lasting is null then perform setval('meridian.seen_catalog', digest); end if;
+  if lasting is not null then
+    doubt := jsonb_build_object('difference', concat(place, lasting, '. Until then, this copy cannot take over'), 'lasts', true);
+  elsif what is not null then
+    doubt := jsonb_build_object('difference', concat(place, what, '. This copy cannot take over until it has been compared'));
+  else
+    return '{}';
+  end if;
+  perform meridian.doubt(null, doubt);
+  return jsonb_build_object('doubt', doubt);
+end $$;
+
+CREATE FUNCTION meridian.look_up(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  held text collate "C" := coalesce(current_setting('meridian.gates', true), '');
+  tag text collate "C" := concat('/', tenant, ';');
+  s record;
+  entry text collate "C";
+  locked bigint;
+  is_stale boolean := false;
+  refusal text;
+begin
+  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or current_setting('meridian.migrating', true) = 'on' then return false; end if;
+  -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
+  loop
+    select *, (select version from meridian.fence) as seen into s
+      from (select high, opening, token, layout, state, lease, xmax <> '0' as is_changed from meridian.shard
+            where low <= tenant order by low desc limit 1) below
+      where high is null or tenant < high;
+    if not found then
+      if tenant < 0 then
+        raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
+      end if;
+      refusal := 'NOT_LEADER';
+    elsif locked = coalesce(s.opening, -s.layout) then
+      is_stale := s.is_changed and current_setting('transaction_isolation') in ('repeatable read', 'serializable');
+      exit;
+    elsif s.opening is null then
+      perform pg_advisory_xact_lock_shared(1296388677, s.layout);
+    elsif octet_length(held) < 200 or regexp_count(held, ';') < 20 then
+      entry := concat(' ', s.opening, '/', s.lease, '/', s.seen, tag);
+      if not pg_try_advisory_xact_lock_shared(hashint8(tenant) & 1048575 | 1297088512, s.opening::integer) then refusal := 'RANGE_FROZEN'; end if;
+    elsif strpos(held, ' 0/') > 0 then
+      entry := case when strpos(held, concat(' 0/', s.lease, '/')) = 0 then concat(' 0/', s.lease, '/', s.seen, '/*;') end;
+    elsif held ~ concat(' ', s.opening, '/[0-9/]+[*]') then
+      entry := null;
+    elsif regexp_count(held, ';') < 40 then
+      entry := concat(' ', s.opening, '/', s.lease, '/', s.seen, '/*;');
+      perform pg_advisory_xact_lock_shared(1296388672, s.opening::integer);
+    else
+      entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
+      perform pg_advisory_xact_lock_shared(1296388676, s.seen);
+    end if;
+    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true;
+    locked := coalesce(s.opening, -s.layout);
+  end loop;
+
+  if refusal is not null then null;
+  elsif s.opening is null then
+    if is_stale then perform meridian.refuse('TOKEN_MISMATCH', 'The ranges have changed since this transaction began.'); end if;
+  elsif current_setting('meridian.token', true) not in ('', s.token) then
+    perform meridian.refuse('TOKEN_MISMATCH',
+      format('Tenant %s has token %s, not %s.', tenant, s.token, current_setting('meridian.token')));
+  elsif s.state = 'open' and not is_stale then
+    refusal := case meridian.lease_end(s.lease) > date_part('epoch', clock_timestamp()) * 1000 when true then null when false then 'NO_REGION_LEASE' else 'NOT_LEADER' end;
+  elsif s.state = 'closed' or meridian.lease_end(s.lease) is null or is_stale and pg_sequence_last_value('meridian.replaced') > s.seen then
+    refusal := 'NOT_LEADER';
+  -- A freeze waits for those who have written to the shard, so they may go on.
+  elsif strpos(held, concat(' ', s.opening, '/')) = 0 then
+    refusal := 'RANGE_FROZEN';
+  end if;
+  if refusal is not null then perform meridian.refuse_tenant(refusal, tenant::text, held <> ''); end if;
+
+  if entry is null then return set_config('meridian.admitted', tag, true) is null; end if;
+  return set_config('meridian.gates', held || entry, true) = entry;
+end $$;
+
+CREATE FUNCTION meridian.mark_cascade(begins boolean) RETURNS text
+    LANGUAGE sql
+    RETURN CASE WHEN begins THEN set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true) ELSE (set_config('meridian.cascaded'::text, concat(current_setting('meridian.cascaded'::text, true), substr(current_setting('meridian.gates'::text, true), ((current_setting('meridian.cascade_at'::text))::integer + 1))), true) || set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true)) END;
+
+CREATE FUNCTION meridian.next_mark(changes jsonb) RETURNS meridian.mark
+    LANGUAGE plpgsql
+    AS $$
+declare
+  m meridian.mark;
+  present record;
+begin
+  select * into strict m from meridian.mark where shard = '' and term = '' for update;
+  select id, standing into strict present from meridian.boot where ended_ms is null;
+  m := jsonb_populate_record(m, changes);
+  m.n := m.n + 1;
+  m.prior_boot := m.boot;
+  m.boot := present.id;
+  m.lsn := pg_current_wal_insert_lsn() - '0/0';
+  m.freezes := (select freezes from meridian.schema);
+  if present.standing = 'resumed' then m.wall_ms := meridian.now_ms(); end if;
+  if changes ? 'handover' then m.handover := m.handover || jsonb_build_object('n', m.n); end if;
+  update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = '';
+  return m;
+end $$;
+
+CREATE FUNCTION meridian.next_of(sequence regclass) RETURNS numeric
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  result numeric;
+begin
+  execute format('select last_value::numeric + is_called::int * seqincrement from %s, pg_catalog.pg_sequence where seqrelid = $1', sequence)
+    into result using sequence;
+  return result;
+end $_$;
+
+CREATE FUNCTION meridian.next_version() RETURNS bigint
+    LANGUAGE plpgsql
+    AS $$
+begin
+  perform pg_advisory_xact_lock(1296388696, 0);
+  return nextval('meridian.versions');
+end $$;
+
+CREATE FUNCTION meridian.now_ms() RETURNS bigint
+    LANGUAGE sql
+    RETURN ((date_part('epoch'::text, clock_timestamp()) * (1000)::double precision))::bigint;
+
+CREATE TABLE meridian.shard (
+    id text,
+    start_key bytea NOT NULL,
+    end_key bytea NOT NULL,
+    low bigint,
+    high bigint,
+    gate integer,
+    opening bigint,
+    token text,
+    layout integer,
+    state text DEFAULT 'closed'::text NOT NULL,
+    lease integer,
+    version integer,
+    shut integer
+);
+
+CREATE FUNCTION meridian.open_token(tenant text) RETURNS text
+    LANGUAGE sql
+    RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms())) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
+
+CREATE FUNCTION meridian.own_stream() RETURNS text
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  if current_setting('meridian.stream', true) <> '' then return current_setting('meridian.stream'); end if;
+  return set_config('meridian.stream', coalesce((select subname::text from pg_catalog.pg_stat_subscription
+    where pid = pg_backend_pid() and subname ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'), '-'), false);
+end $_$;
+
+CREATE FUNCTION meridian.owns(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  tenant := coalesce(tenant, '0');
+  return coalesce((select high is null or tenant < high from meridian.shard
+                   where low <= tenant order by low desc limit 1), false);
+end $$;
+
+CREATE FUNCTION meridian.parent_link(child record, via smallint, child_row text) RETURNS TABLE(name name, parent regclass, tenant name, own_key text, matches text, is_given text)
+    LANGUAGE plpgsql STABLE
+    AS $_$
+begin
+  return query select conname, confrelid::regclass, p.attname, key.*
+    from pg_constraint k
+      cross join lateral coalesce(pg_partition_root(confrelid), confrelid) root
+      join pg_attribute p on p.attrelid = confrelid and p.attname = coalesce(
+        (select tenant_column from meridian.listed_table where relation = root), case root when child.parent then child.parent_column end)
+      cross join lateral (
+        select string_agg(format('%s.%I', child_row, mine), ', '), string_agg(format('p.%I %s %s.%I', theirs, equals, child_row, mine), ' and '),
+               string_agg(format('p.%1$I %2$s ($1).%1$I', theirs, same), ' and ') filter (where root = child.parent)
+        from generate_subscripts(conkey, 1) n,
+          lateral (select (select attname from pg_attribute where attrelid = conrelid and attnum = conkey[n]) as mine,
+                          (select attname from pg_attribute where attrelid = confrelid and attnum = confkey[n]) as theirs,
+                          (select format('operator(%s.%s)', oprnamespace::regnamespace, oprname) from pg_operator where oid = conpfeqop[n]) as equals, (select format('operator(%s.%s)', oprnamespace::regnamespace, oprname) from pg_operator where oid = conppeqop[n]) as same) pair) key
+    where conrelid = child.relation and contype = 'f' and conparentid = 0 and via = any(conkey)
+    order by root = child.parent desc, cardinality(conkey), conname limit 1;
+end $_$;
+
+CREATE FUNCTION meridian.passes_over(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  wanted text := current_setting('meridian.rows');
+begin
+  if wanted = 'owned' then
+    return pg_trigger_depth() = 0 and not meridian.owns(tenant);
+  elsif starts_with(wanted, 'cascade ') then
+    return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and not meridian.owns(tenant);
+  elsif wanted not in ('all', 'unfenced') then
+    raise exception using errcode = '22023', message = format('meridian: meridian.rows cannot be %L', wanted),
+      hint = 'Set it to ''owned'' or ''all''.';
+  end if;
+  return false;
+end $$;
+
+CREATE FUNCTION meridian.present_graves(graves jsonb) RETURNS jsonb
+    LANGUAGE sql STABLE
+    AS $$
+  select coalesce(jsonb_agg(t), '[]') from jsonb_to_recordset(graves) g (relation text, key jsonb) join meridian.tombstone t using (relation, key) $$;
+
+CREATE FUNCTION meridian.publish(publication text, conditions jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  list text;
+  before text;
+begin
+  -- Longer than deadlock_timeout, after which autovacuum gives way. Reads and writes do not queue behind these locks.
+  set local lock_timeout = '3s';
+  perform pg_advisory_xact_lock(1296388679, 0);
+  if not exists (select from pg_publication where pubname = 'meridian_marks') then
+    create publication meridian_marks for table meridian.signal with (publish = 'insert');
+  end if;
+  if exists (select from meridian.listed_table join pg_class on oid = relation where not conditions ? tenant_column) then
+    raise exception 'meridian: the sharded tables have changed meanwhile';
+  end if;
+  select string_agg(format('only %s %s %s', t.relation, (
+  select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
+  from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum
+  where attrelid = t.relation and attnum > 0 and not attisdropped and attgenerated = '' having count(h.number) > 0), 'where ' || (conditions ->> t.tenant_column)), ', ')
+    into list from meridian.listed_table t join pg_class c on c.oid = t.relation where t.tenant_column is not null;
+  before := meridian.stamp_of(publication);
+  execute format(case when before is null then 'create publication %I for table %s with (publish_via_partition_root = true)'
+    else 'alter publication %I set table %s' end, publication, list);
+  perform meridian.announce(publication, before);
+end $$;
+
+CREATE FUNCTION meridian.put_copies(starts bytea[], ends bytea[], copies jsonb[], seen bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  next bigint := meridian.next_version();
+begin
+  if exists (select from unnest(starts, ends) keys (a, b), meridian.copies_in(a, b) where version > seen) then
+    raise exception using errcode = 'MD001', message = 'meridian: the copies have changed since they were read';
+  end if;
+  perform meridian.put_copy(a, b, copy, next) from unnest(starts, ends, copies) given (a, b, copy);
+end $$;
+
+CREATE FUNCTION meridian.put_copy(a bytea, b bytea, copy jsonb, next bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  below meridian.copy;
+  above meridian.copy;
+begin
+  select * into below from meridian.copy where start_key < a order by start_key desc limit 1;
+  if found and below.document::text is not distinct from copy::text then a := below.start_key; end if;
+  if b <> '' then
+    select * into above from meridian.copy where start_key <= b order by start_key desc limit 1;
+    if above.document::text is not distinct from copy::text then
+      delete from meridian.copy where start_key = b;
+    elsif above.start_key is distinct from b then
+      insert into meridian.copy values (b, above.document, above.stream, coalesce(above.version, 0));
+    end if;
+  end if;
+  delete from meridian.copy where start_key >= a and start_key < meridian.bound(b);
+  insert into meridian.copy values (a, copy, copy ->> 'stream', next);
+end $$;
+
+CREATE FUNCTION meridian.referable_keys(part regclass, image jsonb) RETURNS TABLE(relation text, key jsonb, action "char")
+    LANGUAGE plpgsql STABLE
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET enable_hashjoin TO 'off'
+    SET enable_mergejoin TO 'off'
+    AS $$
+begin
+  return query select confrelid::regclass::text, k.key, case when exists (select from pg_index where indexrelid = c.conindid and indisexclusion) then 'p' else confdeltype end
+    from pg_trigger join pg_constraint c on c.oid = tgconstraint
+      and tgrelid = any(array(select pg_partition_ancestors(part)::oid) || part::oid) and confrelid = tgrelid and conparentid = 0
+      and not exists (select from meridian.listed_table t
+                      where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = ''),
+      lateral (select jsonb_object_agg(attname, image -> attname) as key from pg_attribute where attrelid = confrelid and attnum = any(confkey)) k
+    where not exists (select from jsonb_each(k.key) where value = 'null');
+end $$;
+
+CREATE FUNCTION meridian.references_to(graves jsonb) RETURNS TABLE(relation text, keys jsonb, name name, action "char", child text, tenant_column name, source text, condition text, resets jsonb, refers text)
+    LANGUAGE sql STABLE
+    AS $_$
+  select g.relation, g.keys, conname, confdeltype, case c.relkind when 'p' then '' else 'only ' end || conrelid::regclass,
+    (select nullif(t.tenant_column, '') from meridian.listed_table t where t.relation = coalesce(pg_partition_root(conrelid), conrelid)),
+    format('jsonb_array_elements($1 -> %L) e (key), jsonb_to_record(e.key) k (%s)', g.relation, columns),
+    format('%s and not exists (select from %s p where %s%s)', refers, g.relation, is_present, covers), resets, parts.refers
+  from (select relation, jsonb_object_agg(relation, jsonb_agg(key)) over () as keys
+        from jsonb_to_recordset(graves) t (relation text, key jsonb) group by 1) g
+    join pg_constraint fk on confrelid = to_regclass(g.relation) and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
+    join pg_class c on c.oid = conrelid,
+    lateral (
+      select string_agg(format('%I %s', p.attname, format_type(p.atttypid, p.atttypmod)), ', ') as columns,
+        string_agg(format('k.%I operator(%s.%s) c.%I', p.attname, f.oprnamespace::regnamespace, f.oprname, a.attname), ' and ') as refers,
+        string_agg(format('k.%1$I operator(%2$s.%3$s) p.%1$I', p.attname, o.oprnamespace::regnamespace, o.oprname), ' and ')
+          filter (where not is_period) as is_present,
+        min(format(' having range_agg(p.%I) @> c.%I', p.attname, a.attname)) filter (where is_period) as covers,
+        jsonb_object_agg(a.attname, coalesce(case confdeltype when 'd' then coalesce(
+            (select pg_get_expr(adbin, adrelid) from pg_attrdef where (adrelid, adnum) = (conrelid, own)),
+            (select pg_get_expr(typdefaultbin, 0) from pg_type where oid = a.atttypid)) end, 'null'))
+          filter (where a.attnum = any(coalesce(confdelsetcols, conkey))) as resets
+      from unnest(conkey, confkey, conpfeqop, conppeqop) with ordinality u (own, theirs, to_child, to_parent, n)
+        cross join lateral (select n = cardinality(conkey) and exists (select from pg_index where indexrelid = fk.conindid and indisexclusion) as is_period) kind
+        join pg_attribute a on (a.attrelid, a.attnum) = (conrelid, own) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
+        join pg_operator f on f.oid = to_child join pg_operator o on o.oid = to_parent) parts
+  order by fk.oid $_$;
+
+CREATE FUNCTION meridian.referrers(graves jsonb) RETURNS TABLE(relation text, key jsonb, tenant bigint, name name, child text, acts boolean)
+    LANGUAGE plpgsql STABLE
+    AS $_$
+declare
+  r record;
+begin
+  for r in select * from meridian.references_to(graves) loop
+    return query execute format('select distinct $2, e.key, %s::bigint, $3, $4, $5 from %s c, %s where %s',
+      coalesce('c.' || quote_ident(r.tenant_column), 'null'), r.child, r.source, r.condition)
+      using r.keys, r.relation, r.name, regexp_replace(r.child, '^only ', ''), r.action in ('c', 'n', 'd');
+  end loop;
+end $_$;
+
+CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
+    hint = 'Run the transaction again, in the region that owns the tenant.';
+end $$;
+
+CREATE FUNCTION meridian.refuse_tenant(code text, tenant text, has_written boolean) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  relation text := coalesce(current_setting('meridian.global', true), '');
+  detail text := format(case code when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
+    when 'NOT_LEADER' then 'This database does not own tenant %s.' else 'The lease for tenant %s has ended.' end, tenant);
+  deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
+begin
+  if has_written and code = 'NOT_LEADER' and relation <> '' then
+    raise exception using errcode = '0A000', table = relation,
+      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+  elsif code = 'NOT_LEADER' and relation = '' and current_setting('meridian.visitor', true) <> '' then
+    raise exception using errcode = '0A000', hint = 'Write them in two transactions, or move the tenant to the home.',
+      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
+  elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
+      hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
+  elsif has_written then
+    perform meridian.refuse(code, detail);
+  elsif code = 'NOT_LEADER' and relation <> '' then
+    raise exception using errcode = '40001', message = 'meridian: NOT_HOME', column = tenant, table = relation,
+      detail = format('Only the home writes the global rows of %s.', relation),
+      hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
+  end if;
+  raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
+    hint = 'Run the transaction again, in the region that owns the tenant.';
+end $$;
+
+CREATE FUNCTION meridian.replay(target regclass, operation text, tenants text[]) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  mode text := 'R';
+  again text;
+  tenant text;
+begin
+  set local datestyle = 'ISO'; set local intervalstyle = 'iso_8601'; set local timezone = 'UTC';
+  set local extra_float_digits = 3; set local bytea_output = 'hex'; set local lc_monetary = 'C';
+  set local array_nulls = on; set local xmloption = content; set local row_security = off;
+  set constraints all deferred;
+  begin
+    set local session_replication_role = replica;
+  exception when insufficient_privilege then
+    if current_setting('session_replication_role') <> 'replica' then mode := 'O'; end if;
+  end;
+  select coalesce('foreign key ' || (select conname from pg_constraint where oid = tgconstraint and tgisinternal), 'trigger ' || tgname)
+    into again from pg_trigger join pg_proc p on p.oid = tgfoid
+    where tgrelid in (select target union select relid from pg_partition_tree(target)) and tgenabled::text in (mode, 'A')
+      and tgtype & case operation when 'insert' then 4 when 'delete' then 8 else 16 end <> 0
+      and pronamespace <> 'meridian'::regnamespace and (not tgisinternal or proname ~ '^RI_FKey_(cascade|set)')
+  union all select 'rule ' || rulename from pg_rewrite where ev_class = target and ev_enabled::text in (mode, 'A')
+    and ev_type::text = case operation when 'update' then '2' when 'insert' then '3' else '4' end;
+  if found then
+    raise exception using errcode = '55000', message = format('meridian: the %s would act on this %s of %s again', again, operation, target),
+      hint = case mode when 'O' then 'Run the script as the role of the agent, or another that may set session_replication_role.'
+        else 'It is enabled ALWAYS or for REPLICA. Give it a plain ENABLE while the script runs.' end;
+  end if;
+  if mode = 'O' then return; end if;
+
+  foreach tenant in array tenants loop
+    execute format('select meridian.admit(%L)', tenant);
+  end loop;
+  if to_regclass('pg_temp.meridian_replay') is null then
+    create temporary table meridian_replay (relation regclass, kind text, keys text[]) on commit drop;
+    -- They fire in the order of their names, so the lease is read last.
+    create constraint trigger constraints after insert on pg_temp.meridian_replay initially deferred
+      for each row execute function meridian.replayed();
+    create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred
+      for each row when (current_setting('meridian.gates', true) <> '') execute function meridian.at_commit();
+    alter table pg_temp.meridian_replay enable always trigger constraints, enable always trigger fence;
+  end if;
+  insert into pg_temp.meridian_replay select target, operation, tenants except table pg_temp.meridian_replay;
+end $$;
+
+CREATE FUNCTION meridian.replayed() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  parts oid[] := array(select new.relation union select relid from pg_partition_tree(new.relation));
+  is_global boolean := (select case key_type when 'bigint' then '0' when 'uuid' then '00000000-0000-0000-0000-000000000000' when 'text' then '' end from meridian.installation) = any(new.keys);
+  k record;
+  query text;
+  is_broken boolean;
+begin
+  for k in select c.*, conrelid = any(parts) and new.kind <> 'delete' as has_new, confrelid = any(parts) and new.kind <> 'insert' as has_gone,
+        -- Any tenant may refer to a global row that is deleted. Other actions than these follow from its tombstone.
+        coalesce((select format('(c.%1$I = any(%2$L) or %3$L and c.%1$I is null)', tenant_column, new.keys, is_global) from meridian.listed_table
+          where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column <> ''
+            and not (is_global and new.kind = 'delete' and confdeltype in ('a', 'r'))), 'true') as of_tenants,
+        array(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+          from unnest(coalesce(conpfeqop, conexclop)) with ordinality u (id, n) join pg_operator o on o.oid = id order by n) as operators
+      from pg_constraint c where (conrelid = any(parts) or confrelid = any(parts)) and conparentid = 0 and convalidated
+        and (contype = 'f' or condeferrable and contype in ('p', 'u', 'x')) loop
+    -- A row whose age is not above 0 was written since this transaction began.
+    if k.contype = 'f' and (k.has_new or k.has_gone) then
+      select format('select true from %s c where %s and (%L or age(c.xmin) <= 0) and num_nulls(%s) = 0 and not exists (select from %s p where %s %s)',
+          k.conrelid::regclass, k.of_tenants, k.has_gone, string_agg(format('c.%I', c.attname), ', '), k.confrelid::regclass,
+          string_agg(format('p.%I %s c.%I', p.attname, k.operators[n], c.attname), ' and '),
+          case when k.has_new and has_table_privilege(k.confrelid, 'update') then 'for key share' end)
+        into query from generate_subscripts(k.conkey, 1) n
+        join pg_attribute c on c.attrelid = k.conrelid and c.attnum = k.conkey[n]
+        join pg_attribute p on p.attrelid = k.confrelid and p.attnum = k.confkey[n];
+    elsif k.has_new then
+      select format('with r as not materialized (select tableoid as t, ctid as id, %s and age(xmin) <= 0 as is_new, %s from %s c where %s)
+            select true from r a, r b where a.is_new and (a.t, a.id) <> (b.t, b.id) and %s',
+          k.of_tenants, string_agg(format('%s as k%s', pg_get_indexdef(indexrelid, n, false), n), ', '), k.conrelid::regclass,
+          coalesce(min(pg_get_expr(indpred, indrelid)), 'true'),
+          -- The = of an extension need not be on the search path.
+          string_agg(format('(a.k%1$s %2$s b.k%1$s%3$s)', n, coalesce(k.operators[n], (
+              select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+              from pg_opclass p join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype
+                join pg_operator o on o.oid = amopopr where p.oid = indclass[n - 1] and amopstrategy = 3)),
+            case when indnullsnotdistinct then format(' or num_nulls(a.k%1$s, b.k%1$s) = 2', n) end), ' and '))
+        into query from pg_index, generate_series(1, indnkeyatts) n where indexrelid = k.conindid;
+    else
+      continue;
+    end if;
+    execute query || ' limit 1' into is_broken;
+    if is_broken then
+      raise exception using errcode = case k.contype when 'f' then '23503' when 'x' then '23P01' else '23505' end,
+        message = format('meridian: this transaction would break the constraint %I of %s', k.conname, k.conrelid::regclass),
+        hint = 'Rows have changed since it was lost. Edit it, or leave it out.';
+    end if;
+  end loop;
+  return null;
+end $_$;
+
+CREATE FUNCTION meridian.secretly(statement text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  execute statement;
+exception when others or query_canceled then
+  raise exception using errcode = sqlstate, message = sqlerrm;
+end $$;
+
+CREATE FUNCTION meridian.send_mark(news jsonb) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  sent tid;
+begin
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes(), news from meridian.mark where shard = '' and term = ''
+    and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
+
+CREATE FUNCTION meridian.skip() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$ begin return null; end $$;
+
+CREATE FUNCTION meridian.skips(tenant text) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  own text;
+begin
+  tenant := coalesce(tenant, '0');
+  if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
+  own := meridian.own_stream();
+  if own = '-' then return false; end if;
+  return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
+end $$;
+
+CREATE FUNCTION meridian.stamp_of(publication text) RETURNS text
+    LANGUAGE sql STABLE
+    AS $$
+  select concat(p.xmin, ' ', (select sum(oid::bigint) from pg_publication_rel where prpubid = p.oid))
+  from pg_publication p where pubname = publication $$;
+
+CREATE FUNCTION meridian.sweep(graves jsonb, tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not meridian.owns(null) and not exists (select from meridian.copy, meridian.fence
+      where start_key = '' and document ->> 'state' = 'following' and meridian.has_mark_after(stream, changed_ms)) then
+    return false;
+  end if;
+  perform meridian.cascade(meridian.present_graves(graves), tenant);
+  return true;
+end $$;
+
+CREATE FUNCTION meridian.swept(graves jsonb) RETURNS jsonb
+    LANGUAGE sql STABLE
+    AS $$
+  select coalesce(jsonb_agg(done), '[]') from (
+    select * from jsonb_to_recordset(case when exists (select from meridian.copy where start_key = '' and document is not null)
+      then meridian.present_graves(graves) else graves end) g (relation text, key jsonb)
+    except select relation, key from meridian.referrers(graves)) done $$;
+
+CREATE FUNCTION meridian.table_states() RETURNS TABLE(relation regclass, state jsonb)
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    AS $$
+#variable_conflict use_column
+begin
+  return query select root, jsonb_build_object('parts', parts,
+    'columns', (select sum(hashtext(concat(attnum, ' ', atttypid, ' ', attname))) from pg_attribute where attrelid = root and attnum > 0 and not attisdropped),
+    'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
+               where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
+  from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
+      select sum(hashtext(concat(oid, ' ', xmin))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
+        and tgname <> 'meridian_truncate' and tgfoid <> 'meridian.too_early'::regproc))) as parts
+    from (
+  with recursive part (root, oid) as (
+    select relation, relation::oid from meridian.listed_table where tenant_column is not null
+    union all select root, inhrelid from part join pg_inherits on inhparent = part.oid join pg_class on pg_class.oid = inhrelid and relispartition
+  ) table part) part join meridian.listed_table t on t.relation = part.root left join pg_class c on c.oid = part.oid where c.oid is not null group by root) tables
+  union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')
+  from meridian.stamp, meridian.stamp_of(name) found_as;
+end $$;
+
+CREATE FUNCTION meridian.tell_change(moment text, part regclass, place tid, was bigint, becomes bigint) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  root regclass := coalesce(pg_partition_root(part), part);
+  has_children boolean := false;
+  sent tid;
+begin
+  if to_regproc('meridian.follow') is not null then has_children := exists (select from meridian.child_table where parent = root); end if;
+  -- As for a change of its key. So whoever adds a child has committed, or waits and then reads the new tenant.
+  if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
+  if current_setting('meridian.migrating', true) = 'on' then return has_children; end if;
+  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
+    returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+  return has_children;
+end $_$;
+
+CREATE FUNCTION meridian.tell_ids() RETURNS void
+    LANGUAGE plpgsql
+    SET lock_timeout TO '50ms'
+    AS $$
+declare
+  news jsonb;
+  sent tid;
+begin
+  if not exists (select from meridian.id_sequences()) then return; end if;
+  select jsonb_build_object('n', n, 'freezes', freezes) into strict news from meridian.mark where shard = '' and term = '' for update;
+  insert into meridian.signal select '{}', news || jsonb_build_object('ids', jsonb_object_agg(name, meridian.next_of(sequence) - step))
+    from meridian.id_sequences() returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+exception when lock_not_available or undefined_table then null;
+end $$;
+
+CREATE FUNCTION meridian.timeline() RETURNS text
+    LANGUAGE sql
+    RETURN "left"(pg_walfile_name(pg_current_wal_insert_lsn()), 8);
+
+CREATE FUNCTION meridian.too_early() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise exception using errcode = '40001', message = 'meridian: SCHEMA_NOT_ACTIVE',
+    detail = format('%s of %I belongs to a schema version that is not active yet.', tg_argv[0], tg_table_name),
+    hint = 'Wait for the version. See: meridian schema status';
+end $$;
+
+CREATE FUNCTION meridian.try_cascade(graves jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  r record;
+  tenant bigint;
+begin
+  for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
+      from meridian.referrers(graves) f order by acts loop
+    if not r.acts then
+      raise exception using errcode = '23503', constraint = r.name,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
+    end if;
+    tenant := r.tenant;
+    begin
+      perform set_config('meridian.rows', '', true), set_config('meridian.admitted', concat('/', tenant, ';'), true),
+        set_config('meridian.globals', '', true);
+      perform meridian.cascade(graves, tenant);
+      perform meridian.write_as_application('set constraints all immediate', null, null);
+      if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
+        raise exception using errcode = '0A000',
+          message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
+            substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
+          hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+      end if;
+      raise sqlstate 'MD010';
+    -- PostgreSQL allows a delete whose cascade leaves rows.
+    exception when sqlstate 'MD010' or sqlstate 'MD011' then null;
+    end;
+  end loop;
+end $$;
+
+CREATE FUNCTION meridian.unseen(statement text, image anyelement) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  place text;
+begin
+  set local session_replication_role = replica;
+  execute statement || ' returning ctid' into strict place using image;
+  set local session_replication_role = origin;
+  return place;
+end $$;
+
+CREATE FUNCTION meridian.watch_fence() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
+  changes jsonb := meridian.fence_changes(seen);
+begin
+  if not (changes->'isOld')::boolean then
+    perform set_config('meridian.seen', changes->>'version', false);
+    return changes;
+  end if;
+  return changes || (select jsonb_build_object(
+      'rows', coalesce(jsonb_agg(jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening,
+        case gauge when opening then 'open' when -opening then 'frozen' else 'closed' end, gate, null)), '[]'),
+      'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
+    from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
+end $$;
+
+CREATE FUNCTION meridian.write_as_application(statement text, keys jsonb, tenant bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  perform set_config('search_path', meridian.application_path(), true);
+  execute statement using keys, tenant;
+end $$;
+
+CREATE FUNCTION meridian.write_whole() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  execute 'select ($1).*' into new using new;
+  return new;
+end $_$;
+
+CREATE TABLE meridian.agent (
+    single boolean DEFAULT true NOT NULL,
+    node text,
+    node_epoch bigint DEFAULT 0 NOT NULL,
+    attempt text DEFAULT ''::text NOT NULL,
+    probed_at timestamp with time zone,
+    CONSTRAINT agent_single_check CHECK (single)
+);
+
+CREATE TABLE meridian.boot (
+    id text NOT NULL,
+    standing text NOT NULL,
+    system text,
+    timeline text,
+    rejoins boolean DEFAULT false NOT NULL,
+    ended_ms bigint,
+    ended_lsn numeric
+);
+
+CREATE TABLE meridian.burial (
+    graves jsonb NOT NULL
+);
+
+ALTER TABLE ONLY meridian.burial REPLICA IDENTITY FULL;
+
+CREATE UNLOGGED SEQUENCE meridian.calm
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.child_table (
+    relation regclass NOT NULL,
+    tenant_column name NOT NULL,
+    tenant_number smallint NOT NULL,
+    via_column name NOT NULL,
+    via_number smallint NOT NULL,
+    parent regclass NOT NULL,
+    parent_column name NOT NULL,
+    is_composite boolean NOT NULL
+);
+
+CREATE TABLE meridian.copy (
+    start_key bytea NOT NULL,
+    document json,
+    stream text,
+    version bigint
+);
+
+CREATE TABLE meridian.course (
+    sequence regclass NOT NULL,
+    step bigint NOT NULL,
+    remainder bigint NOT NULL,
+    reached numeric NOT NULL,
+    strayed numeric
+)
+WITH (fillfactor='30');
+
+CREATE TABLE meridian.drawn (
+    source text NOT NULL,
+    n bigint NOT NULL,
+    freezes integer NOT NULL,
+    ids jsonb NOT NULL
+)
+WITH (fillfactor='10');
+
+CREATE TABLE meridian.fence (
+    single boolean DEFAULT true NOT NULL,
+    version integer DEFAULT 1 NOT NULL,
+    changed_ms bigint DEFAULT 0 NOT NULL,
+    is_compiled boolean DEFAULT false NOT NULL,
+    is_old boolean NOT NULL,
+    CONSTRAINT fence_single_check CHECK (single)
+);
+
+CREATE TABLE meridian.filled_table (
+    relation regclass NOT NULL
+);
+
+CREATE TABLE meridian.filter (
+    name text NOT NULL,
+    reader text NOT NULL,
+    keys json NOT NULL,
+    settled json NOT NULL,
+    version bigint NOT NULL,
+    narrowed bigint DEFAULT 0 NOT NULL
+);
+
+CREATE TABLE meridian.hidden (
+    relation regclass NOT NULL,
+    number smallint NOT NULL,
+    tenant_column name
+);
+
+CREATE TABLE meridian.installation (
+    single boolean DEFAULT true NOT NULL,
+    version integer NOT NULL,
+    keyspace text NOT NULL,
+    key_type text NOT NULL,
+    layout integer DEFAULT 1 NOT NULL,
+    complete boolean DEFAULT false NOT NULL,
+    CONSTRAINT installation_single_check CHECK (single)
+);
+
+CREATE UNLOGGED SEQUENCE meridian.lease_1
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_10
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_11
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_12
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_13
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_14
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_15
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_16
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_17
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_18
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_19
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_2
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_20
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_21
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_22
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_23
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_24
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_25
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_26
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_27
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_28
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_29
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_3
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_30
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_31
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_32
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_4
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_5
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_6
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_7
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_8
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.lease_9
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.listed_table (
+    relation regclass NOT NULL,
+    tenant_column name
+);
+
+CREATE TABLE meridian.local_table (
+    relation regclass NOT NULL
+);
+
+CREATE TABLE meridian.lost (
+    shard text NOT NULL,
+    n bigint NOT NULL,
+    generation bigint NOT NULL,
+    superseded_by bigint NOT NULL,
+    id text NOT NULL,
+    committed_ms double precision NOT NULL,
+    document text NOT NULL,
+    statements text NOT NULL,
+    saved_at text
+);
+
+CREATE TABLE meridian.lost_dropped (
+    n bigint NOT NULL,
+    generation bigint NOT NULL,
+    superseded_by bigint NOT NULL,
+    id text NOT NULL,
+    committed_ms double precision NOT NULL,
+    tenant text
+);
+
+ALTER TABLE meridian.lost_dropped ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME meridian.lost_dropped_n_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+ALTER TABLE meridian.lost ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME meridian.lost_n_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+CREATE TABLE meridian.migration (
+    single boolean DEFAULT true NOT NULL,
+    id text NOT NULL,
+    state text NOT NULL,
+    until_ms bigint,
+    journal json,
+    CONSTRAINT migration_single_check CHECK (single)
+);
+
+CREATE UNLOGGED TABLE meridian.mixed_count (
+    tenant text NOT NULL COLLATE pg_catalog."C",
+    relation oid NOT NULL,
+    transactions bigint NOT NULL,
+    first_ms bigint NOT NULL,
+    last_ms bigint NOT NULL
+);
+
+CREATE UNLOGGED TABLE meridian.mixed_since (
+    single boolean DEFAULT true NOT NULL,
+    since_ms bigint NOT NULL,
+    CONSTRAINT mixed_since_single_check CHECK (single)
+);
+
+CREATE UNLOGGED TABLE meridian.mixed_write (
+    xid xid8 NOT NULL,
+    at_ms bigint NOT NULL,
+    gates text NOT NULL,
+    globals text NOT NULL,
+    cascaded text NOT NULL
+)
+WITH (vacuum_truncate='false');
+
+CREATE UNLOGGED SEQUENCE meridian.narrowed
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE SEQUENCE meridian.openings
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.paused_until
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.proof (
+    id text NOT NULL,
+    has_hole boolean DEFAULT false NOT NULL,
+    compared text
+);
+
+CREATE UNLOGGED SEQUENCE meridian.recalls
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.removed_shards (
+    version integer NOT NULL,
+    openings bigint[] NOT NULL
+);
+
+CREATE UNLOGGED SEQUENCE meridian.replaced
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.revoked
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.schema (
+    single boolean DEFAULT true NOT NULL,
+    expanded integer DEFAULT 0 NOT NULL,
+    active integer DEFAULT 0 NOT NULL,
+    completed integer DEFAULT 0 NOT NULL,
+    freezes integer DEFAULT 0 NOT NULL,
+    tables json,
+    installed_at timestamp with time zone DEFAULT now() NOT NULL,
+    CONSTRAINT schema_single_check CHECK (single)
+);
+
+CREATE TABLE meridian.schema_step (
+    version integer NOT NULL,
+    step integer NOT NULL,
+    source text NOT NULL,
+    done boolean NOT NULL,
+    undo json NOT NULL,
+    begun_at timestamp with time zone DEFAULT now() NOT NULL
+);
+
+CREATE TABLE meridian.schema_version (
+    version integer NOT NULL,
+    digest text NOT NULL,
+    label text NOT NULL,
+    reverting boolean DEFAULT false NOT NULL,
+    begun_at timestamp with time zone DEFAULT now() NOT NULL
+);
+
+CREATE TABLE meridian.seen (
+    n bigint NOT NULL,
+    relation regclass NOT NULL,
+    state jsonb NOT NULL
+);
+
+CREATE UNLOGGED SEQUENCE meridian.seen_before
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.seen_catalog
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+ALTER TABLE meridian.seen ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME meridian.seen_n_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+CREATE TABLE meridian.signal (
+    mark jsonb NOT NULL,
+    news jsonb
+)
+WITH (vacuum_truncate='false');
+
+ALTER TABLE ONLY meridian.signal REPLICA IDENTITY FULL;
+
+CREATE TABLE meridian.stamp (
+    name text NOT NULL,
+    own text NOT NULL,
+    other text NOT NULL
+);
+
+CREATE TABLE meridian.stream (
+    name text NOT NULL,
+    document jsonb NOT NULL
+);
+
+CREATE UNLOGGED TABLE meridian.stuck_cascade (
+    place integer NOT NULL,
+    tenant text,
+    shown text NOT NULL,
+    whole text NOT NULL
+);
+
+CREATE TABLE meridian.taken (
+    generation bigint NOT NULL,
+    start_key bytea NOT NULL,
+    end_key bytea NOT NULL,
+    node text NOT NULL,
+    boot text NOT NULL,
+    mark_ms double precision NOT NULL,
+    opened_ms double precision NOT NULL
+);
+
+CREATE UNLOGGED TABLE meridian.tenant_change (
+    xid xid8 NOT NULL,
+    at_ms bigint NOT NULL,
+    relation oid NOT NULL,
+    tags text NOT NULL
+)
+WITH (vacuum_truncate='false');
+
+CREATE UNLOGGED TABLE meridian.tenant_change_count (
+    tenant text NOT NULL COLLATE pg_catalog."C",
+    other text NOT NULL COLLATE pg_catalog."C",
+    relation oid NOT NULL,
+    transactions bigint NOT NULL,
+    first_ms bigint NOT NULL,
+    last_ms bigint NOT NULL
+);
+
+CREATE TABLE meridian.tenant_setting (
+    name text NOT NULL
+);
+
+CREATE TABLE meridian.tombstone (
+    relation text NOT NULL COLLATE pg_catalog."C",
+    key jsonb NOT NULL
+);
+
+CREATE TABLE meridian.unrecorded (
+    completed integer NOT NULL
+);
+
+CREATE SEQUENCE meridian.versions
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.willing_until
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+ALTER TABLE ONLY meridian.agent
+    ADD CONSTRAINT agent_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.boot
+    ADD CONSTRAINT boot_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.child_table
+    ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.copy
+    ADD CONSTRAINT copy_pkey PRIMARY KEY (start_key);
+
+ALTER TABLE ONLY meridian.course
+    ADD CONSTRAINT course_pkey PRIMARY KEY (sequence);
+
+ALTER TABLE ONLY meridian.drawn
+    ADD CONSTRAINT drawn_pkey PRIMARY KEY (source);
+
+ALTER TABLE ONLY meridian.fence
+    ADD CONSTRAINT fence_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.filled_table
+    ADD CONSTRAINT filled_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.filter
+    ADD CONSTRAINT filter_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY meridian.hidden
+    ADD CONSTRAINT hidden_pkey PRIMARY KEY (relation, number);
+
+ALTER TABLE ONLY meridian.installation
+    ADD CONSTRAINT installation_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.listed_table
+    ADD CONSTRAINT listed_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.local_table
+    ADD CONSTRAINT local_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.lost_dropped
+    ADD CONSTRAINT lost_dropped_pkey PRIMARY KEY (n);
+
+ALTER TABLE ONLY meridian.lost
+    ADD CONSTRAINT lost_pkey PRIMARY KEY (shard, n);
+
+ALTER TABLE ONLY meridian.mark
+    ADD CONSTRAINT mark_pkey PRIMARY KEY (shard, term);
+
+ALTER TABLE ONLY meridian.migration
+    ADD CONSTRAINT migration_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.mixed_count
+    ADD CONSTRAINT mixed_count_pkey PRIMARY KEY (tenant, relation);
+
+ALTER TABLE ONLY meridian.mixed_since
+    ADD CONSTRAINT mixed_since_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.proof
+    ADD CONSTRAINT proof_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.removed_shards
+    ADD CONSTRAINT removed_shards_pkey PRIMARY KEY (version);
+
+ALTER TABLE ONLY meridian.schema
+    ADD CONSTRAINT schema_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.schema_step
+    ADD CONSTRAINT schema_step_pkey PRIMARY KEY (version, step);
+
+ALTER TABLE ONLY meridian.schema_version
+    ADD CONSTRAINT schema_version_pkey PRIMARY KEY (version);
+
+ALTER TABLE ONLY meridian.seen
+    ADD CONSTRAINT seen_pkey PRIMARY KEY (n);
+
+ALTER TABLE ONLY meridian.shard
+    ADD CONSTRAINT shard_gate_key UNIQUE (gate);
+
+ALTER TABLE ONLY meridian.shard
+    ADD CONSTRAINT shard_id_key UNIQUE (id);
+
+ALTER TABLE ONLY meridian.shard
+    ADD CONSTRAINT shard_pkey PRIMARY KEY (start_key);
+
+ALTER TABLE ONLY meridian.stamp
+    ADD CONSTRAINT stamp_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY meridian.stream
+    ADD CONSTRAINT stream_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY meridian.stuck_cascade
+    ADD CONSTRAINT stuck_cascade_pkey PRIMARY KEY (place);
+
+ALTER TABLE ONLY meridian.taken
+    ADD CONSTRAINT taken_pkey PRIMARY KEY (generation, start_key);
+
+ALTER TABLE ONLY meridian.tenant_change_count
+    ADD CONSTRAINT tenant_change_count_pkey PRIMARY KEY (tenant, other, relation);
+
+ALTER TABLE ONLY meridian.tenant_setting
+    ADD CONSTRAINT tenant_setting_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY meridian.tombstone
+    ADD CONSTRAINT tombstone_pkey PRIMARY KEY (relation, key);
+
+ALTER TABLE ONLY meridian.unrecorded
+    ADD CONSTRAINT unrecorded_pkey PRIMARY KEY (completed);
+
+CREATE INDEX copy_version ON meridian.copy USING btree (version);
+
+CREATE INDEX lost_saved ON meridian.lost USING btree (shard) WHERE (saved_at IS NOT NULL);
+
+CREATE INDEX shard_low_idx ON meridian.shard USING btree (low);
+
+CREATE INDEX shard_opening_idx ON meridian.shard USING btree (opening);
+
+CREATE INDEX shard_version_idx ON meridian.shard USING btree (version);
+
+CREATE TRIGGER after_hole BEFORE UPDATE ON meridian.mark FOR EACH ROW WHEN (((new.shard = ''::text) AND ((new.n <> (old.n + 1)) OR (new.prior_boot <> old.boot)))) EXECUTE FUNCTION meridian.after_hole();
+
+ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER after_hole;
+
+CREATE CONSTRAINT TRIGGER at_burial AFTER INSERT ON meridian.burial DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_burial();
+
+CREATE TRIGGER at_change BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'change'::text)) EXECUTE FUNCTION meridian.at_change();
+
+ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_change;
+
+CREATE CONSTRAINT TRIGGER at_commit AFTER INSERT ON meridian.tenant_change DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_global_commit();
+
+CREATE TRIGGER at_freeze BEFORE INSERT OR UPDATE ON meridian.mark FOR EACH ROW EXECUTE FUNCTION meridian.at_freeze();
+
+ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER at_freeze;
+
+CREATE TRIGGER at_handover BEFORE UPDATE ON meridian.mark FOR EACH ROW WHEN ((new.handover IS DISTINCT FROM old.handover)) EXECUTE FUNCTION meridian.at_handover();
+
+ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER at_handover;
+
+CREATE TRIGGER at_ids BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'ids'::text)) EXECUTE FUNCTION meridian.at_ids();
+
+ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_ids;
+
+CREATE TRIGGER at_signal BEFORE INSERT ON meridian.signal FOR EACH ROW EXECUTE FUNCTION meridian.at_signal();
+
+ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_signal;
+
+CREATE TRIGGER await_tables BEFORE UPDATE ON meridian.mark FOR EACH ROW WHEN (((old.barrier IS NOT NULL) AND (new.barrier IS DISTINCT FROM old.barrier))) EXECUTE FUNCTION meridian.await_tables();
+
+ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER await_tables;
+
+CREATE TRIGGER keep_barrier BEFORE UPDATE ON meridian.mark FOR EACH ROW WHEN (((old.term = ''::text) AND (old.barrier IS NOT NULL) AND (new.barrier IS DISTINCT FROM old.barrier))) EXECUTE FUNCTION meridian.keep_barrier();
+
+CREATE CONSTRAINT TRIGGER meridian_delete AFTER DELETE ON meridian.tombstone DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (meridian.admit_global((old.tableoid)::regclass)) EXECUTE FUNCTION meridian.at_global_commit();
+
+CREATE TRIGGER meridian_guard_delete BEFORE DELETE ON meridian.tombstone FOR EACH ROW WHEN (meridian.skips(NULL::text)) EXECUTE FUNCTION meridian.skip();
+
+ALTER TABLE meridian.tombstone ENABLE REPLICA TRIGGER meridian_guard_delete;
+
+CREATE TRIGGER meridian_guard_write BEFORE INSERT OR UPDATE ON meridian.tombstone FOR EACH ROW WHEN (meridian.skips(NULL::text)) EXECUTE FUNCTION meridian.skip();
+
+ALTER TABLE meridian.tombstone ENABLE REPLICA TRIGGER meridian_guard_write;
+
+CREATE TRIGGER meridian_truncate BEFORE TRUNCATE ON meridian.tombstone FOR EACH STATEMENT EXECUTE FUNCTION meridian.forbid('TRUNCATE', 'Use DELETE.');
+
+CREATE CONSTRAINT TRIGGER meridian_write AFTER INSERT OR UPDATE ON meridian.tombstone DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (meridian.admit_global((new.tableoid)::regclass)) EXECUTE FUNCTION meridian.at_global_commit();
+
+ALTER TABLE ONLY meridian.schema_step
+    ADD CONSTRAINT schema_step_version_fkey FOREIGN KEY (version) REFERENCES meridian.schema_version(version) ON DELETE CASCADE;
