@@ -27,7 +27,7 @@ const SCHEMA = `
   create table mixed (id serial primary key, t int); alter table mixed replica identity full;
   create table of_mixed (${TENANT}, p int references mixed);
   create table child (id serial primary key, p int not null references c);
-  create table jobs (id int);
+  create table tenants (t serial primary key, name text); create table jobs (id int);
   ${['a', 'b', 'c', 'watched', 'guarded', 'queued', 'twice', 'of_mixed'].map((name) => `alter table ${name} replica identity using index ${name}_t_id_key`).join(';')};
   insert into g select i, 1 + i % 3, 1 + i * i % 3, 7 - i from generate_series(1, 6) i;
   insert into a select i, 1 + i % 3, 1 + i / 2 % 3, 7 - i from generate_series(1, 6) i;
@@ -54,7 +54,7 @@ const CODE = `
 const TABLES = tablesFile.parse({
   keyspace: 'shop',
   column: 't',
-  tables: [...'a b c watched guarded queued twice mixed of_mixed'.split(' '), { name: 'child', via: 'p' }],
+  tables: [...'a b c watched guarded queued twice mixed of_mixed tenants'.split(' '), { name: 'child', via: 'p' }],
   global: ['g'],
   local: ['jobs'],
 })
@@ -115,9 +115,14 @@ const CASES = String.raw`
   select * from c where id = 5 and t = 1 => pinned 1
   insert into a (t, x) values (1, 1), (2, 1) => insert 1 2
   insert into a values (7, 3) => insert 3
-  insert into a (t, x) values (1, 1), (default, 1) => insert
-  insert into a (id, x) values (1, 1) => insert
-  insert into a (x, p, t) select g.*, 1, 2 from (select 1, 2) g => insert
+  insert into a (t, x) values (1, 1), (default, 1) => open
+  insert into a (id, x) values (1, 1) => open
+  insert into tenants (name) values ('new') returning t => insert
+  insert into tenants values (default, 'new') => insert
+  insert into tenants default values => insert
+  insert into tenants select * from unnest('{1}'::int[]) => open
+  insert into child default values => open
+  insert into a (x, p, t) select g.*, 1, 2 from (select 1, 2) g => open
   insert into b (p) values (4) => insert a.id=4
   insert into a (t, x) select 1, x from c => open
   insert into a (t, x) select t, x from c where t = 1 => pinned 1
@@ -127,7 +132,7 @@ const CASES = String.raw`
   insert into a (t) values (1) on conflict do nothing => pinned 1
   insert into c (t, name) values (1, 'n') on conflict do nothing => open
   merge into a using g on a.t = 1 when matched then delete => open
-  copy a from stdin => insert
+  copy a from stdin => open
   copy a to stdout => open
   copy (select * from a where t = 1) to stdout => pinned 1
   declare k cursor for table a => open

@@ -6,6 +6,8 @@ export interface Use {
   readonly table: Table
   /** For the target of an INSERT: `plain` without ON CONFLICT. `blind` if its rows may conflict with those of any tenant. */
   readonly insert?: 'plain' | 'upsert' | 'blind'
+  /** The inserted rows are of new tenants, or of none. */
+  readonly isSignUp?: boolean
 }
 
 export interface Column {

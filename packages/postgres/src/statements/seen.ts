@@ -24,6 +24,7 @@ export function shownText(shape: string): string {
     .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
     .replaceAll(/[\s\p{C}]+/gu, ' ')
     .replaceAll(/\?(?:::\w+)?(?: ?, ?\?(?:::\w+)?)+/g, '?')
+    .replaceAll(' )', ')')
     .replaceAll(/"([a-z_][a-z\d_]*)"/g, '$1')
     .replaceAll(/\b(select) (?:(?! from )[^()]){60,}? (from) /gi, '$1 ... $2 ')
     .trim()

@@ -110,9 +110,7 @@ export function namedBy({ verdict, literals }: Analysis, parameters: readonly Bo
             : [literal]
       for (const value of values) {
         if (value === null && !isInserted) continue
-        // The fence checks new rows in any case.
-        if (typeof value !== 'string' || !isValue(type, value))
-          return verdict.reach === 'insert' ? { tenants: [], lookUps: [] } : undefined
+        if (typeof value !== 'string' || !isValue(type, value)) return undefined
         if (key === undefined) tenants.add(value)
         else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)
       }

@@ -16,7 +16,7 @@ await loadModule()
  * - `none`: it uses no tenant table.
  * - `pinned`: its answer and effect would be the same without the rows of all tenants but those that its values name.
  * - `keyed`: the same, but some values are keys of rows, whose tenants must be looked up.
- * - `insert`: it only adds rows, which the fence checks. It has pins if all of them name their tenant or their parent.
+ * - `insert`: it only adds rows, which the fence checks. It has no pins if their tenants are new.
  * - `open`: anything else, and whatever is in doubt.
  */
 export type Reach = 'none' | 'pinned' | 'keyed' | 'insert' | 'open'
@@ -69,6 +69,7 @@ export function doubtOf(catalog: Catalog): string | undefined {
 function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
   if (insert === 'blind') return `may conflict with a row of any tenant in ${label}`
   const column = columns.has(tenant ?? '') ? tenant : 'its parent'
+  if (insert !== undefined) return `adds rows to ${label} without a plain value for ${column}`
   return `does not confine ${label} to a tenant, by ${column} or by a key`
 }
 
@@ -92,8 +93,8 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   const byUse = pinsOf(walk.equalities)
   const loose = uses.filter((use) => !byUse.has(use))
   const onlyAdds = uses.every(({ insert }) => insert === 'plain')
-  const cause = loose.find(({ insert }) => insert !== 'plain') ?? loose[0]
-  const why = doubt ?? (cause === undefined || onlyAdds ? undefined : whyLoose(cause))
+  const [cause] = uses.every(({ isSignUp }) => isSignUp) ? [] : loose
+  const why = doubt ?? (cause && whyLoose(cause))
   const pins = why === undefined && loose.length === 0 ? [...new Set(byUse.values())] : []
   const confined = onlyAdds ? 'insert' : pins.some(({ key }) => key) ? 'keyed' : 'pinned'
   const reach = why === undefined ? (uses.length === 0 ? 'none' : confined) : 'open'

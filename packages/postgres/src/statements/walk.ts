@@ -175,22 +175,29 @@ export class Walk {
     const names = rest.cols
       ? targetsOf(rest.cols).map(({ name, indirection }) => (indirection ? undefined : name))
       : [...table.columns.keys()]
-    const use: Use = { table, insert: conflictsOf(statement, table, names) }
-    this.#effects.access(table, 'insert')
-    if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
-    this.#item(use, relation)
-    // After ON CONFLICT DO UPDATE, RETURNING shows other values than those that were given.
-    this.#any(rest, { ...start, items: [unknownItem(undefined)] })
-
     const select = selectOf(selectStmt)
     const rows = select?.valuesLists?.map((row) => ('List' in row ? (row.List.items ?? []) : [])) ?? [
       targetsOf(select?.targetList).map(({ val }) => val),
     ]
     // `t.*` stands for any number of values.
-    if (rest.override === 'OVERRIDING_USER_VALUE' || rows.some((row) => row.some(isStar))) return
-    for (const [at, name] of names.entries()) {
-      const items = rows.map((row) => row[at]).filter((each) => each !== undefined)
-      if (name === undefined || items.length !== rows.length) continue
+    const isAligned = rest.override !== 'OVERRIDING_USER_VALUE' && !rows.some((row) => row.some(isStar))
+    const valuesOf = (name: string): (Node | undefined)[] =>
+      rows.map((row) => (isAligned ? row[names.indexOf(name)] : undefined))
+    const isLeftOut = (name: string): boolean =>
+      select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
+    const insert = conflictsOf(statement, table, isLeftOut)
+    const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
+    const isSignUp = tenant !== undefined && (tenant.isDrawn || !tenant.notNull) && isLeftOut(tenant.name)
+    const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
+    this.#effects.access(table, 'insert')
+    if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
+    this.#item(use, relation)
+    // After ON CONFLICT DO UPDATE, RETURNING shows other values than those that were given.
+    this.#any(rest, { ...start, items: [unknownItem(undefined)] })
+    // The first that names a tenant counts, and NULL names none.
+    for (const { name } of table.stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull))) {
+      const items = valuesOf(name)
+      if (!items.every((each) => each !== undefined)) continue
       this.#equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, this.#scopes.get(select) ?? start)
     }
   }
@@ -325,11 +332,10 @@ function isStar(node: Node | undefined): boolean {
   return path?.some((each) => 'A_Star' in each) === true
 }
 
-/** @param given the columns that get a value */
 function conflictsOf(
   { onConflictClause }: InsertStmt,
   table: Table,
-  given: readonly (string | undefined)[],
+  isLeftOut: (column: string) => boolean,
 ): NonNullable<Use['insert']> {
   if (onConflictClause === undefined) return 'plain'
   const { conname, indexElems } = onConflictClause.infer ?? {}
@@ -337,9 +343,7 @@ function conflictsOf(
   const named = table.stored.uniques.filter(({ name }) => conname === undefined || name === conname)
   const arbiters = inferred ? [inferred] : named.map(({ columns }) => columns)
   const separates = (name: string): boolean =>
-    name === table.tenant ||
-    table.parents.has(name) ||
-    (table.columns.get(name)?.isDrawn === true && !given.includes(name))
+    name === table.tenant || table.parents.has(name) || (table.columns.get(name)?.isDrawn === true && isLeftOut(name))
   const isKnown = conname === undefined || named.length > 0
   return isKnown && arbiters.every((columns) => columns.some(separates)) ? 'upsert' : 'blind'
 }
