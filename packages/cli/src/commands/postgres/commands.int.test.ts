@@ -18,7 +18,10 @@ import { addPostgresCommands } from './commands.ts'
 let server: PostgresServer
 let folder: TempDir
 beforeAll(async () => {
-  ;[server, folder] = await Promise.all([startPostgres(), tempDir()])
+  ;[server, folder] = await Promise.all([
+    startPostgres({ settings: { shared_preload_libraries: 'pg_stat_statements' } }),
+    tempDir(),
+  ])
 })
 afterAll(() => Promise.all([server, folder].map((each) => each[Symbol.asyncDispose]())))
 
@@ -151,4 +154,78 @@ it('shows no password, and says where one belongs', async () => {
     expect(stderr).toContain('?password_file=')
     expect(stdout + stderr).not.toContain('s3cret')
   }
+})
+
+it('inspect ranks the statements that would break, and says what it cannot see', async () => {
+  const database = await server.createDatabase(
+    'traffic',
+    `create table teams (id serial primary key);
+     create table checks (id serial primary key, team_id int not null references teams deferrable initially deferred, name text);
+     create table flips (id serial primary key, check_id int not null references checks, processed timestamptz)`,
+  )
+  const [admin, app] = [await database.session('postgres'), await database.session()]
+  const out = ['--out', join(folder.path, 'traffic.yaml'), '--force']
+  const inspect = (...more: string[]) => postgres('inspect', database.url(), '--tenant', 'teams', ...more)
+
+  const without = await inspect()
+  expect(without.stdout).not.toContain('unknown')
+  const [, remedy = ''] = /It is unknown which statements would break: .* run "(.*?)"/.exec(without.stderr) ?? []
+  await admin.query(remedy)
+  await app.query('select 1')
+  expect((await inspect(...out)).stdout).toContain('of other roles. Grant it pg_read_all_stats')
+  await admin.query('grant pg_read_all_stats to meridian; select pg_stat_statements_reset()')
+  expect((await inspect(...out)).stdout).toContain('has no statement on a tenant table')
+
+  await app.query(
+    `begin; savepoint s; insert into teams default values; insert into checks (team_id) values (1); commit`,
+  )
+  await app.query('select * from flips f join checks c on c.id = f.check_id where c.team_id = $1', [1])
+  await app.query('select * from flips where processed is null limit 1 for update skip locked')
+  await app.query(`update checks set team_id = 1, name = 'secret' where id = 1 /* secret */`)
+  await app.query(`delete from flips where processed < now() - interval '1 day'`)
+  for (const [calls, query] of [
+    [5, 'select count(*) from flips'],
+    [4, `select id from checks where name in ('secret', 'b')`],
+    [2, 'select max(id) from teams'],
+  ] as const)
+    for (let call = 0; call < calls; call += 1) await app.query(query)
+
+  const { exit, stdout } = await inspect(...out)
+  expect([
+    exit,
+    ...stdout
+      .replace(/since [\d-]+/, 'since then')
+      .trimEnd()
+      .split('\n'),
+  ]).toEqual([
+    0,
+    'Of 17 calls on tenant tables since then, if their sessions name no tenant:',
+    'Refused after the first move: 2 statements',
+    '       1  delete from flips where processed < now() - interval ?',
+    '          if its rows have two owners: it does not confine flips to a tenant, by its parent or by a key',
+    '       1  select * from flips where processed is null limit ? for update skip locked',
+    '          it locks rows, and does not confine flips to a tenant, by its parent or by a key',
+    'Refused after a restriction, and waiting while a region is down: 4 statements (1 more with --all)',
+    '       5  select count(*) from flips',
+    '          it does not confine flips to a tenant, by its parent or by a key',
+    '       4  select id from checks where name in (?)',
+    '          it does not confine checks to a tenant, by team_id or by a key',
+    '       2  select max(id) from teams',
+    '          it does not confine teams to a tenant, by id or by a key',
+    'Refused for a restricted tenant, outside its regions: 1 statement',
+    '       1  update checks set team_id = ?, name = ? where id = ?',
+    '          it names its tenant only by checks.id',
+    'REVIEW: refused if the new tenant has another owner: 1 statement',
+    '       1  update checks set team_id = ?, name = ? where id = ?',
+    'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
+  ])
+  expect((await inspect(...out, '--all')).stdout.match(/delete from flips/g)).toHaveLength(2)
+  const json = (await inspect('--json')).stdout
+  expect(json).not.toContain('secret')
+  expect(JSON.parse(json).statements).toMatchObject({
+    unknown: [],
+    refusedAfterMove: [{ need: 'rows-of-one-owner' }, { need: 'one-owner' }],
+    refusedAfterRestriction: { length: 5 },
+    waitingInOutage: [{ text: 'select count(*) from flips', calls: 5 }, {}, {}, {}],
+  })
 })

@@ -53,13 +53,15 @@ function addAdoptCommands(postgres: Command): void {
     .summary('Write the tables file from the catalog.')
     .description(
       'Gives every table a kind, with the reason in a comment. Without --tenant, it lists what the tenant could be. It only ' +
-        'reads the catalog. Exits with 6 if a table cannot fit.',
+        'reads. From pg_stat_statements, it ranks the statements that a move, a restriction or an outage would break. ' +
+        'Exits with 6 if a table cannot fit.',
     )
     .argument('<database>', 'postgres://USER@HOST:PORT/DATABASE')
     .option('--tenant <name>', 'the table that has a row for each tenant, or the tenant column')
     .option('--keyspace <name>', 'default: after the database', keyspaceName)
     .option('--out <file>', 'write it there instead of printing it')
     .option('--force', 'replace that file')
+    .option('--all', 'print every such statement, also if that takes more than a screen')
     .addOption(statementTimeout())
     .action(async (url: string, options: InspectOptions, self: Command) =>
       (await import('./inspect.ts')).runInspect(contextOf(self), url, options),

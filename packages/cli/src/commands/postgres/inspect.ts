@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { inspect, proposeTenants, tablesFileText } from '@meridian/postgres/adopt'
 import { formatTable } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
+import { forecast } from '@meridian/postgres/statements'
 import { EXIT_CODES } from '@meridian/protocol'
 import { codeOf, counted, MeridianError } from '@meridian/topology'
 import { shellWord } from '../../program/advice.ts'
@@ -9,12 +10,15 @@ import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
+import { WIDTH_MAX } from './finding-lines.ts'
+import { forecastLines } from './forecast-lines.ts'
 
 export interface InspectOptions extends DatabaseOptions {
   readonly tenant?: string
   readonly keyspace?: string
   readonly out?: string
   readonly force?: boolean
+  readonly all?: boolean
 }
 
 export async function runInspect(context: CommandContext, url: string, options: InspectOptions): Promise<void> {
@@ -26,12 +30,24 @@ export async function runInspect(context: CommandContext, url: string, options: 
     if (tenant === undefined) return showCandidates(context, db, out)
     const found = await inspect(db, tenant, keyspace)
     const text = tablesFileText(found)
+    const ofKind = (wanted: string) => found.tables.filter(({ kind }) => kind === wanted)
+    const statements = await forecast(db, {
+      tables: ofKind('tenant').map((table) => ({ ...table, column: table.column ?? found.column })),
+      global: ofKind('global'),
+      shared: ofKind('shared'),
+    })
+    const report = forecastLines(
+      statements,
+      options.all === true ? undefined : Math.min(terminal.layout.width, WIDTH_MAX),
+    )
     if (out !== undefined) await save(out, text, options.force === true)
     const unfit = found.tables.filter(({ problem }) => problem !== undefined)
     terminal.show(
-      () => ({ ok: unfit.length === 0, ...found, text }),
-      () => (out === undefined ? text.trimEnd().split('\n') : []),
+      () => ({ ok: unfit.length === 0, ...found, text, statements }),
+      () => (out === undefined ? text.trimEnd().split('\n') : report),
     )
+    // Standard output is the file.
+    if (out === undefined) for (const line of report) terminal.note(line)
     const kinds = [...Map.groupBy(found.tables, ({ kind }) => kind)].map(([kind, { length }]) => `${length} ${kind}`)
     const doubts = found.tables.filter(({ doubt }) => doubt !== undefined).length
     const marked = doubts === 0 ? '' : ` ${doubts} marked REVIEW.`

@@ -1,0 +1,49 @@
+import type { Forecast, RankedStatement } from '@meridian/postgres/statements'
+import { counted } from '@meridian/topology'
+import { printable } from '../../print/printable.ts'
+
+/** Of each list, so that all fit a screen. */
+const SHOWN_MAX = 3
+const INDENT = 10
+
+/** Its end has the conditions. */
+function fitted(text: string, width: number): string {
+  if (text.length <= width) return text
+  const head = Math.floor(width / 3)
+  return `${text.slice(0, head)} ... ${text.slice(head + 5 - width)}`.toWellFormed()
+}
+
+/** @param width of the screen; undefined shows all statements, whole */
+export function forecastLines(forecast: Forecast, width: number | undefined): string[] {
+  const { unknown, calls, since, refusedAfterMove, refusedAfterRestriction, waitingInOutage, review } = forecast
+  const gaps = unknown.map((text) => `It is unknown which statements would break: ${text}.`)
+  if (calls === 0) return gaps.map(printable)
+  const isKeyed = ({ need }: RankedStatement): boolean => need === 'row-in-copy'
+  const sections = [
+    ['Refused after the first move', refusedAfterMove],
+    ['Refused after a restriction, and waiting while a region is down', waitingInOutage],
+    ['Refused for a restricted tenant, outside its regions', refusedAfterRestriction.filter(isKeyed)],
+    ['REVIEW: refused if the new tenant has another owner', review],
+  ] as const
+  const fit = (text: string): string => (width === undefined ? text : fitted(text, Math.max(width - INDENT, 40)))
+  const lines = sections.flatMap(([title, statements]) => {
+    if (statements.length === 0) return title.startsWith('REVIEW') ? [] : [`${title}: none seen`]
+    const shown = width === undefined ? statements : statements.slice(0, SHOWN_MAX)
+    const more = statements.length - shown.length
+    return [
+      `${title}: ${counted(statements.length, 'statement')}${more > 0 ? ` (${more} more with --all)` : ''}`,
+      ...shown.flatMap((each) => {
+        const when =
+          statements === refusedAfterMove && each.need === 'rows-of-one-owner' ? 'if its rows have two owners: ' : ''
+        const why = statements === review ? [] : [' '.repeat(INDENT) + fit(`${when}it ${each.why}`)]
+        return [`${String(each.calls).padStart(INDENT - 2)}  ${fit(each.text)}`, ...why]
+      }),
+    ]
+  })
+  return [
+    `Of ${counted(calls, 'call')} on tenant tables since ${since?.slice(0, 10)}, if their sessions name no tenant:`,
+    ...lines,
+    'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
+    ...gaps,
+  ].map(printable)
+}
