@@ -3,6 +3,7 @@ import type { Call, HandlersOf } from '@meridian/rpc'
 import { countsOf, USAGE_KEPT_MS, usageOf } from '@meridian/tax'
 import { getOrInsert, invalidField, keyOfTenant, MeridianError } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
+import { RegionStatements } from '../statements/region-statements.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import { RegionUsage } from './region-usage.ts'
 
@@ -14,6 +15,7 @@ export const wallMsOf = ({ wallUs }: Pick<ServerParts, 'wallUs'>): number => Num
 /** @param startedMs by the wall clock */
 export function usageHandlers(parts: () => ServerParts, startedMs: number): HandlersOf<typeof UsageServiceDefinition> {
   const keyspaces = new Map<string, RegionUsage>()
+  const statements = new Map<string, RegionStatements>()
   const fresh = (): RegionUsage => new RegionUsage(parts().region, startedMs)
   return {
     reportUsage: (request, call) =>
@@ -21,10 +23,16 @@ export function usageHandlers(parts: () => ServerParts, startedMs: number): Hand
         const server = parts()
         checkReport(server, request, call)
         getOrInsert(keyspaces, request.keyspace, fresh).take(request, wallMsOf(server))
+        getOrInsert(statements, request.keyspace, () => new RegionStatements()).take(request, wallMsOf(server))
         return {}
       }),
     readUsage: (request) =>
-      Promise.try(() => (keyspaces.get(request.keyspace) ?? fresh()).read(request, wallMsOf(parts()))),
+      Promise.try(() => {
+        const { keyspace, withStatements } = request
+        const nowMs = wallMsOf(parts())
+        const usage = (keyspaces.get(keyspace) ?? fresh()).read(request, nowMs)
+        return withStatements === true ? { ...usage, statements: statements.get(keyspace)?.read(nowMs) } : usage
+      }),
   }
 }
 

@@ -21,6 +21,8 @@ import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
+import type { StatementParts } from '../statements/broken-statements.ts'
 import { askOwners } from './ask-owners.ts'
 import type { AskParts } from './ask-owners.ts'
 import { encodeGoals, readGoals } from './goals.ts'
@@ -44,7 +46,7 @@ interface PlaceOptions extends Pick<JobStep, 'guards' | 'operations'> {
 }
 
 type CheckParts = GoalParts & AskParts & Pick<ServerParts, 'bounds' | 'globalStore'>
-type PreviewParts = GoalParts & CountParts & Pick<ServerParts, 'copies'>
+type PreviewParts = GoalParts & CountParts & StatementParts & Pick<ServerParts, 'copies'>
 type BeginParts = Pick<ServerParts, 'globalStore' | 'globalView' | 'jobs'>
 
 /** Orders that have passed all checks. */
@@ -52,6 +54,7 @@ interface Checked extends TenantKeyspace {
   readonly goals: readonly Goal[]
   /** The goals that are not met yet. */
   readonly changing: readonly Goal[]
+  readonly outcome: Outcome
   /** The goals, as the job stores them. */
   readonly input: ReturnType<typeof encodeGoals>
   /** The running jobs that are known to have none of these tenants. */
@@ -77,18 +80,31 @@ export async function placeTenants(
   const digest = hash('sha256', JSON.stringify([keyspace, orders])).slice(0, 16)
   const known = asked && server.globalView.jobs.get(asked.operation)
   if (known?.order['digest'] === digest)
-    return { operation: toWireJob(known), changed: 0, changes: [], obstacles: [], warnings: [], mixedWrites: [] }
+    return {
+      operation: toWireJob(known),
+      changed: 0,
+      changes: [],
+      obstacles: [],
+      warnings: [],
+      mixedWrites: [],
+      brokenStatements: [],
+    }
   if (known !== undefined)
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
 
   const checked = await check(server, { keyspace, type }, tenants, isHome, call)
   const { obstacles, ...answer } = await preview(server, checked, { isHome, validateOnly }, call.signal)
   const { goals } = checked
-  if (asked === undefined || goals.length === 0)
-    return { ...answer, operation: undefined, obstacles: obstacles.map(({ text }) => text) }
+  const { brokenStatements: broken } = answer
+  const refusal = broken.length === 0 || request.force === true ? undefined : refusalOf(broken)
+  if (asked === undefined || goals.length === 0) {
+    const texts = [...(refusal ? [refusal.summary] : []), ...obstacles.map(({ text }) => text)]
+    return { ...answer, operation: undefined, obstacles: texts }
+  }
 
   const blocking = obstacles.find(({ blocks }) => blocks)
   if (blocking !== undefined) throw new MeridianError('RANGE_BUSY', blocking.text)
+  if (refusal !== undefined) throw refusal.error
   const purge = String(tenants.some(({ residency }) => residency.length > 0 && !sameList(residency, ['none'])))
   const subject = isHome ? `place the home of ${keyspace} in ${goals[0]?.to.owner}` : subjectOf(keyspace, goals)
   const wanted = { ...asked, kind: PLACE_TENANTS, order: { keyspace, digest, purge }, subject }
@@ -114,7 +130,7 @@ async function check(
   for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
   const outcome = outcomeOf(globalView.ranges.list(keyspace), changing, rangeOf)
   await checkHomeCopies(server, rangeOf(EMPTY_KEY), outcome, signal)
-  return { keyspace, type, goals, changing, input: encodeGoals(type, goals), otherJobs }
+  return { keyspace, type, goals, changing, outcome, input: encodeGoals(type, goals), otherJobs }
 }
 
 /** What would change, what is against it now, and which transactions would be refused afterwards. */
@@ -128,12 +144,14 @@ async function preview(
   const rangeOf = ({ key }: Goal) => server.ownership.lookupLocal(keyspace, key)
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
-  const [empty, mixed] = await Promise.all([
+  const [empty, mixed, statements] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakageOf(server, checked, changing, signal),
+    brokenBy(server, keyspace, checked.outcome, signal),
   ])
   const changes = described(changing)
-  return { ...changes, ...mixed, obstacles, warnings: [...changes.warnings, ...empty, ...mixed.warnings] }
+  const warnings = [...changes.warnings, ...empty, ...mixed.warnings, ...statements.warnings]
+  return { ...changes, ...mixed, ...statements, obstacles, warnings }
 }
 
 /** Commits the job. @throws MeridianError RANGE_BUSY if a job that has begun since the check has one of its tenants */

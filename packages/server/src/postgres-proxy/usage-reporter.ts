@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { Clock } from '@meridian/loop'
+import type { SeenStatements } from '@meridian/postgres/statements'
 import type { ProxyMeter, ServedKeyspace } from '@meridian/postgres-proxy'
 import type { ReportUsageRequest, UsageRow } from '@meridian/protocol'
 import { countsOf, USAGE_EVERY_MS, UsageTable } from '@meridian/tax'
@@ -34,6 +35,8 @@ export interface ReporterOptions {
   readonly servers: readonly string[]
   readonly send: (server: string, report: ReportUsageRequest) => Promise<unknown>
   readonly onRows: (rows: readonly UsageRow[]) => void
+  /** Undefined while there are none to ask. */
+  readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
   readonly clock: Clock
 }
 
@@ -47,11 +50,12 @@ export class UsageReporter implements ProxyMeter {
   #table = new UsageTable()
   #sequence = 0
   #fromMs: number
+  readonly #startedMs: number
 
   constructor(options: ReporterOptions) {
     this.region = options.region
     this.#options = options
-    this.#fromMs = options.clock.nowMs()
+    this.#fromMs = this.#startedMs = options.clock.nowMs()
     this.#backlogs = new Map(
       options.servers.map((to) => [to, { reports: [], sending: undefined, failure: undefined, takenMs: this.#fromMs }]),
     )
@@ -102,8 +106,15 @@ export class UsageReporter implements ProxyMeter {
       const { sequence, fromMs, toMs, rows } = report
       const nowMs = clock.nowMs()
       const times = { fromAgoMs: nowMs - fromMs, toAgoMs: nowMs - toMs }
+      const seen = this.#options.statements?.()
+      // The last report of a backlog tells them all.
+      const statements = seen && {
+        statements: reports.length > 1 ? [] : seen.list(),
+        countedMs: nowMs - this.#startedMs,
+      }
+      const counts = { rows, proxies, statements }
       try {
-        await send(server, { keyspace: keyspace.name, proxy, run: this.#run, sequence, ...times, rows, proxies })
+        await send(server, { keyspace: keyspace.name, proxy, run: this.#run, sequence, ...times, ...counts })
         backlog.takenMs = nowMs
       } catch (error) {
         backlog.failure = error

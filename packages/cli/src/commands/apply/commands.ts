@@ -20,7 +20,7 @@ import type { CommandContext } from '../../program/program.ts'
 import { requester } from '../../change/requester.ts'
 import { untilDone } from '../ops/wait.ts'
 import { callOptions } from '../../change/range-results.ts'
-import { orderedList, sendOrders } from '../tenant/place.ts'
+import { FORCE, orderedList, sendOrders } from '../tenant/place.ts'
 
 const SETTLE_MS_MAX = 60_000
 const AGAIN_AFTER_MS = 500
@@ -34,6 +34,7 @@ interface Options {
   readonly revoke?: boolean
   readonly prune?: boolean
   readonly yes?: boolean
+  readonly force?: boolean
 }
 
 export function addApply(program: Command): void {
@@ -48,6 +49,7 @@ export function addApply(program: Command): void {
     .option('--fail-back', 'also move back ranges that a takeover or an evacuation moved')
     .option('--revoke', 'also take from those in the file the roles that it does not list')
     .option('--prune', 'also delete the keyspaces, roles and grants that the file does not name')
+    .option('--force', FORCE)
     .option('--yes', 'do not ask before keyspaces are deleted')
     .action((options: Options, self: Command) => run(contextOf(self), options, false))
   withExamples(apply, 'meridian apply -f cluster.yaml --dry-run')
@@ -114,7 +116,7 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
       kind: change.kind,
       keyspace: change.keyspace,
       text: says,
-      take: () => carryOut(context, client, newOperation(), change),
+      take: () => carryOut(context, client, newOperation(), change, options.force),
     })),
     ...deleted.map((keyspace) => ({
       kind: 'delete-keyspace',
@@ -232,6 +234,7 @@ async function carryOut(
   { calls, control, operations }: MeridianClient,
   id: OperationId,
   change: Change,
+  force: boolean | undefined,
 ): Promise<unknown> {
   const { keyspace } = change
   const call = callOptions(context)
@@ -283,7 +286,7 @@ async function carryOut(
         residency: [residency].flat(),
         line: 0,
       }))
-      const { operation } = await sendOrders(context, { calls }, keyspace, orders, id)
+      const { operation } = await sendOrders(context, { calls }, keyspace, { tenants: orders, force }, id)
       return operation && untilDone(context, operations, id)
     }
     case 'transfer': {

@@ -60,8 +60,8 @@ async function show(context: CommandContext, keyspace: KeyspaceName): Promise<vo
 }
 
 function move(context: CommandContext, keyspace: KeyspaceName, options: MoveOptions): Promise<void> {
-  const { to } = options
-  const order = { keyspace, to, reason: context.options.reason, requester: requester() }
+  const { to, force } = options
+  const order = { keyspace, to, force, reason: context.options.reason, requester: requester() }
   return runPlacement(context, options, {
     send: ({ calls }, id) =>
       persistently(context, () =>

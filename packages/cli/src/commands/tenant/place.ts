@@ -2,7 +2,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { MeridianClient } from '@meridian/client'
 import { EXIT_CODES, TenantServiceDefinition } from '@meridian/protocol'
-import type { PlaceTenantsResponse, TenantOrder } from '@meridian/protocol'
+import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantOrder } from '@meridian/protocol'
 import { counted, formatMs, MeridianError, operationId, regionId, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { KeyspaceName, OperationId, RegionId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
@@ -27,12 +27,15 @@ import type { TenantPath } from './tenant-path.ts'
 export interface PlaceOptions extends MutationOptions {
   readonly standbys?: readonly RegionId[]
   readonly dryRun?: boolean
+  readonly force?: boolean
   readonly wait: boolean
 }
 
 export const AS_A_JOB =
   'The servers go on if you interrupt the command; meridian ops abort stops them. Exits with 4 unless all is done, and a dry run ' +
   `with ${EXIT_CODES.findings} if something prevents it.`
+
+export const FORCE = 'place tenants although statements that the proxies have seen would be refused afterwards'
 
 const placing = (command: Command): Command =>
   asJob(
@@ -46,6 +49,7 @@ const placing = (command: Command): Command =>
 export const asJob = (command: Command): Command =>
   command
     .option('--dry-run', 'only check, and show what would change')
+    .option('--force', FORCE)
     .option('--no-wait', 'return as soon as the job has begun')
     .addOption(operationOption())
 
@@ -128,7 +132,7 @@ export function sendOrders(
   context: CommandContext,
   { calls }: Pick<MeridianClient, 'calls'>,
   keyspace: KeyspaceName,
-  tenants: TenantOrder[],
+  { tenants, force }: Pick<PlaceTenantsRequest, 'tenants' | 'force'>,
   id?: OperationId,
 ): Promise<PlaceTenantsResponse> {
   const request = {
@@ -136,6 +140,7 @@ export function sendOrders(
     validateOnly: id === undefined,
     keyspace,
     tenants,
+    force,
     reason: context.options.reason,
     requester: requester(),
   }
@@ -150,7 +155,7 @@ function place(
 ): Promise<void> {
   const all = counted(orders.length, 'tenant')
   return runPlacement(context, options, {
-    send: (client, id) => sendOrders(context, client, keyspace, orders, id),
+    send: (client, id) => sendOrders(context, client, keyspace, { tenants: orders, force: options.force }, id),
     changes: (plan) => changeLines(plan, options.dryRun ?? false, context.terminal.layout),
     verdict: (changed) =>
       changed === 0 ? `nothing to do: ${all} in place already` : `${changed} of ${all} would change`,

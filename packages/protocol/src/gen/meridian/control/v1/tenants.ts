@@ -94,6 +94,8 @@ export interface PlaceTenantsRequest {
   reason: string;
   /** Who asks. It counts only in a cluster without TLS. */
   requester: string;
+  /** Go on although statements that the proxies have seen would be refused afterwards. */
+  force?: boolean | undefined;
 }
 
 export interface TenantOrder {
@@ -125,7 +127,26 @@ export interface PlaceTenantsResponse {
   /** Transactions that would be refused afterwards, because their tenant parts from the home or from another tenant. The 1,000 highest counts. */
   mixedWrites: MixedWrites[];
   /** Since when the home has counted them. Absent: it did not tell, or no tenant parts from it. */
-  countedSinceWallMs?: number | undefined;
+  countedSinceWallMs?:
+    | number
+    | undefined;
+  /** Statements that would be refused afterwards, the 1,000 most frequent. With any, the job begins only with `force`. */
+  brokenStatements: BrokenStatement[];
+}
+
+/** A statement that proxies have seen in sessions without a tenant, within the last eight days. */
+export interface BrokenStatement {
+  /** Without literals and comments. */
+  text: string;
+  /** Of the proxies. */
+  region: string;
+  /** It continues "This statement". */
+  why: string;
+  /** When it would be refused, and why. */
+  effect: string;
+  /** At least so many: proxies may count only a sample. */
+  calls: number;
+  lastWallMs: number;
 }
 
 /** Committed transactions that wrote both a tenant and global rows of a table. */
@@ -191,6 +212,8 @@ export interface MoveHomeRequest {
   reason: string;
   /** Who asks. It counts only in a cluster without TLS. */
   requester: string;
+  /** Go on although statements that the proxies have seen would be refused afterwards. */
+  force?: boolean | undefined;
 }
 
 /** As PlaceTenantsResponse. */
@@ -202,6 +225,7 @@ export interface MoveHomeResponse {
   warnings: string[];
   mixedWrites: MixedWrites[];
   countedSinceWallMs?: number | undefined;
+  brokenStatements: BrokenStatement[];
 }
 
 export interface DescribeTablesRequest {
@@ -916,7 +940,7 @@ export const GetTenantResponse: MessageFns<GetTenantResponse> = {
 };
 
 function createBasePlaceTenantsRequest(): PlaceTenantsRequest {
-  return { operation: "", keyspace: "", tenants: [], validateOnly: false, reason: "", requester: "" };
+  return { operation: "", keyspace: "", tenants: [], validateOnly: false, reason: "", requester: "", force: undefined };
 }
 
 export const PlaceTenantsRequest: MessageFns<PlaceTenantsRequest> = {
@@ -938,6 +962,9 @@ export const PlaceTenantsRequest: MessageFns<PlaceTenantsRequest> = {
     }
     if (message.requester !== "") {
       writer.uint32(50).string(message.requester);
+    }
+    if (message.force !== undefined) {
+      writer.uint32(56).bool(message.force);
     }
     return writer;
   },
@@ -1001,6 +1028,14 @@ export const PlaceTenantsRequest: MessageFns<PlaceTenantsRequest> = {
             }
 
             message.requester = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.force = reader.bool();
             continue;
           }
         }
@@ -1126,6 +1161,7 @@ function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
     warnings: [],
     mixedWrites: [],
     countedSinceWallMs: undefined,
+    brokenStatements: [],
   };
 }
 
@@ -1151,6 +1187,9 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     if (message.countedSinceWallMs !== undefined) {
       writer.uint32(57).double(message.countedSinceWallMs);
+    }
+    for (const v of message.brokenStatements) {
+      BrokenStatement.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -1222,6 +1261,115 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             }
 
             message.countedSinceWallMs = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.brokenStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBrokenStatement(): BrokenStatement {
+  return { text: "", region: "", why: "", effect: "", calls: 0, lastWallMs: 0 };
+}
+
+export const BrokenStatement: MessageFns<BrokenStatement> = {
+  encode(message: BrokenStatement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.text !== "") {
+      writer.uint32(10).string(message.text);
+    }
+    if (message.region !== "") {
+      writer.uint32(18).string(message.region);
+    }
+    if (message.why !== "") {
+      writer.uint32(26).string(message.why);
+    }
+    if (message.effect !== "") {
+      writer.uint32(34).string(message.effect);
+    }
+    if (message.calls !== 0) {
+      writer.uint32(41).double(message.calls);
+    }
+    if (message.lastWallMs !== 0) {
+      writer.uint32(49).double(message.lastWallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BrokenStatement {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBrokenStatement();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.why = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.effect = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.calls = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.lastWallMs = reader.double();
             continue;
           }
         }
@@ -1679,7 +1827,7 @@ export const GlobalTables: MessageFns<GlobalTables> = {
 };
 
 function createBaseMoveHomeRequest(): MoveHomeRequest {
-  return { operation: "", keyspace: "", to: "", validateOnly: false, reason: "", requester: "" };
+  return { operation: "", keyspace: "", to: "", validateOnly: false, reason: "", requester: "", force: undefined };
 }
 
 export const MoveHomeRequest: MessageFns<MoveHomeRequest> = {
@@ -1701,6 +1849,9 @@ export const MoveHomeRequest: MessageFns<MoveHomeRequest> = {
     }
     if (message.requester !== "") {
       writer.uint32(50).string(message.requester);
+    }
+    if (message.force !== undefined) {
+      writer.uint32(56).bool(message.force);
     }
     return writer;
   },
@@ -1766,6 +1917,14 @@ export const MoveHomeRequest: MessageFns<MoveHomeRequest> = {
             message.requester = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.force = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1788,6 +1947,7 @@ function createBaseMoveHomeResponse(): MoveHomeResponse {
     warnings: [],
     mixedWrites: [],
     countedSinceWallMs: undefined,
+    brokenStatements: [],
   };
 }
 
@@ -1813,6 +1973,9 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
     }
     if (message.countedSinceWallMs !== undefined) {
       writer.uint32(57).double(message.countedSinceWallMs);
+    }
+    for (const v of message.brokenStatements) {
+      BrokenStatement.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -1884,6 +2047,14 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
             }
 
             message.countedSinceWallMs = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.brokenStatements.push(BrokenStatement.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -236,6 +236,27 @@ export interface ReportUsageRequest {
   rows: UsageRow[];
   /** How many proxies the keyspace has in this region. */
   proxies: number;
+  /** Since the proxy began, so a server that restarts loses none. Absent: the proxy does not count them. */
+  statements?: SeenStatements | undefined;
+}
+
+/** Statements of sessions without a tenant that need tenants in certain places. */
+export interface SeenStatements {
+  statements: SeenStatement[];
+  /** For how long they have been counted. */
+  countedMs: number;
+}
+
+export interface SeenStatement {
+  /** Without literals and comments. */
+  text: string;
+  /** one-owner, tenant-at-home, rows-of-one-owner, complete-copy or row-in-copy. */
+  need: string;
+  /** It continues "This statement". */
+  why: string;
+  calls: number;
+  /** Since its last call. */
+  agoMs: number;
 }
 
 export interface ReportUsageResponse {
@@ -250,6 +271,8 @@ export interface ReadUsageRequest {
     | undefined;
   /** All tenants count as the rest. */
   sumsOnly: boolean;
+  /** Also the statements. */
+  withStatements?: boolean | undefined;
 }
 
 export interface ReadUsageResponse {
@@ -262,6 +285,8 @@ export interface ReadUsageResponse {
     | undefined;
   /** The server knows nothing of the time before. */
   startedWallMs: number;
+  /** Absent if no proxy has reported. `counted_ms` is 0 if one of them does not count. */
+  statements?: SeenStatements | undefined;
 }
 
 export interface UsageSlice {
@@ -1994,7 +2019,17 @@ export const UsageRow: MessageFns<UsageRow> = {
 };
 
 function createBaseReportUsageRequest(): ReportUsageRequest {
-  return { keyspace: "", proxy: "", run: "", sequence: 0, fromAgoMs: 0, toAgoMs: 0, rows: [], proxies: 0 };
+  return {
+    keyspace: "",
+    proxy: "",
+    run: "",
+    sequence: 0,
+    fromAgoMs: 0,
+    toAgoMs: 0,
+    rows: [],
+    proxies: 0,
+    statements: undefined,
+  };
 }
 
 export const ReportUsageRequest: MessageFns<ReportUsageRequest> = {
@@ -2022,6 +2057,9 @@ export const ReportUsageRequest: MessageFns<ReportUsageRequest> = {
     }
     if (message.proxies !== 0) {
       writer.uint32(64).uint32(message.proxies);
+    }
+    if (message.statements !== undefined) {
+      SeenStatements.encode(message.statements, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2103,6 +2141,161 @@ export const ReportUsageRequest: MessageFns<ReportUsageRequest> = {
             message.proxies = reader.uint32();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.statements = SeenStatements.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSeenStatements(): SeenStatements {
+  return { statements: [], countedMs: 0 };
+}
+
+export const SeenStatements: MessageFns<SeenStatements> = {
+  encode(message: SeenStatements, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.statements) {
+      SeenStatement.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.countedMs !== 0) {
+      writer.uint32(17).double(message.countedMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SeenStatements {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSeenStatements();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.statements.push(SeenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.countedMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSeenStatement(): SeenStatement {
+  return { text: "", need: "", why: "", calls: 0, agoMs: 0 };
+}
+
+export const SeenStatement: MessageFns<SeenStatement> = {
+  encode(message: SeenStatement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.text !== "") {
+      writer.uint32(10).string(message.text);
+    }
+    if (message.need !== "") {
+      writer.uint32(18).string(message.need);
+    }
+    if (message.why !== "") {
+      writer.uint32(26).string(message.why);
+    }
+    if (message.calls !== 0) {
+      writer.uint32(33).double(message.calls);
+    }
+    if (message.agoMs !== 0) {
+      writer.uint32(41).double(message.agoMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SeenStatement {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSeenStatement();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.need = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.why = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.calls = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.agoMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2152,7 +2345,7 @@ export const ReportUsageResponse: MessageFns<ReportUsageResponse> = {
 };
 
 function createBaseReadUsageRequest(): ReadUsageRequest {
-  return { keyspace: "", sinceMs: 0, tenant: undefined, sumsOnly: false };
+  return { keyspace: "", sinceMs: 0, tenant: undefined, sumsOnly: false, withStatements: undefined };
 }
 
 export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
@@ -2168,6 +2361,9 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
     }
     if (message.sumsOnly !== false) {
       writer.uint32(32).bool(message.sumsOnly);
+    }
+    if (message.withStatements !== undefined) {
+      writer.uint32(40).bool(message.withStatements);
     }
     return writer;
   },
@@ -2217,6 +2413,14 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
             message.sumsOnly = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.withStatements = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2231,7 +2435,7 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
 };
 
 function createBaseReadUsageResponse(): ReadUsageResponse {
-  return { rows: [], slices: [], unknown: [], firstWallMs: undefined, startedWallMs: 0 };
+  return { rows: [], slices: [], unknown: [], firstWallMs: undefined, startedWallMs: 0, statements: undefined };
 }
 
 export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
@@ -2250,6 +2454,9 @@ export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
     }
     if (message.startedWallMs !== 0) {
       writer.uint32(41).double(message.startedWallMs);
+    }
+    if (message.statements !== undefined) {
+      SeenStatements.encode(message.statements, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2305,6 +2512,14 @@ export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
             }
 
             message.startedWallMs = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.statements = SeenStatements.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -1,0 +1,49 @@
+import type { RegionId } from '@meridian/topology'
+import type { Outcome } from '../home/home-copies.ts'
+import { regionsOf } from '../tenants/placement.ts'
+import type { Placement } from '../tenants/placement.ts'
+
+/** What the database offers in which a region's proxies run sessions without a tenant. @param all the first range first */
+function offerTo(region: RegionId, all: readonly Placement[]) {
+  // As `homeKey` of the proxy chooses it.
+  const database = all.some(({ owner }) => owner === region) ? region : (all[0]?.owner ?? region)
+  return {
+    database,
+    ownsAll: all.every(({ owner }) => owner === database),
+    isComplete: all.every((each) => regionsOf(each).includes(database)),
+  }
+}
+
+/**
+ * The needs of statements, as `needOf` of the analyzer names them, that a region meets less well after the outcome. Each
+ * has the words for when they are refused then. What is refused already is not among them.
+ *
+ * @param ranges all of the keyspace, before
+ */
+export function lostNeeds(ranges: readonly Placement[], outcome: Outcome): (region: RegionId) => Map<string, string> {
+  const [first] = ranges
+  const { home, changes } = outcome
+  if (first === undefined || (home === undefined && changes.length === 0)) return () => new Map()
+  const afterwards = [home ?? first, ...outcome.staying(), ...changes.map(({ to }) => to)]
+  const moves = home === undefined ? changes : [{ from: first, to: home }, ...changes]
+  return (region) => {
+    const [before, after] = [offerTo(region, ranges), offerTo(region, afterwards)]
+    const { database } = after
+    const isOther = database !== before.database
+    const lost = new Map<string, string>()
+    if (before.ownsAll && !after.ownsAll) {
+      lost.set('one-owner', `because ${database} would not own all tenants`)
+      lost.set('rows-of-one-owner', 'if its rows have two owners')
+    }
+    if (isOther ? !after.ownsAll : moves.some(({ from, to }) => from.owner === database && to.owner !== database))
+      lost.set('tenant-at-home', `for tenants that ${database} would not own`)
+    if (before.isComplete && !after.isComplete) {
+      for (const need of ['complete-copy', 'rows-of-one-owner'])
+        lost.set(need, `because ${database} would lack the rows of some tenants`)
+    }
+    const has = (placement: Placement): boolean => regionsOf(placement).includes(database)
+    if (isOther ? !after.isComplete : moves.some(({ from, to }) => has(from) && !has(to)))
+      lost.set('row-in-copy', `for tenants whose rows ${database} would lack`)
+    return lost
+  }
+}
