@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { contextOf } from '@meridian/cli'
+import type { AnalyzerBenchOptions } from './analyzer.ts'
 import type { LatencyTaxOptions } from './latency-tax.ts'
 import type { LeaderShiftCommandOptions } from './leader-shift.ts'
 import type { MapBenchCommandOptions } from './map.ts'
@@ -63,6 +64,17 @@ export function addBenchCommands(program: Command): void {
     .action(async (_: unknown, command: Command) => {
       const { benchMap } = await import('./map.ts')
       contextOf(command).exitWith(await benchMap(command.optsWithGlobals<MapBenchCommandOptions>()))
+    })
+
+  bench
+    .command('analyzer')
+    .summary('Measure what it costs a proxy to find the tenant of a statement.')
+    .description('Measures the CPU time for statements whose shape is known, and for new ones. Needs no servers.')
+    .option('--out <dir>', 'folder for results (default bench/results)')
+    .addHelpText('after', '\nExample:\n  meridian bench analyzer --out /tmp')
+    .action(async (_: unknown, command: Command) => {
+      const { benchAnalyzer } = await import('./analyzer.ts')
+      contextOf(command).exitWith(await benchAnalyzer(command.optsWithGlobals<AnalyzerBenchOptions>()))
     })
 
   bench
