@@ -87,7 +87,7 @@ with passed as (
 select sequence::text as name, (remainder % ${SEQUENCE_STEP})::int as offset from meridian.course`
 
 export interface SequenceWatchOptions {
-  readonly session: Pick<Session, 'forSteps' | 'state'>
+  readonly session: Pick<Session, 'forSteps'>
   readonly peers: ReadonlyMap<NodeId, Pick<Peer, 'address' | 'state'>>
   readonly clock: Clock
   readonly log: Logger
@@ -151,7 +151,7 @@ export class SequenceWatch {
     }
     for (const [node, peer] of peers) void this.#exchange(node, peer, sequences, signal)
     if (sequences.length > 0 && peers.size > 0)
-      notes.push(...(await session.forSteps.use((db) => this.#follower.look(db, session.state))))
+      notes.push(...(await session.forSteps.use((db) => this.#follower.look(db))))
     this.notes = notes
   }
 

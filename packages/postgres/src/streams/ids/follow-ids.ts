@@ -1,8 +1,8 @@
 import type { Clock } from '@meridian/loop'
 import { transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { MIGRATION_PAUSES } from '../../stored/sql/migration-sql.ts'
 import { LOCK_TIMEOUT } from '../../stored/table-locks.ts'
-import type { DatabaseState } from '../../stored/state.ts'
 import { draw, jump, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
 
 const LOOK_EVERY_MS = 1_000
@@ -12,6 +12,9 @@ const AGAIN_MS = 10_000
 const STEPS_MIN = 1_000n
 /** Of one sequence, in one look. */
 const STEPS_MAX = 200_000n
+
+const TELL = `select meridian.tell_ids(), meridian.durable() from meridian.boot where ended_ms is null and standing = 'resumed'
+  and exists (select from meridian.copy where document ->> 'state' = 'leading')`
 
 /** Keeps the sequences near those of all other owners, so that little is left to do while a range is closed. */
 export class IdFollower {
@@ -24,15 +27,16 @@ export class IdFollower {
   }
 
   /** @returns the sequences that cannot follow, with the remedy */
-  async look(db: Database, { copies, standing, schema }: DatabaseState): Promise<readonly string[]> {
+  async look(db: Database): Promise<readonly string[]> {
     const atMs = this.#clock.nowMs()
-    if (atMs < this.#looked.atMs + LOOK_EVERY_MS || schema.isPaused || standing !== 'resumed') return this.#looked.notes
+    if (atMs < this.#looked.atMs + LOOK_EVERY_MS || (await value(db, `select ${MIGRATION_PAUSES}`)) === true)
+      return this.#looked.notes
     const briefly = <T>(work: () => Promise<T>): Promise<T> => transaction(db, work, { lock_timeout: LOCK_TIMEOUT })
     const sequences = await briefly(() => readIdSequences(db))
     const values = sequences.map(({ next }) => next).join()
     const isDue = values !== this.#told.values || atMs > this.#told.atMs + AGAIN_MS
-    if (isDue && sequences.length > 0 && copies.some(({ state }) => state === 'leading')) {
-      await value(db, 'select meridian.tell_ids(), meridian.durable()')
+    if (isDue && sequences.length > 0) {
+      await db.query(TELL)
       this.#told = { atMs, values }
     }
     const notes: string[] = []

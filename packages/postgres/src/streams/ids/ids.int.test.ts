@@ -84,17 +84,17 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   await expect(holder.query('commit')).rejects.toThrow(/connection/i)
 
   // Standbys follow, but not beyond the owner, nor to the end of a sequence.
-  const follow = (site: Site, db: typeof agentA) => new IdFollower(clock).look(db, site.facts().local)
+  const follow = (db: typeof agentA) => new IdFollower(clock).look(db)
   await agentA.query(`select setval('public."Big ""one"', 48e12::bigint + 1)`)
   await agentC.query('alter sequence public.cached maxvalue 1000')
   await pool.until('it has followed', async () => {
-    await follow(a, agentA)
-    await follow(c, agentC)
+    await follow(agentA)
+    await follow(agentC)
     return (await nextOf(agentC, 'public."Big ""one"')) > 48e12
   })
   expect(await nextOf(agentC, 'public."Big ""one"')).toBe(48e12 + 3)
   expect(await nextOf(agentC, 'public.notes_id_seq')).toBe((await nextOf(agentA, 'public.notes_id_seq')) - 14)
-  expect(await follow(c, agentC)).toEqual([expect.stringMatching(/public.cached stays behind.*nearly used up/)])
+  expect(await follow(agentC)).toEqual([expect.stringMatching(/public.cached stays behind.*nearly used up/)])
   await agentC.query('alter sequence public.cached no maxvalue')
 
   // A takeover finds the rows of which nobody has told. It does not pass an id that was set by hand.
