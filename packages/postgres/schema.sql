@@ -56,6 +56,7 @@ CREATE FUNCTION meridian.admit_global(relation regclass) RETURNS boolean
 declare
   entry text := concat(' ', relation::oid, ';');
 begin
+  if (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true then return true; end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
   if current_setting('meridian.global', true) <> '' then return false; end if;
@@ -275,7 +276,12 @@ CREATE FUNCTION meridian.at_commit() RETURNS trigger
 declare
   held text := current_setting('meridian.gates');
 begin
+  if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then
+    return null;
+  end if;
+  if current_setting('meridian.migrating', true) = 'on' then
+    perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
   end if;
   perform meridian.check_gates();
@@ -302,12 +308,17 @@ CREATE FUNCTION meridian.at_global_commit() RETURNS trigger
 declare
   held text collate "C" := current_setting('meridian.gates', true);
 begin
+  if current_setting('meridian.migrating', true) = 'on' then
+    perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
+    return null;
+  end if;
   -- One of the gates is that of the home. The check of the lease comes last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;
   if current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
+  if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
@@ -398,11 +409,11 @@ declare
 begin
   while exists (
     select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and active and node in ('', f.reader)
+    where database = current_database() and (node = f.reader or node = '' and active)
       and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
       and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
-      and not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000))
+      and (node <> '' or not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000)))
   loop
     if meridian.now_ms() > end_ms then return false; end if;
     perform pg_sleep(0.002);
@@ -633,6 +644,27 @@ begin
   end loop;
 end $$;
 
+CREATE FUNCTION meridian.check_relocated() RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  written text := current_setting('meridian.globals', true);
+  why text;
+begin
+  select min(case
+      when locktype = 'advisory' then case when objsubid = 1 or not (classid::int8 between 1296388612 and 1296388740 or classid::int8 - 1297088512 between 0 and 1048575) then 'takes an advisory lock' end
+      -- A foreign key acts on the rows of this database, wherever the delete came from.
+      when t.relation is not null and not exists (select from pg_constraint where contype = 'f' and conrelid = t.relation
+          and strpos(written, concat(' ', to_regclass('meridian.tombstone')::oid, ';')) > 0)
+        then format('uses the local table %s', t.relation) end) into why
+    from pg_locks l left join meridian.local_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
+    where pid = pg_backend_pid();
+  if why is null then return; end if;
+  raise exception using errcode = '0A000', message = 'meridian: this transaction has to run in another region, and ' || why,
+    hint = 'Do that in a transaction of its own.';
+end $$;
+
 CREATE FUNCTION meridian.check_visit() RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -644,8 +676,8 @@ declare
   why text;
 begin
   if copy ->> 'state' = 'leading' then return; end if;
+  perform meridian.check_relocated();
   select min(case
-      when locktype = 'advisory' then case when objsubid = 1 or not (classid::int8 between 1296388612 and 1296388740 or classid::int8 - 1297088512 between 0 and 1048575) then 'takes an advisory lock' end
       when t.relation is null or mode = 'RowExclusiveLock' then null
       when mode = 'AccessShareLock' then case
         when (copy ->> 'state' in ('following', 'retired', 'sealed') and copy -> 'refusal' is null) is not true
@@ -1165,6 +1197,11 @@ begin
     pg_sequence_last_value('meridian.lease_32')];
 end $$;
 
+CREATE FUNCTION meridian.local_names() RETURNS SETOF name
+    LANGUAGE sql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$select relname from meridian.local_table join pg_class c on c.oid = relation$$;
+
 CREATE FUNCTION meridian.look_for_changes() RETURNS jsonb
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1251,7 +1288,9 @@ declare
   is_stale boolean := false;
   refusal text;
 begin
-  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or current_setting('meridian.migrating', true) = 'on' then return false; end if;
+  if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or current_setting('meridian.migrating', true) = 'on' then
+    return (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true;
+  end if;
   -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
@@ -1349,6 +1388,21 @@ begin
   perform pg_advisory_xact_lock(1296388696, 0);
   return nextval('meridian.versions');
 end $$;
+
+CREATE FUNCTION meridian.note_row(part oid, removed tid, added tid, image anyelement) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  root oid := coalesce(pg_partition_root(part), part);
+  tenant text;
+begin
+  if current_setting('meridian.noting') = 'tenants' then
+    execute coalesce((select format('select ($1).%I::text', attname) from meridian.listed_table
+      join pg_catalog.pg_attribute on attrelid = relation and attname = tenant_column where relation = root), 'select null') into tenant using image;
+  end if;
+  insert into meridian.written (root, part, removed, added, hash, tenant)
+    values (root, part, removed, added, case when removed is not null then hashtextextended(image::text collate "C", 0) end, tenant);
+end $_$;
 
 CREATE FUNCTION meridian.now_ms() RETURNS bigint
     LANGUAGE sql
@@ -1579,9 +1633,10 @@ begin
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('meridian.visitor', true) <> '' then
     raise exception using errcode = '0A000', hint = 'Write them in two transactions, or move the tenant to the home.',
       message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
-  elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
-      hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
+  elsif has_written and code = 'NOT_LEADER' then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
+      hint = 'Run the transaction again, in the region that owns the tenant.'
+        || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
@@ -2508,6 +2563,17 @@ CREATE UNLOGGED SEQUENCE meridian.willing_until
     MINVALUE 0
     NO MAXVALUE
     CACHE 1;
+
+CREATE UNLOGGED TABLE meridian.written (
+    xid xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    root oid NOT NULL,
+    part oid NOT NULL,
+    removed tid,
+    added tid,
+    hash bigint,
+    tenant text
+)
+WITH (vacuum_truncate='false');
 
 ALTER TABLE ONLY meridian.agent
     ADD CONSTRAINT agent_pkey PRIMARY KEY (single);

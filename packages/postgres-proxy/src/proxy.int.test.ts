@@ -218,7 +218,7 @@ describe('a move', () => {
     await client.query(`set work_mem = '6MB'`)
     regions.announceFreeze()
     const answer = one(client, `select here() || current_setting('work_mem')`)
-    await activity('west', 'early', `query like '%set_config%'`)
+    await activity('west', 'early', `query like '%state is restored'`)
     await regions.closeFence()
     regions.east.server.pause()
     try {
@@ -263,7 +263,7 @@ describe('a move', () => {
     await client.end()
   })
 
-  it('passes the refusal on if a part may have been committed, or the row is of another tenant', async () => {
+  it('repeats nothing if the row is of a tenant with another owner', async () => {
     const client = await running.connect()
     const [once, refused] = ['insert into scratch values (-1)', 'insert into notes (tenant) values (100)']
     const block = { name: 'block', text: `do $$ begin ${once}; commit; ${refused}; end $$` }
@@ -274,7 +274,7 @@ describe('a move', () => {
       block,
       { text: refused },
     ])
-      await expect(client.query(statement)).rejects.toMatchObject({ code: '40001' })
+      await expect(client.query(statement)).rejects.toMatchObject({ code: '0A000' })
     expect(await one(client, 'select count(*)::integer from scratch where n = -1')).toBe(4)
     await client.end()
   })

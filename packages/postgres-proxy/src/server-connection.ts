@@ -7,6 +7,7 @@ import {
   CLIENT,
   errorOf,
   Fields,
+  FLUSH,
   IDLE,
   int16,
   message,
@@ -44,12 +45,15 @@ export const parseStatement = (name: string, text: string, types: readonly numbe
   message(CLIENT.parse, name, text, int16(types.length), ...types)
 
 /** The messages that run a statement once for each list of values, and leave nothing behind. */
-export function statement(text: string, ...runs: readonly (readonly string[])[]): Buffer {
+export const statement = (text: string, ...runs: readonly (readonly string[])[]): Buffer => statementIn('', text, runs)
+
+function statementIn(portal: string, text: string, runs: readonly (readonly string[])[]): Buffer {
   const run = (values: readonly string[]): Buffer[] => {
     const fields = values.flatMap((value) => [value.length, Buffer.from(value, 'latin1')])
     return [
-      message(CLIENT.bind, '', OWN_STATEMENT, int16(0), int16(values.length), ...fields, int16(0)),
-      message(CLIENT.execute, '', 0),
+      message(CLIENT.bind, portal, OWN_STATEMENT, int16(0), int16(values.length), ...fields, int16(0)),
+      message(CLIENT.execute, portal, 0),
+      ...(portal === '' ? [] : [message(CLIENT.close, `P${portal}`)]),
     ]
   }
   const close = closeStatement(OWN_STATEMENT)
@@ -97,15 +101,51 @@ export class ServerConnection {
    * @throws SqlError of the statement; Error if the connection is lost
    */
   async ask(messages: readonly Buffer[], signal: AbortSignal, optional?: Buffer): Promise<Row[]> {
-    this.isAsking = true
-    this.peer.socket.write(Buffer.concat([...messages, SYNC, ...(optional ? [optional, SYNC] : [])]))
-    try {
-      const answer = await this.#answer(signal)
+    const [answer = []] = await this.askEach([Buffer.concat(messages), ...(optional ? [optional] : [])], signal)
+    if (answer instanceof SqlError) throw answer
+    return answer
+  }
+
+  /** As `ask`, with a Sync after each batch. @returns the rows or the error of each */
+  askEach(batches: readonly Buffer[], signal: AbortSignal): Promise<(Row[] | SqlError)[]> {
+    return this.#asking(Buffer.concat(batches.flatMap((batch) => [batch, SYNC])), async () => {
+      const answers = [await this.#answer(signal)]
       const { askedStatus } = this
-      if (optional) await this.#answer(signal)
+      while (answers.length < batches.length) answers.push(await this.#answer(signal))
       this.askedStatus = askedStatus
+      return answers
+    })
+  }
+
+  /**
+   * Runs a query inside the client's transaction, also in the middle of a batch. All must be answered.
+   *
+   * @throws Error if it fails; the connection is then closed
+   */
+  peek(text: string, values: readonly string[], signal: AbortSignal): Promise<Row[]> {
+    return this.#asking(Buffer.concat([statementIn(OWN_STATEMENT, text, [values]), FLUSH]), async () => {
+      const rows: Row[] = []
+      for (let closes = 0; closes < 3;) {
+        const whole = await this.peer.next(ANSWER_BYTES_MAX, signal)
+        if (whole[0] === SERVER.error) throw errorOf(whole)
+        if (whole[0] === SERVER.dataRow) rows.push(rowOf(whole))
+        else if (whole[0] === SERVER.closeComplete) closes++
+      }
+      return rows
+    })
+  }
+
+  /** Stops the database's idle timeouts until its next ReadyForQuery, as any message does. Only between two messages. */
+  keepAwake(): void {
+    if (!this.peer.isClosed) this.peer.socket.write(FLUSH)
+  }
+
+  async #asking<T>(messages: Buffer, read: () => Promise<T>): Promise<T> {
+    this.isAsking = true
+    this.peer.socket.write(messages)
+    try {
+      const answer = await read()
       this.isAsking = false
-      if (answer instanceof SqlError) throw answer
       return answer
     } finally {
       // The rest of the answer must not reach the client.

@@ -87,7 +87,7 @@ describe('a held statement', () => {
     })
     regions.announceFreeze()
     const answer = send(client).catch((error: unknown) => error)
-    await regions.activity('west', 'ahead', `query ~ 'set_config|scratch'`)
+    await regions.activity('west', 'ahead', `query ~ 'state is restored|scratch'`)
     await regions.closeFence()
     regions.announceOwner('west')
     await sent.promise

@@ -181,7 +181,7 @@ describe('a transaction that writes global rows', () => {
       one(agent, `select count(*)::int from public.scratch where n = ${id}`),
     )
     expect(await Promise.all(counts)).toEqual([0, 1])
-    expect(await having(id)).toEqual(found.includes('E 40001') ? [] : ['east'])
+    expect(await having(id)).toEqual(found.some((answer) => answer.startsWith('E')) ? [] : ['east'])
     peer.end()
   })
 
@@ -223,8 +223,9 @@ describe('a transaction that writes global rows', () => {
   ])('after "%s; %s" is refused by %s, although the home has a copy', async (begin, read, refusal) => {
     const [client, id] = [await away(), ++ids]
     await regions.east.agent.query(`insert into meridian.copy values ('', '{"state": "following"}')`)
-    for (const sql of [begin, read, `insert into people values (${id})`]) await client.query(sql)
-    const error = await client.query('commit').then(() => undefined, String)
+    let error: string | undefined
+    for (const sql of [begin, read, `insert into people values (${id})`, 'commit'])
+      await client.query(sql).catch((each) => (error ??= String(each)))
     await regions.east.agent.query('delete from meridian.copy')
     expect([error, await having(id)]).toEqual(refusal ? [expect.stringMatching(refusal), []] : [undefined, ['east']])
     await client.end()
@@ -245,7 +246,7 @@ describe('a transaction that writes global rows', () => {
     regions.announceFreeze()
     await regions.closeFence()
     const written = client.query(`insert into people values (${id})`)
-    await regions.activity('west', 'held', `query = 'rollback'`)
+    await regions.activity('west', 'held', `query = 'discard sequences'`)
     regions.announceOwner('west')
     await regions.openFence()
     expect((await written).rowCount).toBe(1)

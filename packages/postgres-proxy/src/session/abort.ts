@@ -1,4 +1,5 @@
 import { CLIENT, FAILED, message, SERVER } from '../wire/messages.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-transaction.ts'
 import type { Line } from './line.ts'
 import { isBusy, PASSING } from './phase.ts'
@@ -6,18 +7,18 @@ import type { Resumed } from './phase.ts'
 import { failedReplay } from './replay.ts'
 
 /** The transaction has lost its permit. It is rolled back, as soon as the proxy does nothing else with its database. */
-export function abort(line: Line, why: string): void {
+export function abort(line: Line, why: string | SqlError): void {
   const { phase, server, tenancy } = line
   if (isBusy(phase)) {
     line.loss = why
     return line.waiting?.abort()
   }
   if (phase.name === 'replaying' && !phase.replay.isHeard)
-    return line.events.onEnd(failedReplay(why, phase.replay.isChecking))
+    return line.events.onEnd(typeof why === 'string' ? failedReplay(why, phase.replay.isChecking) : why)
   const aborted = new AbortedTransaction(why)
   void line.busy({ name: 'aborting', aborted }, async () => {
     const before = new Map(server.parameters)
-    line.globalWrite.table = line.refusals.due = undefined
+    line.globalWrite.table = line.refusals.due = line.seams.due = line.found = undefined
     line.sendPrelude()
     line.toServer.flush(server.peer.socket)
     line.events.onResume()

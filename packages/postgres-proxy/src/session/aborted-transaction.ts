@@ -4,13 +4,13 @@ import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, errorResponse, FAILED, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Exchange } from './exchange.ts'
+import { ROLLBACK } from './own-queries.ts'
 import type { Ending } from './sql-effects.ts'
 
 /** A short statement ends by itself in this time, ms. A longer one is canceled. */
 const CANCEL_EVERY_MS = 200
 const LOOK_EVERY_MS = 5
 const FAIL = statement(`select meridian.refuse('NOT_LEADER', 'The proxy aborts this transaction.')`, [])
-export const ROLLBACK = statement('rollback', [])
 /** Leaves a database in an aborted transaction. */
 export const BEGIN_AND_FAIL: readonly Buffer[] = [statement('begin', []), FAIL]
 
@@ -46,9 +46,19 @@ export class AbortedTransaction {
   /** Of the client: `open` has begun and is owed an error; `failed` has got one, and is skipped up to its Sync. */
   #batch: 'open' | 'failed' | undefined
 
-  constructor(why: string) {
-    this.#error = new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Run the transaction again.')
+  /** @param why an error, or the reason for a 40001 */
+  constructor(why: string | SqlError) {
+    this.#error =
+      typeof why === 'string' ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Run the transaction again.') : why
     this.#refusal = errorResponse('ERROR', this.#error)
+  }
+
+  /** One that is rolled back already, and whose client has got the error. @param status, isSkipping as the client was left */
+  static after(error: SqlError, status: number, isSkipping: boolean): AbortedTransaction {
+    const aborted = new AbortedTransaction(error)
+    aborted.#status = status === IDLE ? IDLE : FAILED
+    aborted.#batch = isSkipping ? 'failed' : undefined
+    return aborted
   }
 
   get isRolledBack(): boolean {

@@ -1,11 +1,13 @@
-import { SERVER } from '../wire/messages.ts'
+import { errorResponse, SERVER } from '../wire/messages.ts'
 import { detailOf } from './exchange.ts'
 import { fenceRefusal } from './fence-words.ts'
 import type { Refusal } from './fence-words.ts'
 import type { Line } from './line.ts'
+import { isPrepared } from './missing-statements.ts'
 import { keepsAnswers, PASSING } from './phase.ts'
-import { DETOURS_MAX, giveUp, repeat } from './relocation.ts'
+import { DETOURS_MAX, forGood, giveUp, repeat } from './relocation.ts'
 import { isAftermath } from './replay.ts'
+import type { Replay } from './replay.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
 
@@ -27,7 +29,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
     reader.pass(undefined)
     return true
   }
-  const changed = isError ? line.refusals.errorFor(reader) : translated
+  let changed = isError ? line.refusals.errorFor(reader) : translated
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
     if (whole === undefined) return false
@@ -35,16 +37,20 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   }
   const replay = phase.name === 'replaying' ? phase.replay : undefined
   const wasChecking = replay?.isChecking === true
-  const isTold = replay?.isHeard === false ? replay.hear(reader, changed) : false
+  const isTold = isPrepared(line, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
   if (isTold === undefined) return false
   const isGlobalWrite = line.globalWrite.heard(reader, detail)
   const passes =
     !isTold && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
-  if (replay?.isHeard === true && !replay.differs && line.hasSent) line.enter(PASSING)
-  else if (phase.name === 'detouring' && !isAftermath(type, detail)) line.enter(PASSING)
+  if (replay !== undefined) leaveReplay(line, replay)
+  else if (phase.name === 'detouring' && !isAftermath(type, detail)) {
+    line.shared.hasPipelineFailed = true
+    line.enter(PASSING)
+  }
   const refusal = isError ? fenceRefusal(reader) : undefined
-  if (refusal !== undefined) onRefusal(line, refusal, passes)
+  if (refusal !== undefined) changed = onRefusal(line, refusal, passes)
+  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) line.shared.catalog.expire()
 
   const isKept = keepsAnswers(line.phase)
   line.hasError = isError
@@ -56,18 +62,40 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   if (passes && changed !== undefined) line.toClient.add(changed)
   reader.pass(passes && changed === undefined ? line.toClient : undefined)
 
-  if (replay?.differs === true && !replay.isChecking) giveUp(line, replay, wasChecking)
-  else if (type === SERVER.ready && line.phase.name === 'refused') repeat(line)
+  if (replay !== undefined && line.phase.name === 'replaying') {
+    if (line.exchange.isAnswered) replay.answered()
+    if (replay.differs && !replay.isChecking) giveUp(line, replay, wasChecking)
+    else leaveReplay(line, replay)
+  } else if (type === SERVER.ready && line.phase.name === 'refused') repeat(line)
   return true
 }
 
-/** A global write goes to the home. A session without a tenant goes to the owner of the tenant that it writes first. */
-function onRefusal(line: Line, { tenant, isGlobal }: Refusal, passes: boolean): void {
-  const { upstream, recorder } = line
-  const isFree = isGlobal || line.tenancy.current === undefined
-  const key = tenant !== undefined && isFree ? line.destinations.keyOf(tenant) : undefined
-  if (key === undefined || key === upstream.key) upstream.doubt()
-  if (!passes || line.phase.name !== 'passing') return
-  const mayDetour = key !== undefined && recorder.isKept && recorder.detours < DETOURS_MAX
-  line.enter(mayDetour ? { name: 'detouring', detour: { key, isGlobal } } : { name: 'refused' })
+/** If the client's answers have all come again. */
+function leaveReplay(line: Line, replay: Replay): void {
+  if (!replay.isHeard || replay.differs || !line.hasSent) return
+  if (replay.kind !== '') line.shared.noteReplay(replay.kind, false)
+  line.enter(PASSING)
+}
+
+/**
+ * A global write goes to the home. A session without a tenant goes to the owner of the tenant that it writes first.
+ *
+ * @returns the error for the client, if the refusal would come again at each repetition
+ */
+function onRefusal(line: Line, { tenant, second, isGlobal }: Refusal, passes: boolean): Buffer | undefined {
+  const { upstream, recorder, destinations } = line
+  const isFree = tenant !== undefined && (isGlobal || line.tenancy.current === undefined)
+  const written = tenant ?? second
+  const key = written === undefined ? undefined : destinations.keyOf(written)
+  const isApart = key !== undefined && upstream.staysApartFrom(key)
+  if (!isApart && (!isFree || key === upstream.key)) upstream.doubt()
+  if (!passes || line.phase.name !== 'passing') return undefined
+  const { reader } = line.server.peer
+  const error = reader.peek(reader.size)
+  if (isFree && key !== undefined && error !== undefined && recorder.isKept && recorder.detours < DETOURS_MAX)
+    line.enter({ name: 'detouring', detour: { key, isGlobal, error } })
+  else if (isFree && !recorder.isKept && recorder.isShared) line.shared.hasPipelineFailed = true
+  else if (isApart && recorder.detours < DETOURS_MAX) return errorResponse('ERROR', forGood(isFree))
+  else line.enter({ name: 'refused' })
+  return undefined
 }

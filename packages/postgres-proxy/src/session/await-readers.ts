@@ -2,10 +2,10 @@ import { statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
 import { errorResponse } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { ROLLBACK, unlessRefused } from './aborted-transaction.ts'
+import { unlessRefused } from './aborted-transaction.ts'
+import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 
-const [BEGIN, COMMIT] = [statement('begin isolation level read committed, read write', []), statement('commit', [])]
-const ASK = [BEGIN, statement('select meridian.ask_readers()', []), COMMIT]
+const ASK = statement('select meridian.ask_readers()', [])
 
 /** For the client of a commit that not all regions have. */
 export const NOT_EVERYWHERE: Buffer = errorResponse(
@@ -20,7 +20,7 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
 /**
  * Waits until the reachable standbys of this database have all that it has committed.
  *
- * @param reader the agent of the only one that matters
+ * @param reader the agent of the only one that matters, reachable or not
  * @param more more questions for the same round trip
  * @returns the rows of all; undefined if a standby is too slow
  */
@@ -29,7 +29,9 @@ export async function awaitReaders(
   signal: AbortSignal,
   { reader = '', more = [] }: { reader?: string | undefined; more?: readonly Buffer[] },
 ): Promise<Row[] | undefined> {
+  const begin = beginOwn(server)
   const wait = statement(`select 'awaited', meridian.await_readers($1)`, [reader])
-  const rows = await server.ask([...ASK, BEGIN, wait, COMMIT, ...more], signal, ROLLBACK).catch(unlessRefused)
+  const messages = [...begin, ASK, COMMIT, ...begin, wait, COMMIT, ...more]
+  const rows = await askOwn(server, signal, () => server.ask(messages, signal)).catch(unlessRefused)
   return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') ? rows : undefined
 }

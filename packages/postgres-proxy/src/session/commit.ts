@@ -1,35 +1,70 @@
-import { messageOf } from '@meridian/topology'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { statement } from '../server-connection.ts'
+import { CLIENT, IDLE, IN_TRANSACTION, message } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import type { Line } from './line.ts'
+import { followSessionTenant, hasFailed } from './naming.ts'
+import { askOwn, ROLLBACK } from './own-queries.ts'
 import { PASSING } from './phase.ts'
-import { readTenant, stateQuestion } from './session-state.ts'
+import type { Resumed } from './phase.ts'
+import { begunBy } from './replay.ts'
+import { stateQuestion } from './session-state.ts'
 
-/** Something for which the last answers of a transaction wait. It may ask `line.server`. If it rejects, the session ends with that error. */
+const SHOW_MODES = ['isolation', 'read_only', 'deferrable'].map((mode) => statement(`show transaction_${mode}`, []))
+
+/** Something for which the last answers of a transaction wait. It may ask `line.server`. If it rejects, the session ends with 08007. */
 type Wait = () => Promise<void>
 
-/** The one place where the answer to a commit is held back. It is asked when a transaction has ended, before `finish`. */
+/** The one place where the answer to a commit is held back. It is asked once, when a transaction has ended and before `finish`. */
 function waitsOf(line: Line): Wait[] | undefined {
   return line.globalWrite.end() ? [() => awaitGlobalRows(line)] : undefined
 }
 
-/** No transaction runs in the database, and the client has not got the last answers. @returns whether they wait */
-export function holdCommit(line: Line): boolean {
+/** Keeps the last answers back if a transaction has just ended, and they have to wait. All must be answered. */
+export function holdCommit(line: Line): void {
+  const { exchange, seams } = line
+  const isAtSeam = !exchange.isIdle
+  if (line.hasWaited || (isAtSeam && !hasEndedAtSeam(line))) return
   const waits = waitsOf(line)
-  if (waits === undefined) return false
+  line.hasWaited = true
+  if (waits === undefined && !isAtSeam) return
   line.endPermit()
   void line.busy({ name: 'committed' }, async () => {
-    for (const wait of waits) await wait()
-    return PASSING
+    const next = isAtSeam ? await closeSeam(line, seams.due === 'chain') : PASSING
+    for (const wait of waits ?? []) await wait()
+    return next
   })
-  return true
+}
+
+/** Whether the last statement has ended a transaction, although the database is not idle. */
+function hasEndedAtSeam(line: Line): boolean {
+  const { exchange, seams, isBlocked } = line
+  if ((seams.due !== 'end' && seams.due !== 'chain') || hasFailed(line) || exchange.isLost) return false
+  // In a batch, the client's own Sync may be next.
+  return exchange.isInBatch ? isBlocked : seams.due === 'chain' && exchange.status === IN_TRANSACTION
+}
+
+/** Makes the database idle. A chained transaction has run nothing yet, so it can begin again wherever it belongs. */
+async function closeSeam(line: Line, isChained: boolean): Promise<Resumed> {
+  const { server } = line
+  const modes = await line.step(async (signal) => {
+    const rows = await server.ask(isChained ? SHOW_MODES : [], signal)
+    if (server.askedStatus === IDLE) return undefined
+    if (!isChained) throw new Error('a transaction has outlived its end')
+    await askOwn(server, signal, () => server.ask([ROLLBACK], signal))
+    return rows.map(([mode]) => mode)
+  })
+  line.exchange.restart(IDLE)
+  if (modes === undefined) return PASSING
+  const [isolation, isReadOnly, isDeferrable] = modes
+  const sql = `begin isolation level ${isolation}, read ${isReadOnly === 'on' ? 'only' : 'write'}, ${isDeferrable === 'on' ? '' : 'not '}deferrable`
+  return { name: 'begun', begun: begunBy(message(CLIENT.query, sql), 'BEGIN') }
 }
 
 /** The application then reads its own write in every region. */
 async function awaitGlobalRows(line: Line): Promise<void> {
   const { server } = line
   // Its way back then needs no further round trip.
-  const more = line.recorder.detours > 0 ? stateQuestion(line.watch, line.destinations.typeLists, server.address) : []
+  const more = line.recorder.detours > 0 ? stateQuestion(line.watch, line.destinations.typeLists, server) : []
   const rows = await line.step((signal) => awaitReaders(server, signal, { more }))
   if (rows === undefined) line.toClient.add(NOT_EVERYWHERE)
   else if (more.length > 0) line.upstream.noteState(rows)
@@ -37,22 +72,14 @@ async function awaitGlobalRows(line: Line): Promise<void> {
 
 /** No transaction runs any more, and the client knows. */
 export function finish(line: Line): void {
-  const { tenancy } = line
+  const { tenancy, seams } = line
+  const isUnsure = tenancy.change === 'undone' || seams.isUnsure
   line.endPermit()
   line.refusals.clear()
   line.meter?.finish(tenancy.current)
   if (line.hasSent) tenancy.endTransaction()
-  line.hasSent = false
-  if (tenancy.change === 'undone') void line.aside(() => followSetting(line))
+  line.hasSent = line.hasWaited = false
   tenancy.change = undefined
-}
-
-async function followSetting(line: Line): Promise<void> {
-  const { tenancy, server } = line
-  const tenant = await line
-    .step((signal) => readTenant(server, tenancy.setting, signal))
-    .catch((error: unknown) => {
-      throw new SqlError(SQLSTATE.connectionFailure, `the database did not tell the tenant: ${messageOf(error)}`)
-    })
-  tenancy.set(tenant === '' ? undefined : line.destinations.keyOf(tenant))
+  seams.clear()
+  if (isUnsure) void line.aside(() => followSessionTenant(line))
 }

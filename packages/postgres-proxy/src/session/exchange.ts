@@ -1,5 +1,5 @@
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorOf, Fields, IDLE, SERVER } from '../wire/messages.ts'
+import { CLIENT, errorOf, FAILED, Fields, IDLE, IN_TRANSACTION, SERVER } from '../wire/messages.ts'
 
 /** Far more than a server answers before it has to empty its send buffer. */
 const OPEN_MAX = 16_384
@@ -32,7 +32,7 @@ export const endsBatch = (type: number | undefined): boolean =>
  * Query too; and it skips Sync while it takes COPY data.
  */
 export class Exchange {
-  /** Of the last ReadyForQuery. */
+  /** Of the last ReadyForQuery. A failed transaction counts as running again once a statement has succeeded. */
   status = IDLE
   /** The last answer is that of a COMMIT, in a batch that is still open. */
   hasJustCommitted = false
@@ -59,6 +59,11 @@ export class Exchange {
 
   get isAnswered(): boolean {
     return this.#open.length === 0
+  }
+
+  /** How many messages wait for their answers. */
+  get unanswered(): number {
+    return this.#open.length
   }
 
   /** An open batch that has only prepared does not count: some drivers wait for a description before they bind. */
@@ -127,6 +132,7 @@ export class Exchange {
       case SERVER.commandComplete:
       case SERVER.emptyQuery:
       case SERVER.portalSuspended:
+        if (this.status === FAILED && detail === 'ROLLBACK') this.status = IN_TRANSACTION
         if (oldest === CLIENT.query) this.#hasResult = true
         else this.#answer(oldest === CLIENT.execute)
         return

@@ -9,6 +9,8 @@ const BYTES_MAX = 8192
 export interface Refusal {
   /** Whose write it was, if the transaction has written no other tenant. */
   readonly tenant: string | undefined
+  /** Whose write it was otherwise. */
+  readonly second: string | undefined
   readonly isGlobal: boolean
 }
 
@@ -21,7 +23,7 @@ const fieldsOf = (reader: MessageReader): ReturnType<typeof errorFields> | undef
 export function fenceRefusal(reader: MessageReader): Refusal | undefined {
   const fields = fieldsOf(reader)
   if (fields?.get('C') !== SQLSTATE.tryAgain || fields.get('M')?.startsWith('meridian: ') !== true) return undefined
-  return { tenant: fields.get('c'), isGlobal: (fields.get('t') ?? '') !== '' }
+  return { tenant: fields.get('c'), second: fields.get('d') || undefined, isGlobal: (fields.get('t') ?? '') !== '' }
 }
 
 /** Of the current message of a database, a notice: the global table that the transaction writes, if it tells that. */

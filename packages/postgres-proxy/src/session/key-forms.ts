@@ -12,6 +12,7 @@ export interface Assignment {
   readonly name: Argument
   readonly value: Argument
   readonly isLocal: Argument
+  readonly isComment?: true
 }
 
 const literal = (bytes: string | undefined): Argument => ({ bytes })
@@ -58,17 +59,36 @@ export function assignmentsOf(tokens: readonly SqlToken[], form: string): Assign
   }))
 }
 
-/** Of a comment that is a list of pairs, as sqlcommenter and Rails write them: `a='b',c:d`. Values are percent-encoded. */
-export function assignmentsOfComment(text: string, names: KeyNames): Assignment[] {
-  const pairs = [...text.matchAll(/\s*([\w.%-]+)\s*[=:]\s*(?:'((?:\\'|[^'])*)'\s*|([^\s,']+)\s*)(?:,|$)/gy)]
-  if (pairs.reduce((sum, [all]) => sum + all.length, 0) !== text.length) return []
-  return pairs.flatMap(([, name = '', quoted, bare]) => {
-    if (!names.all.includes(name.toLowerCase())) return []
+/** In a comment: a quoted value, which is passed over, or a word with the sign of a pair after it. */
+const COMMENT_PART = /[=:]\s*'(?:\\'|[^'])*'|([\w.%-]+)("?\s*[=:](?!:))?/g
+const PAIR_VALUE = /\s*(?:'((?:\\'|[^'])*)'|([^\s,'"]+))(?=\s*(?:,|$)|\s+[^\s,=:]+\s*[=:])/y
+
+/**
+ * The pairs of a comment that name the tenant, as sqlcommenter and Rails write them: `a='b',c:d`. Values are percent-encoded.
+ * Whatever else it has does not count. Undefined if such a pair cannot be read.
+ */
+export function assignmentsOfComment(text: string, names: KeyNames): Assignment[] | undefined {
+  const found: Assignment[] = []
+  const parts = new RegExp(COMMENT_PART)
+  let isSet = false
+  for (let part = parts.exec(text); part !== null; part = parts.exec(text)) {
+    const [all, word = '', sign] = part
+    const name = word.toLowerCase()
+    // `SET meridian.key = 1` is a statement that somebody has switched off.
+    const isPair = sign !== undefined && names.all.includes(name) && !isSet
+    isSet = sign === undefined && (name === 'set' || (isSet && (name === 'local' || name === 'session')))
+    if (sign !== undefined) parts.lastIndex--
+    if (!isPair) continue
+    PAIR_VALUE.lastIndex = part.index + all.length
+    const [, quoted, bare] = PAIR_VALUE.exec(text) ?? []
+    const isInValue = /[^\s,']/.test(text.charAt(part.index - 1))
+    if ((quoted ?? bare) === undefined || isInValue) return undefined
     const bytes = (quoted ?? bare ?? '')
       .replaceAll("\\'", "'")
       .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
-    return [assignment(name, literal(bytes), true)]
-  })
+    found.push({ ...assignment(name, literal(bytes), true), isComment: true })
+  }
+  return found
 }
 
 /** Types whose binary form is not their text, by OID and by name. */

@@ -7,19 +7,24 @@ import type { Peer } from '../wire/peer.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 import { Exchange } from './exchange.ts'
 import { GlobalWrite } from './global-write.ts'
+import { forgetMissing } from './missing-statements.ts'
 import type { Permit, PermitEvents } from './permit.ts'
 import { abortedIn, PASSING, transition } from './phase.ts'
 import type { Phase, Resumed } from './phase.ts'
 import { Prelude } from './prelude.ts'
 import { Recorder } from './recording.ts'
 import { Refusals } from './refusals.ts'
+import { Seams } from './seams.ts'
+import { Shared } from './shared.ts'
 import { StatementWatch } from './statement-watch.ts'
+import type { Naming } from './statement-watch.ts'
 import { Tenancy } from './tenancy.ts'
 import type { Translation } from './translation.ts'
 import type { Ahead, Upstream } from './upstream.ts'
 
 /** What the functions of the phases ask of their session. */
 export interface LineEvents extends PermitEvents {
+  onLoss(why: string | SqlError): void
   /** `Line.server` is another one. */
   onMove(left: ServerConnection): void
   onHeld(ms: number): void
@@ -36,6 +41,8 @@ export class Line {
   readonly events: LineEvents
   readonly tenancy: Tenancy
   readonly watch: StatementWatch
+  readonly shared: Shared
+  readonly seams = new Seams()
   readonly exchange = new Exchange()
   readonly recorder = new Recorder()
   readonly prelude = new Prelude()
@@ -58,7 +65,13 @@ export class Line {
   /** Interrupts the wait of a statement. */
   waiting: AbortController | undefined
   /** Why the permit was lost while the proxy was busy. */
-  loss: string | undefined
+  loss: string | SqlError | undefined
+  /** What the end of the transaction waits for is over. */
+  hasWaited = false
+  /** A tenant that the database has told, and that the transaction does not follow yet. */
+  found: Naming | undefined
+  /** The missing statement whose Parse is the next to be answered. */
+  preparing: string | undefined
   #phase: Phase = PASSING
 
   constructor(
@@ -73,10 +86,12 @@ export class Line {
     this.upstream = upstream
     this.meter = meter
     this.events = events
+    this.shared = Shared.of(destinations)
     this.tenancy = new Tenancy(upstream, destinations)
     this.watch = new StatementWatch(
       () => destinations.keyNames,
       () => upstream.server.parameters.get('standard_conforming_strings') === 'off',
+      this.shared.catalog,
     )
   }
 
@@ -98,8 +113,13 @@ export class Line {
 
   /** No transaction runs in the database, and nothing is on its way. */
   get isIdle(): boolean {
+    return this.exchange.isIdle && this.isQuiet
+  }
+
+  /** Nothing is on its way. */
+  get isQuiet(): boolean {
     if (this.#phase.name === 'ahead') return false
-    return this.exchange.isIdle && !this.client.reader.isInMessage && !this.server.peer.reader.isInMessage
+    return this.exchange.isAnswered && !this.client.reader.isInMessage && !this.server.peer.reader.isInMessage
   }
 
   /** Whether the database has answered all. If not, it asks for the answers. */
@@ -117,6 +137,7 @@ export class Line {
   /** A transaction begins with the prelude, or with the current message of the client. */
   begin(): void {
     this.recorder.begin(this.watch.unnamed)
+    this.shared.catalog.isUsed = true
   }
 
   /** Takes the current message of the client. @param out undefined: the database gets it, or another, in some other way */
@@ -134,6 +155,7 @@ export class Line {
     for (const whole of this.prelude.take()) {
       this.exchange.sent(whole.readUInt8())
       this.recorder.sent(whole)
+      forgetMissing(this, whole)
       if (this.#phase.name === 'replaying') this.#phase.replay.sent(whole.readUInt8())
       this.toServer.add(whole[0] === CLIENT.parse ? (this.translation?.parse(whole) ?? whole) : whole)
     }

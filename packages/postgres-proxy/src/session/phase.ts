@@ -7,6 +7,8 @@ import type { Replay } from './replay.ts'
 export interface Detour {
   readonly key: Key
   readonly isGlobal: boolean
+  /** The whole ErrorResponse. */
+  readonly error: Buffer
 }
 
 /** The phases in which a session goes on after the proxy has worked aside. */

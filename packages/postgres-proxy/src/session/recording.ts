@@ -24,6 +24,8 @@ export class Recorder {
   detours = 0
   /** It is repeated only once: the refusal may be for the row of another tenant. */
   isRepeat = false
+  /** It has ended, and the next transaction was on its way by then. */
+  isShared = false
   #willRepeat = false
   readonly #sent = new Outbox()
   readonly #told = new Outbox()
@@ -52,7 +54,7 @@ export class Recorder {
   restart(unnamed: Buffer | undefined, told: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
-    this.hasWritten = false
+    this.hasWritten = this.isShared = false
     this.#room = RECORDING_BYTES_MAX
     this.#readies = 0
     this.#firstTag = undefined
@@ -87,7 +89,9 @@ export class Recorder {
         this.forget()
     } else if (type === SERVER.ready) {
       this.#readies++
-      if (detail.charCodeAt(0) === IDLE && !isRefused) this.forget()
+      if (detail.charCodeAt(0) !== IDLE || isRefused) return
+      this.isShared = true
+      this.forget()
     } else if (type === SERVER.copyIn || type === SERVER.notification) this.forget()
   }
 

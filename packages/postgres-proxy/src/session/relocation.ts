@@ -2,24 +2,56 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { closeStatement, statement } from '../server-connection.ts'
-import type { ServerConnection } from '../server-connection.ts'
-import { IDLE } from '../wire/messages.ts'
-import { ROLLBACK } from './aborted-transaction.ts'
+import { errorResponse, IDLE } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { abort } from './abort.ts'
+import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
 import { awaitReaders } from './await-readers.ts'
 import type { Line } from './line.ts'
+import { askOwn, ROLLBACK } from './own-queries.ts'
 import { PASSING } from './phase.ts'
-import type { Detour } from './phase.ts'
+import type { Detour, Resumed } from './phase.ts'
 import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
 import { failedReplay, Replay, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
+import { kindOf } from './shared.ts'
+import { namedTooLate } from './tenancy.ts'
+import { localUse, usesLocal } from './visit.ts'
 
 /** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
 export const DETOURS_MAX = 8
 
+/** `currval` must not tell the ids of an attempt that was undone. */
+const FORGET_IDS = statement('discard sequences', [])
+/** No tag tells of a write in a function, or in WITH. */
+const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
+  where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) 'RowExclusiveLock'
+    and relkind operator(pg_catalog.=) 'r'`
+
+const HOME_IS_BEHIND = new SqlError(
+  SQLSTATE.tryAgain,
+  'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
+  'Run the transaction again. If that fails too, see: meridian status',
+)
+
+const cannotReplay = (why: string): SqlError =>
+  new SqlError(
+    SQLSTATE.notSupported,
+    `meridian: this transaction has to run in another region, and cannot be replayed there: ${why}`,
+    'Begin it with SET LOCAL meridian.key, and the tenant that it writes. For global rows, name the lowest tenant, such as 0.',
+  )
+
+/**
+ * Why a transaction goes elsewhere: it has `named` its tenant, it writes `global` rows, or it uses `rows` of a tenant that its
+ * session has not named.
+ */
+export type Reason = 'named' | 'global' | 'rows'
+
 /** Takes the messages as if the client had only just sent them. */
 export function play(line: Line, { sent, told }: Recording): void {
   line.hasSent = false
+  line.seams.clear()
   line.recorder.restart(line.watch.unnamed, told)
   line.client.reader.unshift(Buffer.concat([...sent, ...line.prelude.take()]))
 }
@@ -30,72 +62,131 @@ export function repeat(line: Line): void {
   line.enter(PASSING)
   const taken = line.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
   if (line.exchange.status === IDLE) recorder.forget()
-  if (taken === undefined || !mayRepeat(taken, line.watch.shapeOf)) return
+  if (taken === undefined || !mayRepeat(taken, line.watch.statementOf)) return
   recorder.willRepeat()
   line.toClient.clear()
   client.reader.push(Buffer.concat(taken.sent))
   line.isBlocked = true
 }
 
-/** All is answered. If the transaction cannot go, its client gets the refusal. */
-export function takeDetour(line: Line, { key, isGlobal }: Detour): void {
+/** All is answered. If the transaction cannot go, its client gets the refusal, or the reason if that will stay. */
+export function takeDetour(line: Line, { key, isGlobal, error }: Detour): void {
   line.enter(PASSING)
   line.recorder.detours++
-  relocate(line, key, isGlobal ? line.tenancy.current : undefined)
+  const obstacle = relocate(line, key, isGlobal ? 'global' : 'rows', error)
+  if (obstacle === undefined || !line.upstream.staysApartFrom(key)) return
+  line.toClient.add(replaced(line.toClient.take(), error, obstacle))
 }
 
 /**
- * Rolls the transaction back, to play it again at the owner of `key`. All must be answered. False if that cannot be done.
+ * Rolls the transaction back, to play it again at the owner of `key`. All must be answered.
  *
- * @param visitor the tenant of a transaction that goes to the home
+ * @param refusal the fence's error among the answers that the client has not got
+ * @returns why it cannot be done
  */
-export function relocate(line: Line, key: Key, visitor?: Key): boolean {
+export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = line
   const { unnamed } = recorder
-  const taken = tenancy.change === undefined && !line.client.reader.isInMessage ? recorder.take() : undefined
-  if (taken === undefined || !mayReplay(taken, watch.shapeOf)) return false
-  const hex = visitor === undefined ? undefined : `x${Buffer.from(keyBytes(visitor)).toString('hex')}`
-  const recording = hex === undefined ? taken : withSetting(taken, GLOBAL_WRITES.visitor, hex)
-  const replay = recording && Replay.of(recording)
-  if (recording === undefined || replay === undefined) return false
-  const before = new Map(server.parameters)
-  line.toClient.clear()
+  if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
+  const taken = line.client.reader.isInMessage ? undefined : recorder.take()
+  if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
+  if (!mayReplay(taken, watch.statementOf)) return cannotReplay('CALL or DO may have committed a part of it')
+  const provisional = Replay.of(taken)
+  if (
+    provisional === undefined ||
+    (reason !== 'named' && withSetting(taken, GLOBAL_WRITES.relocated, 'on') === undefined)
+  )
+    return cannotReplay('its last statement was answered only in part')
+  const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
+  const isAway = line.upstream.staysApartFrom(key)
+  const use = statements.map((each) => localUse(each, line.shared.catalog.localTables)).find(Boolean)
+  if (use !== undefined && isAway) return usesLocal(use)
+
+  const { status, isSkipping } = exchange
+  const [before, tenant] = [new Map(server.parameters), tenancy.current]
+  const kept = line.toClient.isEmpty ? Buffer.of() : line.toClient.take()
+  const mayHaveWritten = reason === 'named' && statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
   line.endPermit()
   line.globalWrite.table = undefined
-  tenancy.divert(key)
+  if (reason === 'named') tenancy.divert(key)
+  else tenancy.visit(key)
   line.meter?.replays()
-  watch.unnamed = needsUnnamed(recording.sent) ? unnamed : undefined
-  play(line, recording)
-  const work = async (): Promise<void> => {
-    await line.step((signal) => undoAttempt(server, recording, exchange.isSkipping, signal))
-    exchange.restart(IDLE)
+
+  const work = async (): Promise<Resumed> => {
+    if (mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0)
+      throw namedTooLate(undefined)
+    await line.step((signal) => undoAttempt(line, isSkipping, signal))
     line.tellParameters(before)
-    // It may read its tenant there.
-    const home = visitor === undefined ? undefined : line.destinations.find(key)
-    if (typeof home === 'object') await line.step((signal) => awaitReaders(server, signal, { reader: home.leader }))
+    if (reason === 'global' && !(await isHomeCurrent(line, key))) {
+      line.toClient.add(replaced(kept, refusal, HOME_IS_BEHIND))
+      const aborted = AbortedTransaction.after(HOME_IS_BEHIND, status, isSkipping)
+      return aborted.isOver ? PASSING : { name: 'aborted', aborted }
+    }
+    const closes = preparedBy(taken.sent).map(closeStatement)
+    if (closes.length > 0) await line.step((signal) => server.ask(closes, signal))
+    watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
     await line.settle()
+    const recording = marked(line, taken, reason === 'global' ? tenant : undefined)
+    play(line, recording)
+    const replay = Replay.of(recording)
+    if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
+    replay.isBlock = statements[0]?.shape.begins === true
+    if (replay.isChecking) replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
+    return { name: 'replaying', replay }
   }
-  void line.aside(work, { name: 'replaying', replay })
-  return true
+  void line.aside(work, { name: 'replaying', replay: provisional })
+  return undefined
 }
 
 /** The answers of a replay differ from those that the client has. @param wasChecking see `Replay.isChecking` */
 export function giveUp(line: Line, replay: Replay, wasChecking: boolean): void {
   const why = 'the transaction had to go to another database, and got other answers there'
+  const isHopeless = wasChecking && replay.refusal === undefined && line.shared.noteReplay(replay.kind, true)
+  const error = isHopeless
+    ? cannotReplay('it gets other answers there each time, as from now() or nextval()')
+    : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
   line.enter(PASSING)
-  if (wasChecking && !replay.hasPrepared) line.permit?.lose(why)
-  else line.events.onEnd(failedReplay(why, wasChecking))
+  if (!wasChecking || replay.hasPrepared || line.exchange.isSkipping) return line.events.onEnd(error)
+  line.permit?.end()
+  abort(line, error.code === SQLSTATE.tryAgain ? why : error)
 }
 
-/** Leaves nothing of the first attempt in its database. @param isSkipping see `Exchange.isSkipping` */
-function undoAttempt(
-  server: ServerConnection,
-  { sent }: Recording,
-  isSkipping: boolean,
-  signal: AbortSignal,
-): Promise<unknown> {
-  // `currval` must not tell the ids of this attempt.
-  const undo = [ROLLBACK, statement('discard sequences', []), ...preparedBy(sent).map(closeStatement)]
+/** In place of a refusal of the fence that no repetition would mend. */
+export const forGood = (isFree: boolean): SqlError =>
+  isFree
+    ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
+    : new SqlError(
+        SQLSTATE.notSupported,
+        'meridian: this transaction belongs to one tenant, and writes another that has a different owner',
+        'Use a transaction for each tenant, or move both to one region. To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action.',
+      )
+
+/** Tells the fence what to check at the commit. @param visitor the tenant of a transaction that goes to the home */
+function marked({ tenancy }: Line, taken: Recording, visitor: Key | undefined): Recording {
+  if (visitor !== undefined)
+    return withSetting(taken, GLOBAL_WRITES.visitor, `x${Buffer.from(keyBytes(visitor)).toString('hex')}`) ?? taken
+  return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken
+}
+
+/** The transaction may read there what this database has committed. */
+async function isHomeCurrent(line: Line, key: Key): Promise<boolean> {
+  await line.upstream.awaitRoute(line.ended.signal)
+  const found = line.destinations.find(key)
+  if (typeof found === 'string') return false
+  if (found.clientAddress === line.server.address) return true
+  return (await line.step((signal) => awaitReaders(line.server, signal, { reader: found.leader }))) !== undefined
+}
+
+/** @param isSkipping see `Exchange.isSkipping` */
+async function undoAttempt({ server, exchange }: Line, isSkipping: boolean, signal: AbortSignal): Promise<void> {
   // A Sync would commit an open batch, unless that has failed.
-  return isSkipping ? server.ask([], signal, Buffer.concat(undo)) : server.ask(undo, signal)
+  if (isSkipping) await server.ask([], signal).catch(unlessRefused)
+  await askOwn(server, signal, () => server.ask([ROLLBACK, FORGET_IDS], signal))
+  exchange.restart(IDLE)
+}
+
+function replaced(answers: Buffer, refusal: Buffer | undefined, error: SqlError): Buffer {
+  const at = refusal === undefined ? -1 : answers.indexOf(refusal)
+  if (refusal === undefined || at < 0) return answers
+  return Buffer.concat([answers.subarray(0, at), errorResponse('ERROR', error), answers.subarray(at + refusal.length)])
 }

@@ -1,9 +1,19 @@
 import { statement } from '../server-connection.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorOf, Fields, IN_TRANSACTION, message, ready, SERVER } from '../wire/messages.ts'
+import {
+  CLIENT,
+  errorOf,
+  Fields,
+  HEADER_BYTES,
+  IN_TRANSACTION,
+  message,
+  messagesOf,
+  ready,
+  SERVER,
+} from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { HARMLESS } from './aborted-transaction.ts'
-import { endsBatch } from './exchange.ts'
+import { endsBatch, Exchange } from './exchange.ts'
 import { preparedBy, RECORDING_BYTES_MAX } from './recording.ts'
 import type { Recording } from './recording.ts'
 
@@ -20,9 +30,14 @@ export function plainBegin(reader: MessageReader): Recording | undefined {
   const whole = reader.type === CLIENT.query && reader.size <= BEGIN_BYTES_MAX ? reader.peek(reader.size) : undefined
   const found = whole && BEGIN.exec(new Fields(whole).string())
   if (!whole || !found) return undefined
-  const tag = found[1] === undefined ? 'BEGIN' : 'START TRANSACTION'
-  return { sent: [Buffer.from(whole)], told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)] }
+  return begunBy(Buffer.from(whole), found[1] === undefined ? 'BEGIN' : 'START TRANSACTION')
 }
+
+/** A Query that begins a transaction, with its answer. */
+export const begunBy = (query: Buffer, tag: string): Recording => ({
+  sent: [query],
+  told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
+})
 
 /** Puts a `SET LOCAL` before the transaction, if it can. That takes no snapshot, so `BEGIN` can still choose the isolation level. */
 export function withSetting({ sent, told }: Recording, name: string, value: string): Recording | undefined {
@@ -34,7 +49,7 @@ export function withSetting({ sent, told }: Recording, name: string, value: stri
   if ((sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) !== CLIENT.sync) return undefined
   const closed = message(SERVER.closeComplete)
   const answers = [closed, message(SERVER.parseComplete), message(SERVER.bindComplete), done, closed]
-  return { sent: [statement(set, []), ...sent], told: [...answers, ...told] }
+  return { sent: [...messagesOf(statement(set, [])), ...sent], told: [...answers, ...told] }
 }
 
 /** Ends a session whose replay cannot go on. @param wasChecking see `Replay.isChecking` */
@@ -64,7 +79,27 @@ function tellsRows(whole: Buffer): boolean {
   return !HARMLESS.has(tag) && !['SET', 'SAVEPOINT', 'RELEASE'].includes(tag)
 }
 
-const isReady = ([type]: Buffer): boolean => type === SERVER.ready
+const isRow = (type: number | undefined): boolean => type === SERVER.dataRow || type === SERVER.copyData
+
+/** No answer shows whether these were taken. */
+const isSilent = (type: number | undefined): boolean =>
+  type === CLIENT.flush || type === CLIENT.copyData || type === CLIENT.copyDone || type === CLIENT.copyFail
+
+/** Without ORDER BY, equal databases give the same rows in different orders. So rows count together with the answer that ends them. */
+const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
+
+/** How many messages the client has all answers to, and how many of the answers are those. */
+function answeredPart({ sent, told }: Recording): { messages: number; answers: number } {
+  const part = { messages: 0, answers: 0 }
+  const exchange = new Exchange()
+  for (const [type] of sent) exchange.sent(type ?? 0)
+  const all = sent.filter(([type]) => !isSilent(type)).length
+  for (const [at, whole] of told.entries()) {
+    exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
+    if (all - exchange.unanswered > part.messages) [part.messages, part.answers] = [all - exchange.unanswered, at + 1]
+  }
+  return part
+}
 
 /**
  * A transaction that is played again. Its client has acted on the answers that it got, so the new ones must be equal. Until that
@@ -73,49 +108,50 @@ const isReady = ([type]: Buffer): boolean => type === SERVER.ready
 export class Replay {
   /** An answer has differed. */
   differs = false
-  readonly #wanted: string[]
-  #heard = 0
-  /** Batches that are compared before the rest is sent. */
-  readonly #checked: number
-  readonly #batches: number
+  /** Nothing has been sent that could commit. */
+  isChecking: boolean
+  /** It starts with BEGIN, so its batches need not wait for each other. */
+  isBlock = false
+  /** With which the proxy has refused one of its statements. */
+  refusal: SqlError | undefined
+  /** See `kindOf`. Only one that checks has it. */
+  kind = ''
   /** The client knows of statements that a failed replay may not prepare. */
   readonly hasPrepared: boolean
-  #sent = 0
-  #readies = 0
+  readonly #wanted: string[] = []
+  #heard = 0
+  readonly #rows: string[] = []
+  #rowBytes = 0
+  /** Messages whose answers are compared before the rest is sent. */
+  readonly #checked: number
+  #messages = 0
 
   private constructor({ sent, told }: Recording, checked: number) {
-    this.#wanted = told.filter(([type]) => !isAside(type)).map(essenceOf)
+    for (const whole of told) {
+      if (isRow(whole[0])) this.#rows.push(essenceOf(whole))
+      else if (!isAside(whole[0])) this.#wanted.push(withRows(this.#rows, essenceOf(whole)))
+    }
     this.#checked = checked
-    this.#batches = sent.filter(([type]) => endsBatch(type)).length
+    this.isChecking = checked > 0
     this.hasPrepared = preparedBy(sent).length > 0
   }
 
-  /** Of the result of `plainBegin`. */
+  /** Of the result of `begunBy`. */
   static ofBegin(begun: Recording): Replay {
-    return new Replay(begun, 0)
+    return Object.assign(new Replay(begun, 0), { isBlock: true })
   }
 
-  /** Undefined if the client has rows of a batch that has not ended. */
+  /** Undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
-    const { told } = recording
-    const last = told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
+    const last = recording.told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
     if (last < 0) return new Replay(recording, 0)
-    return told.slice(last).some(isReady) ? new Replay(recording, told.filter(isReady).length) : undefined
+    const { messages, answers } = answeredPart(recording)
+    return last < answers ? new Replay(recording, messages) : undefined
   }
 
   /** No further message may be sent yet. */
   get isWaiting(): boolean {
-    return this.isChecking && this.#sent >= this.#checked
-  }
-
-  /** Nothing has been sent that could commit. */
-  get isChecking(): boolean {
-    return this.#readies < this.#checked
-  }
-
-  /** The next batch belongs to this transaction for certain. */
-  get hasMore(): boolean {
-    return this.#sent <= this.#batches
+    return this.isChecking && this.#messages >= this.#checked
   }
 
   /** The client has not got the next answer. */
@@ -124,7 +160,12 @@ export class Replay {
   }
 
   sent(type: number): void {
-    if (endsBatch(type)) this.#sent++
+    if (!isSilent(type)) this.#messages++
+  }
+
+  /** The database has answered all that was sent. */
+  answered(): void {
+    if (this.isWaiting) this.isChecking = false
   }
 
   /** Compares the current message of the database. @returns whether the client has it; undefined until it is here */
@@ -133,9 +174,11 @@ export class Replay {
     if (isAside(type)) return type === SERVER.notice
     const whole = translated ?? reader.peek(size)
     if (whole === undefined && size <= RECORDING_BYTES_MAX) return undefined
-    this.differs ||= whole === undefined || essenceOf(whole) !== this.#wanted[this.#heard]
-    this.#heard++
-    if (type === SERVER.ready) this.#readies++
+    if (isRow(type)) this.#rowBytes += size
+    if (whole === undefined || this.#rowBytes > RECORDING_BYTES_MAX || (isRow(type) && !this.isChecking))
+      this.differs = true
+    else if (isRow(type)) this.#rows.push(essenceOf(whole))
+    else if (withRows(this.#rows, essenceOf(whole)) !== this.#wanted[this.#heard++]) this.differs = true
     return true
   }
 }

@@ -1,17 +1,20 @@
 import { systemClock } from '@meridian/loop'
-import { CLIENT, IDLE } from '../wire/messages.ts'
+import { CLIENT, FLUSH, IDLE, IN_TRANSACTION } from '../wire/messages.ts'
 import { SqlError, violation } from '../wire/sql-error.ts'
 import { answerAborted, isRollback } from './abort.ts'
 import { verdictOn } from './admission.ts'
 import type { Verdict } from './admission.ts'
+import { holdCommit } from './commit.ts'
 import type { Line } from './line.ts'
-import { leadTo, nameTenant, setTenant } from './naming.ts'
+import { prepareMissing } from './missing-statements.ts'
+import { findTenant, hasFailed, leadTo, nameTenant, setTenant } from './naming.ts'
 import type { Recording } from './recording.ts'
 import { play } from './relocation.ts'
 import { plainBegin, Replay } from './replay.ts'
 import { aheadOf } from './send-ahead.ts'
 import type { Meaning } from './statement-watch.ts'
 import type { Statement } from './statements.ts'
+import { refusalAway } from './visit.ts'
 
 /** For each type of message of a client: 1 if it needs the right database, 0 if any does. */
 const NEEDS_OWNER = new Int8Array(256).fill(-1)
@@ -49,7 +52,9 @@ export function takeRequest(line: Line): boolean {
 }
 
 function whileReplaying(line: Line, replay: Replay): boolean {
-  return replay.isWaiting ? line.block() : whilePassing(line)
+  if (!replay.isWaiting) return whilePassing(line)
+  line.isAnswered()
+  return line.block()
 }
 
 function whileBegun(line: Line, begun: Recording): boolean {
@@ -58,7 +63,7 @@ function whileBegun(line: Line, begun: Recording): boolean {
   if (meaning === 'incomplete') return false
   if (meaning === 'prelude' && prelude.hasRoom) return prelude.add(line.client.reader)
   const key = typeof meaning === 'object' && meaning.isLocal ? tenancy.keyOf(meaning) : undefined
-  if (key !== undefined) tenancy.name(key)
+  if (typeof meaning === 'object' && key !== undefined) tenancy.name(key, meaning)
   watch.unnamed = undefined
   line.begin()
   play(line, begun)
@@ -66,7 +71,7 @@ function whileBegun(line: Line, begun: Recording): boolean {
   return true
 }
 
-/** A message goes through four steps: its tenant, its verdict, its database, and the way there. Each may let it wait. */
+/** A message goes through five steps: what came before it, its tenant, its verdict, its database, and the way there. Each may let it wait. */
 function whilePassing(line: Line): boolean {
   const { exchange, watch, prelude } = line
   const { reader } = line.client
@@ -75,8 +80,11 @@ function whilePassing(line: Line): boolean {
   if (meaning === 'incomplete') return false
   if (line.permit?.maySend() === false && !isRollback(line)) {
     line.upstream.prepare(line.ended.signal)
+    // See `keepAwake`.
+    if (exchange.isAnswered) line.toServer.add(FLUSH)
     return line.block()
   }
+  if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(line)) return line.block()
   const begun = mayNameTenant(line) ? plainBegin(reader) : undefined
   // Its transaction may have to go elsewhere, so it must not share the database with the one before.
   if (begun !== undefined && !exchange.isAnswered) return line.block()
@@ -84,12 +92,15 @@ function whilePassing(line: Line): boolean {
   if (typeof meaning === 'object' && !(meaning.isLocal ? nameTenant : setTenant)(line, meaning)) return line.block()
 
   const { statement } = watch
-  const refusal = statement && judge(line, statement)
+  const refusal = statement && (judge(line, statement) ?? refusalAway(line, statement))
   if (refusal === 'waits') return line.block()
+  // The client has the first answer to it, so the whole transaction fails.
+  if (refusal !== undefined && line.phase.name === 'replaying') line.phase.replay.refusal ??= refusal
 
   if ((!exchange.isInBatch || line.permit === undefined) && (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)) {
-    if (meaning === 'prelude' && prelude.hasRoom) return prelude.add(reader)
-    if (!mayBegin(line, meaning === 'none' && refusal === undefined)) return line.block()
+    const mayBeMissing = reader.type === CLIENT.describe && line.upstream.missing.size > 0
+    if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing) return prelude.add(reader)
+    if (!mayBegin(line, meaning, refusal === undefined)) return line.block()
     line.permit ??= line.upstream.permit(line.events)
     if (exchange.isIdle && line.phase.name !== 'replaying') line.begin()
   }
@@ -97,6 +108,42 @@ function whilePassing(line: Line): boolean {
   if (!prelude.isEmpty) line.sendPrelude()
   return refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader.type, refusal))
 }
+
+/** Whether the current message may be sent behind those before it. If not, it starts what will let it go. */
+function mayFollow(line: Line): boolean {
+  const { seams, exchange, watch, found } = line
+  if (seams.due !== undefined && !closeSeam(line)) return false
+  if (found !== undefined) {
+    if (!nameTenant(line, found) && line.phase.name !== 'aside') return false
+    line.found = undefined
+    if (line.phase.name === 'aside') return false
+  }
+  if (exchange.isAnswered) return true
+  // It would hide a refusal of the fence, or run before the proxy can act on one.
+  if (watch.statement?.shape.rewinds === true) return line.isAnswered()
+  return !(line.shared.hasPipelineFailed && seams.hasWrite && !exchange.isInBatch && mayBeNext(line))
+}
+
+/** See `Seam`. False until it is seen to. */
+function closeSeam(line: Line): boolean {
+  const { seams, exchange, watch } = line
+  const { type } = line.client.reader
+  if (type === CLIENT.close || type === CLIENT.describe) return true
+  if (!line.isAnswered()) return false
+  if (seams.due !== 'tenant') {
+    line.isBlocked = true
+    if (line.phase.name === 'passing') holdCommit(line)
+    if (line.phase.name === 'committed') return false
+    line.isBlocked = false
+  } else if (!exchange.isIdle && !hasFailed(line) && watch.ending() === undefined)
+    void line.aside(() => findTenant(line))
+  seams.due = undefined
+  return line.phase.name !== 'aside'
+}
+
+/** Whether a batch that begins now may belong to another transaction than those on their way. */
+const mayBeNext = ({ exchange, seams, hasSent }: Line): boolean =>
+  hasSent && (exchange.status !== IN_TRANSACTION || seams.hasEnding)
 
 /** Carries the verdict out. @returns undefined if the statement may run, or the error with which it fails */
 function judge(line: Line, statement: Statement): SqlError | 'waits' | undefined {
@@ -138,6 +185,8 @@ function send(line: Line, meaning: Meaning): boolean {
   if (translated === 'incomplete') return false
   if (translated === 'waits') return line.block()
   if (translated instanceof SqlError) return sendInPlace(line, line.refusals.standIn(reader.type, translated))
+  if (line.upstream.missing.size > 0 && !prepareMissing(line)) return false
+  line.seams.sent(reader, watch.statement, changeBy(line, meaning))
   if (typeof meaning === 'object' && !meaning.isLocal) tenancy.change ??= 'set'
   else if (meaning === 'reset') tenancy.reset()
   watch.sent()
@@ -145,6 +194,15 @@ function send(line: Line, meaning: Meaning): boolean {
   line.pass(line.toServer)
   return true
 }
+
+/** What a message does to the tenant that its transaction has named. */
+function changeBy({ tenancy }: Line, meaning: Meaning): 'names' | 'clears' | undefined {
+  if (tenancy.namedBy === undefined || meaning === 'none' || meaning === 'prelude') return undefined
+  return typeof meaning === 'object' && tenancy.keyOf(meaning) !== undefined ? 'names' : 'clears'
+}
+
+const namesTenant = ({ tenancy }: Line, meaning: Meaning): boolean =>
+  typeof meaning === 'object' && meaning.isLocal && tenancy.keyOf(meaning) !== undefined
 
 function sendInPlace(line: Line, whole: Buffer): true {
   line.toServer.add(whole)
@@ -165,13 +223,14 @@ function keepBegin(line: Line, begun: Recording): true {
   return true
 }
 
-/** Whether a batch may go to the present database. If not, it starts what will let it go. @param isPlain its first message only runs */
-function mayBegin(line: Line, isPlain: boolean): boolean {
+/** Whether a batch may go to the present database. If not, it starts what will let it go. @param meaning, runs of its first message */
+function mayBegin(line: Line, meaning: Meaning, runs: boolean): boolean {
   const { tenancy, exchange, phase } = line
-  const isReplayed = phase.name === 'replaying' && phase.replay.hasMore
-  // It may belong to the next transaction, which has another place.
-  const mayBeNext = tenancy.isDiverted && line.hasSent && !isReplayed && tenancy.key !== undefined
-  const isTenantKnown = (tenancy.change === undefined || tenancy.change === 'set') && !mayBeNext
+  const isReplayed = phase.name === 'replaying' && (!line.hasSent || (phase.replay.isBlock && !line.seams.hasEnding))
+  // The next transaction has another place, unless it names this tenant too.
+  const mayLeave =
+    tenancy.isDiverted && !isReplayed && mayBeNext(line) && (tenancy.isVisiting || !namesTenant(line, meaning))
+  const isTenantKnown = (tenancy.change === undefined || tenancy.change === 'set') && !mayLeave && !line.seams.isUnsure
   const isStopped = line.stop !== undefined && !isReplayed
   if (!isStopped && isTenantKnown && line.upstream.isSettled) return true
   if (!exchange.isAnswered) return false
@@ -179,7 +238,8 @@ function mayBegin(line: Line, isPlain: boolean): boolean {
   if (isStopped) throw line.stop
   if (line.isIdle) {
     const startMs = systemClock.nowMs()
-    const isAlone = isPlain && line.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
+    const isAlone =
+      runs && meaning === 'none' && line.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
     const ahead = isAlone ? aheadOf(line) : undefined
     void line.aside(() => line.settle(ahead)).then(() => line.events.onHeld(systemClock.nowMs() - startMs))
   }

@@ -1,21 +1,21 @@
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, Fields, messagesOf } from '../wire/messages.ts'
 import type { Recording } from './recording.ts'
-import type { SqlShape } from './sql-shape.ts'
+import type { Statement } from './statements.ts'
 
 // The three rules for when messages of a client may be sent later than they came, or once more.
 
 const AHEAD_BYTES_MAX = 64 * 1024
 
-/** Of a whole Query or Parse, or of a Bind of a named statement. Else undefined. */
-export type ShapeOf = (whole: Buffer) => SqlShape | undefined
+/** See `StatementWatch.statementOf`. */
+type StatementOf = (whole: Buffer) => Statement | undefined
 
 /** In another database, after a rollback: no part of it can have committed unseen. A procedure can, outside a block. */
-export function mayReplay({ sent }: Recording, shapeOf: ShapeOf): boolean {
+export function mayReplay({ sent }: Recording, statementOf: StatementOf): boolean {
   let isBlock = false
   let isPrepared = false
   for (const whole of sent) {
-    const [[type], shape] = [whole, shapeOf(whole)]
+    const [[type], shape] = [whole, statementOf(whole)?.shape]
     // A Parse runs nothing, and its statement may be bound at any later time.
     if (type === CLIENT.parse) isPrepared ||= shape?.hasProcedure === true
     else if (shape?.hasProcedure === true && (!(isBlock || shape.begins) || shape.afterEnd !== undefined)) return false
@@ -27,25 +27,28 @@ export function mayReplay({ sent }: Recording, shapeOf: ShapeOf): boolean {
 }
 
 /** Once more, after the fence has refused it: it is one atomic statement, of which the client has seen nothing. */
-export const mayRepeat = ({ sent, told }: Recording, shapeOf: ShapeOf): boolean =>
-  told.length === 0 && isOneStatement(sent, shapeOf)
+export const mayRepeat = ({ sent, told }: Recording, statementOf: StatementOf): boolean =>
+  told.length === 0 && isOneStatement(sent, statementOf)
 
 /** To a new owner whose fence is still closed: all that waits in `reader`, if it is one atomic statement or a BEGIN. */
-export function mayGoAhead(reader: MessageReader, shapeOf: ShapeOf): Buffer | undefined {
+export function mayGoAhead(reader: MessageReader, statementOf: StatementOf): Buffer | undefined {
   const batch = reader.unread <= AHEAD_BYTES_MAX ? reader.peek(reader.unread) : undefined
   if (batch === undefined) return undefined
   const messages = messagesOf(batch)
-  const isBegin = messages.length === 1 && batch[0] === CLIENT.query && shapeOf(batch)?.isBegin === true
-  return isBegin || isOneStatement(messages, shapeOf) ? batch : undefined
+  const isBegin = messages.length === 1 && batch[0] === CLIENT.query && statementOf(batch)?.shape.isBegin === true
+  return isBegin || isOneStatement(messages, statementOf) ? batch : undefined
 }
 
-function isOneStatement(messages: readonly Buffer[], shapeOf: ShapeOf): boolean {
+const isPlain = (statement: Statement | undefined): boolean =>
+  statement?.shape.isAtomic === true && !statement.maySetKey
+
+function isOneStatement(messages: readonly Buffer[], statementOf: StatementOf): boolean {
   const [first] = messages
   const types = messages.length > 7 ? '' : String.fromCharCode(...messages.map((whole) => whole.readUInt8()))
   if (first === undefined || !/^(?:Q|P?D?BD?EH?S)$/.test(types)) return false
-  if (types === 'Q') return shapeOf(first)?.isAtomic === true
-  const bound = messages.map((whole) => whole[0] === CLIENT.bind && shapeOf(whole)).find((shape) => shape !== false)
-  if (!types.startsWith('P')) return bound?.isAtomic === true
+  if (types === 'Q') return isPlain(statementOf(first))
+  const bound = messages.map((whole) => whole[0] === CLIENT.bind && statementOf(whole)).find((each) => each !== false)
+  if (!types.startsWith('P')) return isPlain(bound)
   // A named statement exists now, and cannot be prepared again.
-  return bound === undefined && new Fields(first).string() === '' && shapeOf(first)?.isAtomic === true
+  return bound === undefined && new Fields(first).string() === '' && isPlain(statementOf(first))
 }

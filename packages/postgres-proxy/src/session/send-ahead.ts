@@ -8,6 +8,7 @@ import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, Fields, FLUSH, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Line } from './line.ts'
+import { askOwn, beginOwn, COMMIT, ROLLBACK } from './own-queries.ts'
 import { mayGoAhead } from './resend.ts'
 import type { Ahead } from './upstream.ts'
 
@@ -28,7 +29,13 @@ export const lostAhead = (): SqlError =>
   )
 
 /** A transaction that waits until the fence admits the tenant in this generation, or fails. */
-export function fenceWait(type: KeyType, key: Key, { generation }: Token, holdMs: number): Buffer {
+export function fenceWait(
+  server: ServerConnection,
+  type: KeyType,
+  key: Key,
+  { generation }: Token,
+  holdMs: number,
+): Buffer {
   const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
   const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${Math.min(WAIT_MS_MAX, holdMs * WAIT_SHARE)}; begin
     while pg_catalog.starts_with(
@@ -37,7 +44,7 @@ export function fenceWait(type: KeyType, key: Key, { generation }: Token, holdMs
       if meridian.now_ms() > end_ms then perform meridian.refuse('NOT_LEADER', 'The proxy goes on waiting.'); end if;
       perform pg_catalog.pg_sleep(${LOOK_EVERY_MS / 1000});
     end loop; end $$`
-  return Buffer.concat(['begin isolation level read committed', wait, 'commit'].map((sql) => statement(sql, [])))
+  return Buffer.concat([...beginOwn(server), statement(wait, []), COMMIT])
 }
 
 /** Lets the batch that waits in the proxy wait at the new owner instead, if it may. */
@@ -46,9 +53,9 @@ export const aheadOf =
   async (wait, permit) => {
     const { client, destinations, phase } = line
     const { reader } = client
-    const batch = mayGoAhead(reader, line.watch.shapeOf)
+    const batch = mayGoAhead(reader, line.watch.statementOf)
     if (batch === undefined || line.hasEnded || destinations.ahead >= AHEAD_MAX) return false
-    if (line.translation?.changes(batch, line.watch.statement) === true) return false
+    if (line.upstream.missing.size > 0 || line.translation?.changes(batch, line.watch.statement) === true) return false
     const onPassed = (): void => {
       line.ended.signal.throwIfAborted()
       line.permit = permit(line.events)
@@ -102,7 +109,7 @@ async function sendAhead(
   // Any other batch ends with its own Sync.
   if (batch[0] === CLIENT.query) peer.socket.write(SYNC)
   await skipTo(SERVER.ready)
-  await server.ask([statement('rollback', [])], signal)
+  await askOwn(server, signal, () => server.ask([ROLLBACK], signal))
   return false
 }
 

@@ -1,6 +1,17 @@
-import { isDeepStrictEqual } from 'node:util'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
+import { Fields } from '../wire/messages.ts'
+import { SqlError } from '../wire/sql-error.ts'
+import {
+  askOwn,
+  BEGIN,
+  beginOwn,
+  COMMIT,
+  OWN_SEARCH_PATH,
+  TIMEOUTS,
+  timeoutsOf,
+  withoutTimeouts,
+} from './own-queries.ts'
 import type { StatementWatch } from './statement-watch.ts'
 import { FIRST_USER_OID } from './type-lists.ts'
 import type { TypeLists } from './type-lists.ts'
@@ -9,9 +20,11 @@ import type { TypeLists } from './type-lists.ts'
 const hex = (sql: string): string => `pg_catalog.encode(pg_catalog.convert_to(${sql}, 'UTF8'), 'hex')`
 const unhex = (sql: string): string => `pg_catalog.convert_from(pg_catalog.decode(${sql}, 'hex'), 'UTF8')`
 
+/** The proxy changes these for its own queries, so it reads them before. */
+const OWN = ['search_path', ...TIMEOUTS]
 const READ = `
 select 'setting', ${hex('name')}, ${hex('setting')}, null from pg_catalog.pg_settings
-  where source = 'session' and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')
+  where source = 'session' and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable', '${OWN.join("', '")}')
 union all select 'prepared', name, statement, pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ')
   from pg_catalog.pg_prepared_statements where not from_sql and name <> '${OWN_STATEMENT}'
 union all select 'obstacle', what, null, null from (values
@@ -23,9 +36,17 @@ union all select 'obstacle', what, null, null from (values
   ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
 ) as state (what, found) where found`
 const READ_ONE = `select 'setting', ${hex('$1')}, ${hex('pg_catalog.current_setting($1, true)')}`
+const READ_TENANTS = `select ${hex('name')}, ${hex('pg_catalog.current_setting(name, true)')} from pg_catalog.unnest($1::pg_catalog.text[]) name`
 const SET_ONE = `select pg_catalog.set_config(${unhex('$1')}, ${unhex('$2')}, false)`
 /** `pg_settings` hides them. They are set last, and in this order: each may take away the right to set what is before it. */
 const IDENTITY = ['session_authorization', 'role']
+const RESETS = ['reset session authorization', 'reset role', 'reset all', 'discard sequences'].map((sql) =>
+  statement(sql, []),
+)
+const RESTORED = statement('commit -- the state is restored', [])
+
+const toHex = (text: string): string => Buffer.from(text).toString('hex')
+const fromHex = (text = ''): string => Buffer.from(text, 'hex').toString()
 
 export interface SessionState {
   /** Names and values, in hex. */
@@ -37,61 +58,124 @@ export interface SessionState {
 }
 
 /** For `ask`. Only the database knows what was rolled back, and what functions did. */
-export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, address: string): Buffer[] {
+export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, server: ServerConnection): Buffer[] {
   const names = [...watch.settings, ...IDENTITY].map((name) => [name])
-  return [statement(READ, []), statement(READ_ONE, ...names), typeLists.question(address)]
+  return [
+    BEGIN,
+    // Each answers with a row of one column.
+    ...timeoutsOf(server).map((name) => statement(`show ${name}`, [])),
+    ...withoutTimeouts(server),
+    statement(READ_ONE, ['search_path']),
+    OWN_SEARCH_PATH,
+    statement(READ, []),
+    statement(READ_ONE, ...names),
+    typeLists.question(server.address),
+    COMMIT,
+  ]
 }
 
-/** @param rows the answer to {@link stateQuestion}, and maybe others */
-export function stateOf(rows: readonly Row[], watch: StatementWatch): SessionState {
+/** @param rows the answer to {@link stateQuestion}, and maybe others @param missing see {@link restoreState} */
+export function stateOf(
+  rows: readonly Row[],
+  watch: StatementWatch,
+  missing: ReadonlyMap<string, Buffer>,
+): SessionState {
   const settings: string[][] = []
-  const prepared = new Map<string, Buffer>()
+  const prepared = new Map(missing)
   const obstacles = watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []
   for (const [kind, name = '', value, oids = ''] of rows) {
     if (kind === 'obstacle') obstacles.push(name)
     else if (value === undefined) continue
     else if (kind === 'setting') settings.push([name, value])
     else if (kind === 'prepared') {
-      // With 0, the database infers the type.
-      const types = (oids.match(/\d+/g) ?? []).map((oid) => (Number(oid) < FIRST_USER_OID ? Number(oid) : 0))
+      // With 0, the database infers the type. Each has its own OIDs for the types of users, so the client's are kept.
+      const declared = watch.typesOf(name)
+      const types = (oids.match(/\d+/g) ?? []).map((oid, at) =>
+        Number(oid) < FIRST_USER_OID ? Number(oid) : (declared[at] ?? 0),
+      )
       prepared.set(name, parseStatement(name, value, types))
     }
   }
-  return { settings, prepared, obstacles }
+  // `statement_timeout` is set last.
+  const end = rows.findIndex(([kind]) => kind === 'setting')
+  const start = rows.slice(0, end).findLastIndex((row) => row.length !== 1) + 1
+  const shown = rows.slice(start, end).map(([value = ''], at) => [toHex(TIMEOUTS[at] ?? ''), toHex(value)])
+  return { settings: [...settings, ...shown.toReversed()], prepared, obstacles }
 }
 
-/** The tenant that the session has set; empty if none. @throws as `ask` */
-export async function readTenant(server: ServerConnection, setting: string, signal: AbortSignal): Promise<string> {
-  const [row] = await server.ask([statement(READ_ONE, [setting])], signal)
-  return Buffer.from(row?.[2] ?? '', 'hex').toString()
+/** Each of the settings with its value, which is empty if it has none. */
+export type Tenants = (readonly [string, string])[]
+
+const tenantsOf = (rows: readonly Row[]): Tenants => rows.map(([name, value]) => [fromHex(name), fromHex(value)])
+
+/** Between transactions. @throws as `ask` */
+export async function readTenants(
+  server: ServerConnection,
+  settings: readonly string[],
+  signal: AbortSignal,
+): Promise<Tenants> {
+  const messages = [...beginOwn(server), statement(READ_TENANTS, [`{${settings.join()}}`]), COMMIT]
+  return tenantsOf(await askOwn(server, signal, () => server.ask(messages, signal)))
+}
+
+/** Inside a transaction. @throws as `peek` */
+export async function peekTenants(
+  server: ServerConnection,
+  settings: readonly string[],
+  signal: AbortSignal,
+): Promise<Tenants> {
+  return tenantsOf(await server.peek(READ_TENANTS, [`{${settings.join()}}`], signal))
 }
 
 /**
- * Makes the session in `server` like the one that `state` was read from.
+ * Makes the session in `server` like the one that `state` was read from. Nothing else of it is left.
  *
- * @param had the state in which `server` was left; undefined if it is new
+ * @param has the statements that `server` has prepared
+ * @returns the Parse of each statement that is missing, because it cannot be prepared now
  * @throws as `ask`
  */
 export async function restoreState(
   server: ServerConnection,
   state: SessionState,
-  had: SessionState | undefined,
+  has: ReadonlyMap<string, Buffer>,
   unnamed: Buffer | undefined,
   typeLists: TypeLists,
   signal: AbortSignal,
-): Promise<void> {
-  const differing = (from: SessionState | undefined, to: SessionState | undefined): [string, Buffer][] =>
-    [...(from?.prepared ?? [])].filter(([name, parse]) => to?.prepared.get(name)?.equals(parse) !== true)
-  if (unnamed === undefined && isDeepStrictEqual(had, state) && typeLists.isCurrent(server.address)) return
-  const resets = had === undefined ? [] : ['reset session authorization', 'reset role', 'reset all']
+): Promise<Map<string, Buffer>> {
+  const differing = (from: typeof has, to: typeof has): [string, Buffer][] =>
+    [...from].filter(([name, parse]) => to.get(name)?.equals(parse) !== true)
+  const lacking = differing(state.prepared, has)
+  // Only the session can translate their OIDs.
+  const later = lacking.filter(([, parse]) => hasUserTypes(parse))
+  const wanted = lacking.filter(([, parse]) => !hasUserTypes(parse))
+  // An older server has no `transaction_timeout`.
+  const unknown = TIMEOUTS.slice(timeoutsOf(server).length).map(toHex)
+  const settings = state.settings.filter(([name = '', value]) => !unknown.includes(name) || value !== toHex('0'))
   const messages = [
-    ...resets.map((text) => statement(text, [])),
+    ...['', ...[...differing(has, state.prepared), ...lacking].map(([name]) => name)].map(closeStatement),
+    BEGIN,
+    ...withoutTimeouts(server),
+    ...RESETS,
+    ...withoutTimeouts(server),
+    OWN_SEARCH_PATH,
     typeLists.question(server.address),
-    statement(SET_ONE, ...state.settings),
-    closeStatement(''),
-    ...differing(had, state).map(([name]) => closeStatement(name)),
-    ...differing(state, had).map(([, parse]) => parse),
+    statement(SET_ONE, ...settings),
+    RESTORED,
   ]
   // The unnamed statement is most often used up, and may be one that cannot be parsed again.
-  typeLists.note(server.address, await server.ask(messages, signal, unnamed))
+  const batches = [Buffer.concat(messages), ...wanted.map(([, parse]) => parse), ...(unnamed ? [unnamed] : [])]
+  const parsed = await askOwn(server, signal, async () => {
+    const [rows = [], ...rest] = await server.askEach(batches, signal)
+    if (rows instanceof SqlError) throw rows
+    typeLists.note(server.address, rows)
+    return rest
+  })
+  return new Map([...later, ...wanted.filter((_, at) => parsed[at] instanceof SqlError)])
+}
+
+function hasUserTypes(parse: Buffer): boolean {
+  const fields = new Fields(parse)
+  fields.string()
+  fields.string()
+  return Array.from({ length: fields.int16() }, () => fields.int32() >>> 0).some((oid) => oid >= FIRST_USER_OID)
 }

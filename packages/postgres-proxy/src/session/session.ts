@@ -76,8 +76,15 @@ export class Session {
    */
   review(): Promise<void> | undefined {
     const line = this.#line
-    if (line.hasEnded || isBusy(line.phase) || !line.isIdle || !line.upstream.isLeftBehind) return undefined
-    return line.aside(() => line.settle())
+    if (line.hasEnded) return undefined
+    line.upstream.refreshCatalog()
+    if (isBusy(line.phase) || !line.isIdle || !line.upstream.isLeftBehind) return undefined
+    return line.aside(async () => {
+      await line.settle()
+      // A ReadyForQuery starts the idle timeouts there.
+      if (line.client.reader.unread === 0 && !line.exchange.isInBatch)
+        await line.step((signal) => line.server.ask([], signal))
+    })
   }
 
   /** See `Upstream.prepare`. */
@@ -222,7 +229,7 @@ export class Session {
   #tellAnswers(): void {
     const line = this.#line
     const { toClient, meter } = line
-    if (line.phase.name === 'passing' && line.hasSent && line.isIdle) holdCommit(line)
+    if (line.phase.name === 'passing' && line.hasSent && line.isQuiet) holdCommit(line)
     this.#noteWait()
     if (!keepsAnswers(line.phase) && !toClient.isEmpty) {
       const bytes = toClient.take()

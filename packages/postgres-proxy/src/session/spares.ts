@@ -6,6 +6,8 @@ export interface Spare {
   readonly server: ServerConnection
   /** Undefined: it is only logged in. */
   readonly had?: SessionState
+  /** The statements of that state which it could not prepare. */
+  readonly missing: Map<string, Buffer>
 }
 
 /** The connections of one session to databases that it does not use now, by address. */
@@ -30,7 +32,10 @@ export class Spares {
     const kept = this.#kept.get(address)
     this.#kept.delete(address)
     const spare = await kept
-    return spare?.server.peer.isClosed === false ? spare : { server: await logIn() }
+    if (spare?.server.peer.isClosed === false) return spare
+    const server = await logIn()
+    server.keepAwake()
+    return { server, missing: new Map() }
   }
 
   close(): void {

@@ -29,7 +29,8 @@ function meaning(messages: Buffer[], backslashes = false) {
       .at(-1)
     return typeof found === 'object' ? { tenant: found.tenant, isLocal: found.isLocal } : found
   } catch (error) {
-    expect(error).toMatchObject({ code: '0A000' })
+    // The second is for a tenant that is not UTF-8.
+    expect(error).toMatchObject({ code: expect.stringMatching(/0A000|22023/) })
     return REFUSED
   }
 }
@@ -57,6 +58,21 @@ test.each([
   [`/* meridian.key='42' */ select 1`, local('42')],
   [`select 1 /*action='a,b',app.tenant_id='caf%C3%A9',db:main*/;`, local('café')],
   [`select 1 /*application:Shop,app.tenant_id:7*/`, local('7')],
+  [`select 1 /*application:My Shop,job:,meridian.key:42*/`, local('42')],
+  [`select 1 /* meridian.key='42' action='show' */`, local('42')],
+  [`select 1 /*meridian.key='42',route='/a',x-y/z='1'*/`, local('42')],
+  [`select 1 /* it's for meridian.key=42 */`, local('42')],
+  [`-- meridian.key: 42\nselect 1`, local('42')],
+  [`select 1 /*route='/a, meridian.key=7',meridian.key='42'*/`, local('42')],
+  [`select 1 /*route='/a, meridian.key=7'*/`, NONE],
+  [`select 1 /* meridian.key=Acme Corp */`, REFUSED],
+  [`select 1 /* meridian.key="42" */`, REFUSED],
+  [`select 1 /* {"meridian.key": 42} */`, REFUSED],
+  [`select 1 /* meridian.key='42 */`, REFUSED],
+  [`select 1 /* meridian.key=,a=1 */`, REFUSED],
+  [`select 1 /* route:/a?meridian.key=7 */`, REFUSED],
+  [`select set_config(k, v, true) from t; select 1`, REFUSED],
+  [`select set_config(k, v, true) from t; commit`, NONE],
   [`/* meridian.key=1 */ set local app.tenant_id = 1`, local('1')],
   [`/* meridian.key=1 */ set local app.tenant_id = 2`, REFUSED],
   ['commit; set local meridian.key = 1', REFUSED],

@@ -15,10 +15,19 @@ export type KeyEffect =
 
 export interface SqlEffects {
   key: KeyEffect | undefined
+  /** It may set the tenant by a function, or by a name that cannot be read. */
+  maySetKey: boolean
   /** Custom settings that it may set. The database does not list these. */
   readonly settings: Set<string>
   /** It may set a setting for the session whose name cannot be read. */
   hasUnknownSetting: boolean
+}
+
+/** The stored functions that may set the tenant. */
+export interface KeyFunctions {
+  readonly names: ReadonlySet<string>
+  /** Matches each text that has one of them. */
+  readonly mentioned: RegExp
 }
 
 /** Nearly all statements fail this test, and are not read further. */
@@ -30,6 +39,8 @@ export const SETTINGS_MAX = 256
 /** PostgreSQL takes longer names, but they would fill the memory of the proxy. */
 export const SETTING_BYTES_MAX = 256
 
+/** Statements that call the functions that they name. */
+const RUNS = /^(?:select|with|values|insert|update|delete|merge|call|do|explain|copy|\()/
 const REFUSED: KeyEffect = { kind: 'refused' }
 
 const isSetConfig = (token: SqlToken | undefined): boolean =>
@@ -42,14 +53,19 @@ const is = (token: SqlToken | undefined, text: string): boolean =>
  *
  * @param hasBackslashes see `sqlTokens`
  */
-export function sqlEffects(sql: string, names: KeyNames, hasBackslashes: () => boolean): SqlEffects | undefined {
-  if (!names.mentioned.test(sql) && !MAY_MATTER.test(sql)) return undefined
+export function sqlEffects(
+  sql: string,
+  names: KeyNames,
+  hasBackslashes: () => boolean,
+  functions?: KeyFunctions,
+): SqlEffects | undefined {
+  if (!names.mentioned.test(sql) && !MAY_MATTER.test(sql) && functions?.mentioned.test(sql) !== true) return undefined
   const backslashes = hasBackslashes()
-  const effects: SqlEffects = { key: undefined, settings: new Set(), hasUnknownSetting: false }
+  const effects: SqlEffects = { key: undefined, maySetKey: false, settings: new Set(), hasUnknownSetting: false }
   let isFirst = true
   let hasEnded = false
   let head: SqlToken[] = []
-  let calls = new SettingCalls(effects, names)
+  let calls = new SettingCalls(effects, names, functions)
   const add = (key: KeyEffect | undefined): void => {
     if (key === undefined) return
     // The whole text goes to one database, so only its first transaction can choose that.
@@ -67,15 +83,20 @@ export function sqlEffects(sql: string, names: KeyNames, hasBackslashes: () => b
     add(keyEffect(form, assignments, calls.setsKey, names))
     // The name of such an assignment is read when it is bound.
     effects.hasUnknownSetting ||= calls.hasUnnamed && assignments === undefined
-    hasEnded ||= /^(?:commit|end|rollback|abort)\b/.test(form)
+    const isEnd = /^(?:commit|end|rollback|abort)\b/.test(form)
+    // The database can only be asked after the whole text.
+    if (effects.maySetKey && !isEnd) add(REFUSED)
+    effects.maySetKey ||= calls.maySetKey && assignments === undefined && RUNS.test(form)
+    hasEnded ||= isEnd
     isFirst = false
     head = []
-    calls = new SettingCalls(effects, names)
+    calls = new SettingCalls(effects, names, functions)
   }
   for (const token of sqlTokens(sql, backslashes, true)) {
     if (token.kind === 'comment') {
       const assignments = assignmentsOfComment(token.text, names)
-      if (assignments.length > 0) add({ kind: 'assignments', assignments })
+      if (assignments === undefined) add(REFUSED)
+      else if (assignments.length > 0) add({ kind: 'assignments', assignments })
     } else if (is(token, ';')) endStatement()
     else {
       if (head.length < HEAD_TOKENS) head.push(token)
@@ -120,17 +141,20 @@ function keyEffect(
 /** Finds `SET a.b` and `set_config(...)` in the tokens of one statement. Too many names do no harm. */
 class SettingCalls {
   setsKey = false
+  maySetKey = false
   /** A call for the session has a name that is no literal. */
   hasUnnamed = false
   readonly #effects: SqlEffects
   readonly #names: KeyNames
+  readonly #functions: KeyFunctions | undefined
   #last: SqlToken | undefined
   #beforeLast: SqlToken | undefined
   #depth = 0
   /** Calls of set_config that have not ended. */
   readonly #calls: { readonly depth: number; isNamed: boolean }[] = []
 
-  constructor(effects: SqlEffects, names: KeyNames) {
+  constructor(effects: SqlEffects, names: KeyNames, functions: KeyFunctions | undefined) {
+    this.#functions = functions
     this.#names = names
     this.#effects = effects
   }
@@ -141,6 +165,8 @@ class SettingCalls {
     if (token.kind === 'name' && followsSet) this.#note(token.text)
     else if (is(token, '(')) {
       this.#depth++
+      this.maySetKey ||=
+        last?.kind === 'name' && this.#functions?.names.has(last.text.slice(last.text.lastIndexOf('.') + 1)) === true
       if (isSetConfig(last)) this.#calls.push({ depth: this.#depth, isNamed: false })
       if (this.#calls.length > SETTINGS_MAX) this.#calls.pop()
     } else if (is(token, ')')) {
@@ -148,6 +174,7 @@ class SettingCalls {
         this.#calls.pop()
         const isLocal = is(beforeLast, ',') && is(last, 'true')
         this.hasUnnamed ||= !call.isNamed && !isLocal
+        this.maySetKey ||= !call.isNamed
       }
     } else if (call?.depth === this.#depth && is(beforeLast, '(') && last?.kind === 'string') {
       call.isNamed = is(token, ',') || is(token, ':')

@@ -1,10 +1,11 @@
 export interface SqlToken {
-  /** `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the inside of a block comment. */
+  /** `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the inside of a comment. */
   readonly kind: 'name' | 'string' | 'opaque' | 'number' | 'parameter' | 'sign' | 'comment'
   readonly text: string
 }
 
-const SPACE = /\s+|--[^\n\r]*/y
+const SPACE = /\s+/y
+const LINE_COMMENT = /--[^\n\r]*/y
 const WORD = /[a-z_\x80-\xff][\w$\x80-\xff]*/iy
 const DOT = /\s*\.\s*/y
 const NUMBER = /-?\d[\w.]*/y
@@ -49,7 +50,9 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
   while (at < sql.length) {
     let text: string | undefined
     if (take(SPACE) !== undefined) continue
-    if (sql.startsWith('/*', at)) {
+    if ((text = take(LINE_COMMENT)) !== undefined) {
+      if (withComments) yield { kind: 'comment', text: text.slice(2) }
+    } else if (sql.startsWith('/*', at)) {
       const start = at + 2
       skipComment()
       if (withComments) yield { kind: 'comment', text: sql.slice(start, at - 2) }

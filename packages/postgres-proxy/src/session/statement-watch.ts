@@ -3,11 +3,11 @@ import type { KeyNames } from '../login/key-names.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { asText, CLIENT, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { Catalog } from './catalog.ts'
 import { boundValues, isTrue } from './key-forms.ts'
 import type { Argument, Assignment } from './key-forms.ts'
-import type { ShapeOf } from './resend.ts'
 import { endingOf, SETTING_BYTES_MAX, SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
-import type { Ending, KeyEffect } from './sql-effects.ts'
+import type { Ending, KeyEffect, SqlEffects } from './sql-effects.ts'
 import { shapeOf } from './sql-shape.ts'
 import { NAME_BYTES, NamedStatements, secondString, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
@@ -29,6 +29,8 @@ export interface Naming {
   readonly setting: string
   /** For this transaction, not for the session. */
   readonly isLocal: boolean
+  /** It sets no setting. */
+  readonly isComment?: boolean | undefined
 }
 
 /**
@@ -42,7 +44,7 @@ export type Meaning = 'incomplete' | 'none' | 'prelude' | 'reset' | Naming
 /** Reads in the messages of a client what the database cannot tell, or tells too late. */
 export class StatementWatch {
   /** Names of custom settings. */
-  readonly settings = new Set<string>([KEY_SETTING])
+  readonly #settings = new Set<string>([KEY_SETTING])
   hasUnknownSetting = false
   /** Of the message that was read last, if it is a Query or a Bind. */
   statement: Statement | undefined
@@ -54,11 +56,18 @@ export class StatementWatch {
   readonly #named = new NamedStatements()
   readonly #names: () => KeyNames
   readonly #backslashes: () => boolean
+  readonly #catalog: Catalog | undefined
 
   /** @param backslashes see `sqlTokens` */
-  constructor(names: () => KeyNames, backslashes: () => boolean) {
+  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: Catalog) {
+    this.#catalog = catalog
     this.#names = names
     this.#backslashes = backslashes
+  }
+
+  /** Names of the custom settings that the session may have set. */
+  get settings(): string[] {
+    return [...new Set([...this.#settings, ...this.#names().all, ...(this.#catalog?.settings ?? [])])]
   }
 
   /** The Parse of the unnamed statement. Some drivers bind it in a later batch. */
@@ -88,6 +97,7 @@ export class StatementWatch {
       if (target.startsWith('S')) this.#named.delete(target.slice(1, 1 + NAME_BYTES))
       return 'prelude'
     }
+    if (type === CLIENT.execute) return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'none'
     if (type !== CLIENT.describe || (this.#named.keyCount === 0 && this.#unnamedStatement?.effect === undefined))
       return 'none'
     return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'
@@ -106,16 +116,24 @@ export class StatementWatch {
     return sql === undefined ? undefined : endingOf(sql)
   }
 
-  readonly shapeOf: ShapeOf = (whole) => {
+  /** The OIDs that the client has declared for the parameters of a named statement. */
+  typesOf(name: string): readonly number[] {
+    return this.#named.get(name).types
+  }
+
+  /** Of a whole Query or Parse, or of a Bind of a named statement. Else undefined. */
+  readonly statementOf = (whole: Buffer): Statement | undefined => {
     const [type] = whole
-    if (type === CLIENT.query) return shapeOf(new Fields(whole).string(), this.#backslashes)
-    if (type === CLIENT.parse) return shapeOf(secondString(whole), this.#backslashes)
+    if (type === CLIENT.query) return this.#statementOf(new Fields(whole).string(), UNKNOWN.types)
+    if (type === CLIENT.parse) return this.#statementOf(secondString(whole), UNKNOWN.types)
     const name = type === CLIENT.bind ? secondString(whole).slice(0, NAME_BYTES) : ''
-    return name === '' ? undefined : this.#named.get(name).shape
+    return name === '' ? undefined : this.#named.get(name)
   }
 
   #statementOf(sql: string, types: readonly number[]): Statement {
-    return { sql, types, shape: shapeOf(sql, this.#backslashes), effect: this.#keyEffect(sql) }
+    const effects = this.#effects(sql)
+    const shape = shapeOf(sql, this.#backslashes)
+    return { sql, types, shape, effect: effects?.key, maySetKey: effects?.maySetKey === true }
   }
 
   /** @param fields of a Parse, after its name */
@@ -163,8 +181,9 @@ export class StatementWatch {
     return whole === undefined ? 'incomplete' : this.#meaningOf(effect, boundValues(whole, types))
   }
 
-  #keyEffect(sql: string): KeyEffect | undefined {
-    const effects = sqlEffects(sql, this.#names(), this.#backslashes)
+  #effects(sql: string): SqlEffects | undefined {
+    const names = this.#names()
+    const effects = sqlEffects(sql, names, this.#backslashes, this.#catalog?.keyFunctions(names.all))
     if (effects === undefined) return undefined
     for (const name of effects.settings) this.#note(name)
     this.hasUnknownSetting ||= effects.hasUnknownSetting
@@ -172,13 +191,13 @@ export class StatementWatch {
     // Before the text of a long tenant is kept.
     if (key?.kind === 'assignments')
       this.#meaningOf({ ...key, assignments: key.assignments.filter(isLiteral) }, withoutParameters)
-    return key
+    return effects
   }
 
   #note(setting: string): void {
-    if (this.settings.has(setting) || !setting.includes('.')) return
-    if (this.settings.size < SETTINGS_MAX && setting.length <= SETTING_BYTES_MAX)
-      this.settings.add(structuredClone(setting))
+    if (this.#settings.has(setting) || !setting.includes('.')) return
+    if (this.#settings.size < SETTINGS_MAX && setting.length <= SETTING_BYTES_MAX)
+      this.#settings.add(structuredClone(setting))
     else this.hasUnknownSetting = true
   }
 
@@ -187,7 +206,7 @@ export class StatementWatch {
     if (effect.kind === 'reset') return 'reset'
     if (effect.kind === 'refused') throw cannotFollow()
     let found: Naming | undefined
-    for (const { name, value, isLocal } of effect.assignments) {
+    for (const { name, value, isLocal, isComment } of effect.assignments) {
       const setting = valueOf(name)?.toLowerCase() ?? ''
       const scope = { setting, isLocal: isTrue(valueOf(isLocal)) }
       if (!scope.isLocal) this.#note(setting)
@@ -197,7 +216,8 @@ export class StatementWatch {
         throw new SqlError(SQLSTATE.limitExceeded, `a tenant has at most ${TENANT_BYTES_MAX} bytes`)
       const tenant = bytes === undefined ? undefined : asText(bytes, 'the tenant')
       if (found !== undefined && found.tenant !== tenant) throw cannotFollow()
-      if (found?.isLocal !== false) found = { ...scope, tenant }
+      if (found?.isLocal !== false)
+        found = { ...scope, tenant, isComment: isComment && (found === undefined || found.isComment) }
     }
     return found ?? 'none'
   }

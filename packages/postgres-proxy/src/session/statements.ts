@@ -18,9 +18,17 @@ export interface Statement {
   readonly types: readonly number[]
   readonly shape: SqlShape
   readonly effect: KeyEffect | undefined
+  /** It may set the tenant, but only the database can tell. */
+  readonly maySetKey: boolean
 }
 
-export const UNKNOWN: Statement = { sql: undefined, types: [], shape: UNKNOWN_SHAPE, effect: undefined }
+export const UNKNOWN: Statement = {
+  sql: undefined,
+  types: [],
+  shape: UNKNOWN_SHAPE,
+  effect: undefined,
+  maySetKey: false,
+}
 
 /** The name of the statement of a Bind, or the text of a Parse. */
 export function secondString(start: Buffer): string {

@@ -19,6 +19,12 @@ export class Tenancy {
   change: 'set' | 'reset' | 'undone' | undefined
   /** By which the session has set its tenant last. */
   setting: string = KEY_SETTING
+  /** The setting by which the transaction has named its tenant; undefined for a comment. */
+  namedBy: string | undefined
+  /** The tenant in each setting, outside a transaction, if the session has set it. */
+  readonly #values = new Map<string, Key | undefined>()
+  /** The proxy has led the transaction away from the owner of this key. */
+  #left: { readonly key: Key | undefined } | undefined
   /** The transaction is placed by this key, and not by that of the session. */
   #route: Key | undefined
   readonly #loginKey: Key | undefined
@@ -44,6 +50,26 @@ export class Tenancy {
     return this.#route !== undefined
   }
 
+  /** The proxy has led the transaction to another database than its tenant, or its session, would have. */
+  get isVisiting(): boolean {
+    return this.#left !== undefined && this.isAwayFrom(this.#left.key)
+  }
+
+  /** Whether the transaction is placed in another database than that of this key. */
+  isAwayFrom(key: Key | undefined): boolean {
+    const [there, here] = [this.#destinations.find(key), this.#destinations.find(this.#upstream.key)]
+    return typeof there === 'string' || typeof here === 'string' || there.clientAddress !== here.clientAddress
+  }
+
+  /** The tenant that this setting has outside a transaction, as far as the proxy knows. */
+  keyIn(setting: string): Key | undefined {
+    return this.#values.has(setting) ? this.#values.get(setting) : this.#loginKey
+  }
+
+  noteKey(setting: string, key: Key | undefined): void {
+    this.#values.set(setting, key)
+  }
+
   /** Undefined if it names none. Applications clear a setting with the empty text. @throws SqlError */
   keyOf({ tenant, setting }: Pick<Naming, 'tenant' | 'setting'>): Key | undefined {
     const isTenant = tenant !== '' || (setting === KEY_SETTING && this.#destinations.keyspace.keyType === 'text')
@@ -57,12 +83,14 @@ export class Tenancy {
   }
 
   reset(): void {
+    this.#values.clear()
     if (this.key === this.#loginKey) return
     this.set(undefined)
     if (this.change !== 'undone') this.change = 'reset'
   }
 
-  name(key: Key): void {
+  name(key: Key, { setting, isComment }: Naming): void {
+    this.namedBy = isComment === true ? undefined : setting
     this.named = key
     this.namesTransactions = true
     this.divert(key)
@@ -73,8 +101,14 @@ export class Tenancy {
     this.#upstream.key = key ?? this.key
   }
 
+  /** As `divert`, although the application has not asked for it. */
+  visit(key: Key): void {
+    this.#left ??= { key: this.current }
+    this.divert(key)
+  }
+
   endTransaction(): void {
-    this.#route = this.named = undefined
+    this.#route = this.named = this.namedBy = this.#left = undefined
     this.#upstream.key = this.key
   }
 }

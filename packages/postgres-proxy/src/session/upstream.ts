@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { LinkedAbort } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
@@ -8,11 +9,13 @@ import type { Row, ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { hold, logIn, stepsOf } from './hold.ts'
 import type { NotYet, Step } from './hold.ts'
+import { askOwn } from './own-queries.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
 import { awaitedLease, fenceWait } from './send-ahead.ts'
 import { restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
+import { Shared } from './shared.ts'
 import { Spares } from './spares.ts'
 import type { Spare } from './spares.ts'
 import type { StatementWatch } from './statement-watch.ts'
@@ -46,6 +49,8 @@ interface Journey {
 /** Keeps a session in the database that owns its tenant. */
 export class Upstream {
   server: ServerConnection
+  /** The Parse of each statement of the client that `server` could not prepare. */
+  missing = new Map<string, Buffer>()
   #stateRows: readonly Row[] | undefined
   readonly #options: UpstreamOptions
   #key: Key | undefined
@@ -76,7 +81,10 @@ export class Upstream {
         if (typeof found !== 'string' && found.clientAddress !== clientAddress)
           left.abort(new Error('the tenant has left it'))
       })
-      return await logIn(options, clientAddress, stepsOf(options, left.signal))
+      const step = stepsOf(options, left.signal)
+      const opened = await logIn(options, clientAddress, step)
+      await step((limited) => Shared.of(destinations).catalog.readAtLogin(opened, limited))
+      return opened
     })
     return new Upstream(server, options)
   }
@@ -125,6 +133,27 @@ export class Upstream {
     if (this.#settled !== undefined) doubt(this.#settled.lease)
   }
 
+  /** Whether the session is where it belongs, and `key` is in another database. So it is not a move that keeps them apart. */
+  staysApartFrom(key: Key): boolean {
+    const [own, other] = [this.#key, key].map((each) => this.#options.destinations.find(each))
+    if (typeof own !== 'object' || typeof other !== 'object' || own.frozen === true || other.frozen === true)
+      return false
+    return own.clientAddress === this.server.address && other.clientAddress !== this.server.address
+  }
+
+  /** Waits until the map has a database for the key, and shows no freeze. @throws as `settle` */
+  async awaitRoute(signal: AbortSignal): Promise<void> {
+    this.server.keepAwake()
+    await hold(this.#options, this.#key, signal, ({ frozen }) =>
+      Promise.resolve(frozen === true ? this.#frozen : this.server),
+    )
+  }
+
+  /** See `Catalog.refresh`. */
+  refreshCatalog(): void {
+    Shared.of(this.#options.destinations).catalog.refresh(this.server.address, this.#options.login)
+  }
+
   /** Runs exchanges with the database, each under its time limit. */
   steps(signal: AbortSignal): Step {
     return stepsOf(this.#options, signal)
@@ -166,6 +195,7 @@ export class Upstream {
   async settle(watch: StatementWatch, onMove: Journey['onMove'], signal: AbortSignal, ahead?: Ahead): Promise<void> {
     const journey: Journey = { watch, onMove, signal, ahead, mayReturn: this.#key !== this.#placedKey }
     const { destinations, login } = this.#options
+    this.server.keepAwake()
     await hold(this.#options, this.#key, signal, async (destination, step) => {
       if (destination.frozen === true) return this.#waitOutFreeze(journey, destination, step)
       const key = destinations.routedKey(this.#key)
@@ -204,6 +234,10 @@ export class Upstream {
       for (const address of standbys) this.#spares.keep(address, this.#warm(address, reading, journey.watch, step))
       journey.state = await reading
     }
+    return this.#frozen
+  }
+
+  get #frozen(): NotYet {
     return { why: 'its range is frozen', pauseMs: this.#options.holdMs }
   }
 
@@ -217,12 +251,15 @@ export class Upstream {
       opening.then(({ server }) => server.close(), ignore)
       throw error
     }))
-    const left = this.server
-    this.server = await this.#restore(await opening, state, watch, step)
-    journey.onMove(left)
+    const { server, missing } = await this.#restore(await opening, state, watch.unnamed, step)
+    const left = { server: this.server, had: state, missing: this.missing }
+    this.server = server
+    this.missing = missing
+    journey.onMove(left.server)
+    // It must keep nothing that the state does not have, such as the last id, or a setting whose name the proxy does not know.
     if (journey.mayReturn && !journey.signal.aborted)
-      this.#spares.keep(left.address, Promise.resolve({ server: left, had: state }))
-    else left.close()
+      this.#spares.keep(left.server.address, this.#reset(left, state, undefined, step))
+    else left.server.close()
   }
 
   /** @returns whether the batch of the journey has run */
@@ -236,7 +273,7 @@ export class Upstream {
     const { destinations, holdMs } = this.#options
     // The answer needs a read lease, so that must not come a round trip later.
     using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
-    const wait = fenceWait(destinations.keyspace.keyType, key, token, holdMs)
+    const wait = fenceWait(this.server, destinations.keyspace.keyType, key, token, holdMs)
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))
   }
 
@@ -255,14 +292,16 @@ export class Upstream {
   async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {
     const [{ server }, stateRows, { typeLists }] = [this, this.#stateRows, this.#options.destinations]
     this.forgetState()
-    const ask = (limited: AbortSignal) => server.ask(stateQuestion(watch, typeLists, server.address), limited)
+    const ask = (limited: AbortSignal) =>
+      askOwn(server, limited, () => server.ask(stateQuestion(watch, typeLists, server), limited))
     const rows =
       stateRows ??
       (await step(ask).catch((error: unknown) => {
         throw cannotMove(`its database did not tell its state: ${messageOf(error)}`)
       }))
     typeLists.note(server.address, rows)
-    const state = stateOf(rows, watch)
+    server.keepAwake()
+    const state = stateOf(rows, watch, this.missing)
     if (state.obstacles.length > 0) throw cannotMove(`it has ${state.obstacles.join(' and ')}`)
     return state
   }
@@ -281,21 +320,27 @@ export class Upstream {
   ): Promise<Spare> {
     const spare = await this.#connect(address, step)
     const had = await reading
-    return had === undefined ? spare : { server: await this.#restore(spare, had, watch, step), had }
+    return had === undefined ? spare : await this.#restore(spare, had, watch.unnamed, step)
   }
 
-  async #restore(
-    { server, had }: Spare,
+  async #restore(spare: Spare, state: SessionState, unnamed: Buffer | undefined, step: Step): Promise<Spare> {
+    const hasTypes = this.#options.destinations.typeLists.isCurrent(spare.server.address)
+    const isSame = spare.had === state || (unnamed === undefined && hasTypes && isDeepStrictEqual(spare.had, state))
+    return isSame ? spare : await this.#reset(spare, state, unnamed, step)
+  }
+
+  async #reset(
+    { server, had, missing }: Spare,
     state: SessionState,
-    watch: StatementWatch,
+    unnamed: Buffer | undefined,
     step: Step,
-  ): Promise<ServerConnection> {
-    if (had === state) return server
+  ): Promise<Spare> {
+    const has = new Map([...(had?.prepared ?? [])].filter(([name]) => !missing.has(name)))
+    const { typeLists } = this.#options.destinations
     try {
-      await step((limited) =>
-        restoreState(server, state, had, watch.unnamed, this.#options.destinations.typeLists, limited),
-      )
-      return server
+      const left = await step((limited) => restoreState(server, state, has, unnamed, typeLists, limited))
+      server.keepAwake()
+      return { server, had: state, missing: left }
     } catch (error) {
       server.close()
       throw error instanceof SqlError ? cannotMove(`the other database refuses its state: ${error.message}`) : error

@@ -30,6 +30,7 @@ export const SERVER = {
   bindComplete: byte('2'),
   closeComplete: byte('3'),
   commandComplete: byte('C'),
+  copyData: byte('d'),
   copyIn: byte('G'),
   dataRow: byte('D'),
   emptyQuery: byte('I'),

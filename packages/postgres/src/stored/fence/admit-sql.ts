@@ -1,4 +1,5 @@
 import type { KeyType } from '../../db/keys.ts'
+import { GLOBAL_WRITES } from './global-sql.ts'
 import { BASE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 
@@ -144,6 +145,7 @@ create or replace function meridian.at_commit() returns trigger language plpgsql
 declare
   held text := current_setting('meridian.gates');
 begin
+  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
   if ${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%' then
     return null;
   end if;

@@ -1,7 +1,10 @@
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING, NOTE_ROW } from './migrating.ts'
+
+const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 
 /** What the fence and a proxy tell each other about global rows. */
 export const GLOBAL_WRITES = {
@@ -10,6 +13,8 @@ export const GLOBAL_WRITES = {
   written: 'MD002',
   /** In a transaction that a proxy has led to the home: the key of its tenant, in hex after an x. */
   visitor: 'meridian.visitor',
+  /** Is on in any other transaction that a proxy has led away from the database of its session. */
+  relocated: 'meridian.relocated',
   /** Of the refusal of a transaction that writes global rows and a tenant that is not at the home. */
   mixed: '0A000',
 } as const
@@ -36,6 +41,7 @@ create unlogged table if not exists meridian.mixed_count (
 create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
 
 -- If the transaction has written no other tenant, the error's field "column" names this one: it could run at that owner.
+-- Otherwise the field "datatype" does.
 create or replace function meridian.refuse_tenant(code text, tenant text, has_written boolean) returns void language plpgsql as $$
 declare
   relation text := coalesce(current_setting('meridian.global', true), '');
@@ -50,9 +56,10 @@ begin
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', hint = 'Write them in two transactions, or move the tenant to the home.',
       message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
-  elsif has_written and code = 'NOT_LEADER' and exists (select from meridian.listed_table where tenant_column = '') then
-    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail,
-      hint = 'Run the transaction again, in the region that owns the tenant.' || deleting;
+  elsif has_written and code = 'NOT_LEADER' then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
+      hint = 'Run the transaction again, in the region that owns the tenant.'
+        || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
@@ -89,6 +96,28 @@ create or replace function meridian.mark_cascade(begins boolean) returns text la
       substr(current_setting('meridian.gates', true), current_setting('meridian.cascade_at')::integer + 1)), true)
       || set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true) end;
 
+create or replace function meridian.local_names() returns setof name language sql stable security definer set search_path = pg_catalog, pg_temp
+  as 'select relname from meridian.local_table join pg_class c on c.oid = relation';
+
+-- Local tables and advisory locks are not the same here as in the database where the transaction began.
+create or replace function meridian.check_relocated() returns void language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+  written text := current_setting('meridian.globals', true);
+  why text;
+begin
+  select min(case
+      when locktype = 'advisory' then case when objsubid = 1 or not (${OUR_LOCKS}) then 'takes an advisory lock' end
+      -- A foreign key acts on the rows of this database, wherever the delete came from.
+      when t.relation is not null and not exists (select from pg_constraint where contype = 'f' and conrelid = t.relation
+          and strpos(written, concat(' ', to_regclass('meridian.tombstone')::oid, ';')) > 0)
+        then format('uses the local table %s', t.relation) end) into why
+    from pg_locks l left join meridian.local_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
+    where pid = pg_backend_pid();
+  if why is null then return; end if;
+  raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
+    hint = 'Do that in a transaction of its own.';
+end $$;
+
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
 declare
   held text collate "C" := current_setting('meridian.gates', true);
@@ -100,8 +129,9 @@ begin
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;
   if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
+  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
   if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
-grant execute on function meridian.refuse_tenant, meridian.admit_global to public;
+grant execute on function meridian.refuse_tenant, meridian.admit_global, meridian.local_names, meridian.check_relocated to public;
 `

@@ -1,11 +1,9 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
-import { BASE_LOCKS, TENANT_LOCKS } from '../fence/locks.ts'
 
 /** How long a global write waits for a region that answers, ms. */
 const AWAIT_MS = 3_000
 /** A region whose last mark is older is not reachable, ms. */
 const SILENT_MS = 2_000
-const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
 /** What a proxy calls around a global write, with the rights of an application. */
@@ -20,18 +18,19 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
--- After the commit of ask_readers. Returns whether the reachable readers, or one of them, have what was committed before that.
+-- After the commit of ask_readers. Returns whether the reachable readers have what was committed before that.
+-- A reader that is named is awaited also if it is not reachable: somebody is about to read its copy.
 create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
 declare
   end_ms bigint := meridian.now_ms() + ${AWAIT_MS};
 begin
   while exists (
     select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and active and node in ('', f.reader)
+    where database = current_database() and (node = f.reader or node = '' and active)
       and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
       and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
-      and not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS}))
+      and (node <> '' or not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS})))
   loop
     if meridian.now_ms() > end_ms then return false; end if;
     perform pg_sleep(0.002);
@@ -48,8 +47,8 @@ declare
   why text;
 begin
   if copy ->> 'state' = 'leading' then return; end if;
+  perform meridian.check_relocated();
   select min(case
-      when locktype = 'advisory' then case when objsubid = 1 or not (${OUR_LOCKS}) then 'takes an advisory lock' end
       when t.relation is null or mode = 'RowExclusiveLock' then null
       when mode = 'AccessShareLock' then case
         when (copy ->> 'state' in ('following', 'retired', 'sealed') and copy -> 'refusal' is null) is not true

@@ -1,0 +1,349 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
+import { answers, bind, copyData, execute, isReady, query, rawSession } from './testing/raw-client.ts'
+import { one, TwoRegions } from './testing/two-regions.ts'
+import type { RunningProxy } from './testing/two-regions.ts'
+import { CLIENT, FLUSH, int16, message } from './wire/messages.ts'
+import type { Peer } from './wire/peer.ts'
+
+// The home and tenant 1 are in the east, and tenant 100 is in the west.
+
+const SCHEMA = `
+  set search_path = public;
+  create table jobs (id int);
+  create table drafts (a int, b int);
+  insert into jobs values (1);
+  insert into meridian.local_table values ('jobs');
+  create schema other;
+  create table other.hidden as select 7 as a;
+  create function set_tenant(id bigint, is_local boolean = true) returns text language sql return set_config('app.tenant_id', id::text, is_local);
+  create function log_in(id bigint) returns void language plpgsql as 'begin perform set_tenant(id); end';
+  create function sign_in(name text) returns text language sql return set_config('app.person', name, false);
+  create function put(k text, v text) returns text language sql return set_config(k, v, false);
+  create function take_job() returns void language sql as 'delete from jobs';
+  create procedure once() language plpgsql as 'begin insert into scratch values (-7); commit; insert into people values (-7); end';
+  grant usage on schema other to app;
+  grant all on jobs, drafts, other.hidden to app;
+  grant execute on all routines in schema public to app;
+  reset search_path`
+
+let regions: TwoRegions
+let running: RunningProxy
+const started = new AsyncDisposableStack()
+const inBoth = (sql: string) => Promise.all([regions.east, regions.west].map(({ agent }) => one(agent, sql)))
+beforeAll(async () => {
+  regions = started.use(await TwoRegions.start())
+  for (const { agent } of [regions.east, regions.west]) await agent.query(SCHEMA)
+  running = started.use(await regions.startProxy())
+  // The proxy learns the application's name for the tenant.
+  await session('shop', 'select 1')
+})
+afterAll(() => started.disposeAsync())
+
+let ids = 0
+const write = (): string => `insert into people values (${++ids})`
+const written = () => inBoth(`select count(*)::int from public.people where id = ${ids}`)
+const run = (sql: string): Buffer[] => [parseStatement('', sql), bind(''), execute()]
+const batch = (...texts: string[]): Buffer[] => [...texts.flatMap(run), SYNC]
+const WHERE = `select current_setting('app.tenant_id') || here()`
+
+/** A text is a Query. A list is sent at once. */
+type Step = string | Buffer[]
+
+/** The rows and errors of all steps, and the last status. */
+async function play(peer: Peer, ...steps: Step[]): Promise<string> {
+  const heard: string[] = []
+  for (const step of steps) {
+    const sent = typeof step === 'string' ? [query(step)] : step
+    peer.socket.write(Buffer.concat(sent))
+    for (const _ of sent.filter(([type]) => type === CLIENT.query || type === CLIENT.sync))
+      if (heard.at(-1) !== 'closed') heard.push(...(await answers(peer, isReady)))
+    if (sent.at(-1) === FLUSH) heard.push(...(await answers(peer, (answer) => answer === 'C')))
+  }
+  return [...heard.filter((answer) => /^[DE] /.test(answer)), heard.at(-1)].join(', ')
+}
+
+async function session(database: string, ...steps: Step[]): Promise<string> {
+  const peer = await rawSession(running.port, database)
+  return play(peer, ...steps).finally(() => peer.end())
+}
+
+describe('a statement runs at the owner of the tenant that it sees', () => {
+  const NAME = 'set local app.tenant_id = 100'
+  it.each<[string, Step[], string]>([
+    ['COMMIT AND CHAIN', ['begin', NAME, 'commit and chain', WHERE], 'D 1east, Z T'],
+    ['ROLLBACK AND CHAIN', ['begin', NAME, batch('rollback and chain'), WHERE, 'commit'], 'D 1east, Z I'],
+    ['COMMIT; BEGIN', ['begin', NAME, 'commit; begin', WHERE], 'D 1east, Z T'],
+    [
+      'a chain to another tenant',
+      ['begin', 'set local app.tenant_id = 2', 'commit and chain', NAME, WHERE],
+      'D 100west, Z T',
+    ],
+    ['one batch', [batch('begin', NAME, WHERE, 'commit', WHERE)], 'D 100west, D 1east, Z I'],
+    ['a chain in one batch', [batch('begin', NAME, 'commit and chain', WHERE)], 'D 1east, Z T'],
+    [
+      'a failed transaction',
+      ['begin', 'select 1/0', batch('rollback', 'begin', NAME, WHERE)],
+      'E 22012, D 100west, Z T',
+    ],
+    [
+      'a failed savepoint',
+      ['begin', 'savepoint a', 'select 1/0', batch('rollback to a', NAME, WHERE)],
+      'E 22012, D 100west, Z T',
+    ],
+    ['a later savepoint', ['begin', NAME, 'savepoint a', 'rollback to a', WHERE], 'D 100west, Z T'],
+    ['an earlier savepoint', ['begin', 'savepoint a', NAME, 'rollback to a', WHERE], 'E 25001, closed'],
+    ['DEFAULT', ['begin', NAME, 'set local app.tenant_id to default', WHERE], 'E 25001, closed'],
+    ['more text behind COMMIT', ['begin', NAME, `commit; ${WHERE}`, 'rollback'], 'E 0A000, Z I'],
+    ['a function', ['begin', 'select set_tenant(100)', WHERE, 'commit', WHERE], 'D 100, D 100west, D 1east, Z I'],
+    ['a function in a function', [batch('select 1 from log_in(100)', WHERE)], 'D 1, D 100west, Z I'],
+    ['a function for the session', ['select set_tenant(100, false)', WHERE], 'D 100, D 100west, Z I'],
+    ['a function with any name', [`select put('app.tenant_id', '100')`, WHERE], 'D 100, D 100west, Z I'],
+    [
+      'a function that keeps the tenant',
+      ['begin', 'insert into notes values (1)', 'select set_tenant(1)', WHERE],
+      'D 1, D 1east, Z T',
+    ],
+    [
+      'a list',
+      ['begin', `select set_config(k, '100', true) from unnest('{app.tenant_id}'::text[]) k`, WHERE],
+      'D 100, D 100west, Z T',
+    ],
+    ['a function, and more text', [`select set_tenant(100); ${WHERE}`], 'E 0A000, closed'],
+  ])('after %s', async (_, steps, wanted) => expect(await session('shop/1', ...steps)).toBe(wanted))
+
+  it('in the modes of its chain', async () => {
+    const modes = `select current_setting('transaction_isolation') || current_setting('transaction_read_only')`
+    const steps = ['begin', NAME, 'set transaction isolation level serializable, read only', 'commit and chain', modes]
+    expect(await session('shop/1', ...steps)).toBe('D serializableon, Z T')
+  })
+
+  it('and without a tenant at home, also behind a transaction that has named one', async () => {
+    const sent = ['begin', NAME, 'select here()', 'commit', 'select here()'].map(query)
+    expect(await session('shop', sent)).toBe('D west, D east, Z I')
+  })
+})
+
+describe('a global write is replayed', () => {
+  const named = (sql: string): Step[] => [
+    [parseStatement('s', sql), SYNC],
+    [bind('s'), execute(), SYNC],
+  ]
+  it.each<[string, () => Step[]]>([
+    ['as a prepared statement behind a comment', () => named(`-- name: Add :exec\n${write()}`)],
+    ['with a semicolon in a string', () => named(`insert into people values (${++ids}, 'a;b');`)],
+    ['after a fetch by Flush', () => ['begin', [...run('select 1'), FLUSH], batch(write(), 'commit')]],
+    ['before a savepoint', () => [['begin', write(), 'savepoint a', 'rollback to a', 'commit'].map(query)]],
+    ['after a read in an earlier batch', () => [batch('begin'), batch('select 1'), batch(write()), batch('commit')]],
+    ['after a chain', () => ['begin', 'commit and chain', write(), 'commit']],
+    [
+      'after another transaction in its batch',
+      () => [batch('begin', 'insert into notes values (100)', 'commit', write())],
+    ],
+    [
+      'after rows in another order',
+      () => ['begin', `select n from generate_series(1, 3) n order by n * (ascii(here()) - 110)`, write(), 'commit'],
+    ],
+  ])('%s', async (_, steps) => {
+    expect(await session('shop/100', ...steps())).toMatch(/^(D \d, )*Z I$/)
+    expect(await written()).toEqual([1, 0])
+  })
+
+  it('and so is a read before the tenant, in one batch', async () => {
+    const sent = batch('begin', 'select 1', `select set_config('meridian.key', '100', true)`, 'select here()', 'commit')
+    expect(await session('shop', sent)).toBe('D 1, D 100, D west, Z I')
+  })
+
+  it('at the latest in the second attempt, if the next transaction follows at once', async () => {
+    await using proxy = await regions.startProxy()
+    const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
+    await attempt()
+    expect([await attempt(), await written()]).toEqual(['D west, Z I', [1, 0]])
+  })
+})
+
+describe('0A000, and no 40001, tells of a transaction that would always fail', () => {
+  it.each<[string, string, () => Step[]]>([
+    ['a local table before', 'shop/100', () => ['begin', 'delete from jobs', write(), 'commit']],
+    ['a local table after', 'shop/100', () => ['begin', write(), 'select from people, public.jobs', 'commit']],
+    [
+      'a local table without a tenant',
+      'shop',
+      () => ['begin', 'delete from jobs', 'insert into notes values (100)', 'commit'],
+    ],
+    [
+      'a local table in a function',
+      'shop/100',
+      () => ['begin', 'select 1 from take_job() offset 1', write(), 'commit'],
+    ],
+    [
+      'that, without a tenant',
+      'shop',
+      () => ['begin', 'insert into notes values (100)', 'select 1 from take_job() offset 1', 'commit'],
+    ],
+    ['NOTIFY', 'shop/100', () => [batch('begin', write(), 'notify news'), 'rollback']],
+    ['pg_notify', 'shop', () => ['begin', 'insert into notes values (100)', `select pg_notify('a', '')`, 'commit']],
+    [
+      'an advisory lock',
+      'shop',
+      () => ['begin', 'insert into notes values (100)', 'select pg_advisory_xact_lock(1)', 'commit'],
+    ],
+    [
+      'more than 1 MiB',
+      'shop/100',
+      () => ['begin', `select 1 where false -- ${'x'.repeat(1 << 20)}`, write(), 'commit'],
+    ],
+    [
+      'COPY',
+      'shop/100',
+      () => [[query('copy people (id) from stdin'), copyData(`${++ids}\n`), message(CLIENT.copyDone)]],
+    ],
+    ['DO', 'shop/100', () => [`do $$ begin ${write()}; end $$`]],
+    ['two owners', 'shop', () => ['begin', 'insert into notes values (1)', 'insert into notes values (100)', 'commit']],
+  ])('%s', async (_, database, steps) => {
+    ids++
+    expect(await session(database, ...steps())).toBe('E 0A000, Z I')
+    expect(await written()).toEqual([0, 0])
+    expect(await inBoth('select count(*)::int from public.jobs')).toEqual([1, 1])
+  })
+
+  it('a procedure that has committed, also behind a block', async () => {
+    expect(await session('shop/100', batch('begin', 'rollback', 'call once()'))).toBe('E 0A000, Z I')
+    expect(await inBoth('select count(*)::int from public.scratch where n = -7')).toEqual([0, 1])
+  })
+
+  it('other answers for the third time', async () => {
+    const attempt = () => session('shop/100', 'begin', 'select upper(here())', write(), 'rollback')
+    const codes = [await attempt(), await attempt(), await attempt()].map((heard) => /E (\w+)/.exec(heard)?.[1])
+    expect(codes).toEqual(['40001', '40001', '0A000'])
+  })
+
+  it.each(['with gone as (delete from jobs returning 1) select count(*) from gone', 'select 1 from take_job()'])(
+    'no tenant elsewhere can be named after: %s',
+    async (sql) => {
+      expect(await session('shop', 'begin', sql, 'set local meridian.key = 100', 'commit')).toBe('D 1, E 25001, closed')
+      expect(await inBoth('select count(*)::int from public.jobs')).toEqual([1, 1])
+    },
+  )
+})
+
+it('a global write fails while the home lacks what its region has written, and the session goes on', async () => {
+  const { agent } = regions.west
+  const definition = await one(agent, `select pg_get_functiondef('meridian.await_readers'::regproc)`)
+  await agent.query(`create or replace function meridian.await_readers(node text = '') returns boolean return false`)
+  try {
+    expect(await session('shop/100', write(), 'select here()')).toBe('E 40001, D west, Z I')
+    const steps = ['begin', 'select 1', batch(write()), 'rollback', 'select here()']
+    expect(await session('shop/100', ...steps)).toBe('D 1, E 40001, D west, Z I')
+    expect(await session('shop/100', [...run(write()), FLUSH, ...batch('select 2')], 'select 3')).toBe(
+      'E 40001, D 3, Z I',
+    )
+    expect(await written()).toEqual([0, 0])
+  } finally {
+    await agent.query(String(definition))
+  }
+})
+
+describe('a session that changes its database', () => {
+  const as = (tenant: number, sql: string): Step[] => ['begin', `set local meridian.key = ${tenant}`, sql, 'commit']
+  const add = (tenant: number) => as(tenant, `insert into notes values (${tenant})`)
+
+  it('tells no id of an earlier insert', async () => {
+    expect(await session('shop', ...add(1), ...add(100), 'select lastval()')).toBe('E 55000, Z I')
+  })
+
+  it('takes along what a function has set, until DISCARD ALL', async () => {
+    const person = `select 'is ' || current_setting('app.person')`
+    const steps = [...as(100, `select sign_in('ann')`), person, 'discard all', ...as(100, person)]
+    expect(await session('shop', ...steps)).toBe('D ann, D is ann, D is, Z I')
+  })
+
+  it('leaves no setting behind whose name it cannot know', async () => {
+    const steps = [
+      ...as(100, `select put('a.b', 'x')`),
+      'discard all',
+      ...as(100, `select 'is ' || current_setting('a.b')`),
+    ]
+    expect(await session('shop', ...steps)).toBe('D x, D is, Z I')
+  })
+
+  it('keeps a statement that works only under another search path, or no more', async () => {
+    const peer = await rawSession(running.port, 'shop')
+    const [PATH, NAME] = ['set local search_path = other', 'set local meridian.key = 100']
+    const prepare = ['a', 'c', 'd'].map((name) => parseStatement(name, 'select a from hidden'))
+    await play(peer, 'begin', PATH, [...prepare, SYNC], 'commit', [
+      parseStatement('b', 'select b from public.drafts'),
+      SYNC,
+    ])
+    await inBoth('alter table public.drafts drop b')
+    const use = (name: string): Buffer[] => [bind(name), execute(), SYNC]
+    expect(await play(peer, 'begin', NAME, use('b'), 'rollback')).toBe('E 42703, Z I')
+    expect(await play(peer, 'begin', NAME, PATH, use('a'), use('a'), 'deallocate d', 'commit')).toBe('D 7, D 7, Z I')
+    expect(await play(peer, [closeStatement('c'), SYNC], use('c'), use('d'), 'begin', PATH, use('a'))).toBe(
+      'E 26000, E 26000, D 7, Z T',
+    )
+    peer.end()
+  })
+
+  it('keeps the type that the client has declared for a parameter', async () => {
+    const [peer, mood] = [
+      await rawSession(running.port),
+      await one(regions.east.agent, `select 'public.mood'::regtype::oid`),
+    ]
+    const sad = message(CLIENT.bind, '', 't', int16(0), int16(1), 3, Buffer.from('sad'), int16(0))
+    const prepare = [parseStatement('t', 'select pg_typeof(coalesce($1))::text || here()', [Number(mood)]), SYNC]
+    expect(await play(peer, prepare, 'set meridian.key = 100', [sad, execute(), SYNC])).toBe('D moodwest, Z I')
+    peer.end()
+  })
+
+  it.each(['statement_timeout', 'lock_timeout', 'transaction_timeout'])(
+    'does not apply its %s to the queries of the proxy',
+    async (name) => {
+      const client = await running.connect({ database: 'shop/100' })
+      if ((await one(client, 'select current_setting($1, true)', [name])) === null) return client.end()
+      const { agent } = regions.west
+      const definition = await one(agent, `select pg_get_functiondef('meridian.await_readers'::regproc)`)
+      await agent.query(
+        `create or replace function meridian.await_readers(node text = '') returns boolean return current_setting('${name}') = '0'`,
+      )
+      try {
+        await client.query(`set ${name} = '1h'`)
+        await client.query(write())
+        await client.query('set meridian.key = 1')
+        expect(await one(client, `select here() || current_setting('${name}')`)).toBe('east1h')
+      } finally {
+        await agent.query(String(definition))
+      }
+      await client.end()
+    },
+  )
+
+  it('moves with operators of its own, and with the shortest statement_timeout', async () => {
+    await inBoth(`create operator other.= (leftarg = text, rightarg = text, function = pg_catalog.textne)`)
+    const client = await running.connect()
+    await client.query(`set work_mem = '7MB'; set search_path = other, pg_catalog; set statement_timeout = 1`)
+    // The client's own statements may time out.
+    const until = async (sql: string): Promise<unknown> =>
+      one(client, sql).catch((error) =>
+        error.code === '57014' && error.severity === 'ERROR' ? until(sql) : Promise.reject(error),
+      )
+    await until('set meridian.key = 100')
+    const shown = [await until('show statement_timeout'), await until('set statement_timeout = 0')]
+    expect([shown[0], await one(client, `select concat(public.here(), current_setting('work_mem'))`)]).toEqual([
+      '1ms',
+      'west7MB',
+    ])
+    await client.end()
+  })
+
+  it('is not idle while the proxy holds its statement', async () => {
+    const client = await running.connect({ application_name: 'patient' })
+    await client.query('begin; set idle_session_timeout = 500')
+    regions.announceFreeze()
+    const [, answer] = [await client.query('commit'), one(client, 'select here()')]
+    await regions.activity('east', 'patient', `state = 'idle' and state_change < now() - interval '700ms'`)
+    await regions.moveTo('east')
+    expect(await answer).toBe('east')
+    await client.end()
+  })
+})

@@ -1,0 +1,96 @@
+import { systemClock, withTimeLimit } from '@meridian/loop'
+import { ServerConnection, statement } from '../server-connection.ts'
+import type { Row, ServerLogin } from '../server-connection.ts'
+import { unlessRefused } from './aborted-transaction.ts'
+import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
+import { SETTING_BYTES_MAX, SETTINGS_MAX } from './sql-effects.ts'
+import type { KeyFunctions } from './sql-effects.ts'
+
+/** A login reads the catalog again if it is older, ms. */
+const LOGIN_AGE_MS = 1000
+/** So does a connection of its own, while sessions run statements. */
+const AGE_MS = 10_000
+
+/** A setting that a function sets, or no name if that is not written out. */
+const SETS = String.raw`\mset_config\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`
+/** Each setting that a function may set, also through another function. */
+const FUNCTIONS = statement(
+  `with recursive routine as materialized (
+    select proname, pg_catalog.lower(coalesce(pg_get_function_sqlbody(p.oid), prosrc)) as source
+    from pg_proc p join pg_namespace n on n.oid = pronamespace
+    where p.oid >= 16384 and prolang not in (12, 13) and nspname <> 'meridian'
+  ), setter (name, setting) as (
+    select proname, replace(coalesce(found[1], found[2], ''), '"', '') from routine, regexp_matches(source, E'${SETS.replaceAll('\\', '\\\\')}', 'g') found
+    union select proname, setting from setter join routine on strpos(source, lower(name)) > 0
+  ) select 'function', encode(convert_to(lower(name), 'UTF8'), 'hex'), encode(convert_to(setting, 'UTF8'), 'hex') from setter`,
+  [],
+)
+const TABLES = statement(
+  `select 'local', encode(convert_to(lower(name), 'UTF8'), 'hex') from meridian.local_names() name`,
+  [],
+)
+
+const bytesOf = (hex = ''): string => Buffer.from(hex, 'hex').toString('latin1')
+
+/** What the text of a statement does not tell. All databases of a keyspace have the same schema. Names are in lower case, without schema. */
+export class Catalog {
+  localTables: ReadonlySet<string> = new Set()
+  /** Custom settings that stored functions set. */
+  settings: readonly string[] = []
+  /** A session has run a statement since it was read. */
+  isUsed = false
+  /** Names of functions, and of a setting that each may set; that is empty if it is not known. */
+  #setters: readonly (readonly [string, string])[] = []
+  #found: { readonly keyNames: readonly string[]; readonly functions: KeyFunctions | undefined } | undefined
+  #readAtMs = -Infinity
+  #reading: Promise<void> | undefined
+
+  /** The functions that may set one of these settings. Undefined if there is none. */
+  keyFunctions(keyNames: readonly string[]): KeyFunctions | undefined {
+    if (this.#found?.keyNames === keyNames) return this.#found.functions
+    const names = new Set(this.#setters.flatMap(([name, set]) => (set === '' || keyNames.includes(set) ? name : [])))
+    const mentioned = new RegExp([...names].map((name) => RegExp.escape(name)).join('|'), 'i')
+    this.#found = { keyNames, functions: names.size === 0 ? undefined : { names, mentioned } }
+    return this.#found.functions
+  }
+
+  /** A session has changed a function. */
+  expire(): void {
+    this.#readAtMs = -Infinity
+  }
+
+  /** On the connection of a session that has just logged in. @throws Error if that is lost */
+  async readAtLogin(server: ServerConnection, signal: AbortSignal): Promise<void> {
+    if (systemClock.nowMs() - this.#readAtMs > LOGIN_AGE_MS) await this.#read(server, signal)
+  }
+
+  /** In the background, if it is due. After a failure, what is known stays. */
+  refresh(address: string, login: ServerLogin): void {
+    if (!this.isUsed || this.#reading !== undefined || systemClock.nowMs() - this.#readAtMs < AGE_MS) return
+    const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
+    const own = { ...login, parameters: new Map([...kept, ['application_name', 'meridian proxy: catalog']]) }
+    const read = async (signal: AbortSignal): Promise<void> => {
+      const server = await ServerConnection.open(address, own, signal)
+      await this.#read(server, signal).finally(() => server.close())
+    }
+    this.isUsed = false
+    this.#reading = withTimeLimit(systemClock, AGE_MS, read)
+      .catch(() => void (this.#readAtMs = systemClock.nowMs()))
+      .finally(() => (this.#reading = undefined))
+  }
+
+  async #read(server: ServerConnection, signal: AbortSignal): Promise<void> {
+    const startMs = systemClock.nowMs()
+    const ask = (...questions: Buffer[]): Promise<Row[]> =>
+      askOwn(server, signal, () => server.ask([...beginOwn(server), ...questions, COMMIT], signal))
+    // The fence of an earlier release does not tell its local tables.
+    const rows = (await ask(FUNCTIONS, TABLES).catch(unlessRefused)) ?? (await ask(FUNCTIONS).catch(unlessRefused))
+    if (rows === undefined) return
+    this.#readAtMs = startMs
+    this.#found = undefined
+    this.#setters = rows.filter(([kind]) => kind === 'function').map(([, name, set]) => [bytesOf(name), bytesOf(set)])
+    this.localTables = new Set(rows.filter(([kind]) => kind === 'local').map(([, name]) => bytesOf(name)))
+    const custom = this.#setters.flatMap(([, set]) => (set.includes('.') && set.length <= SETTING_BYTES_MAX ? set : []))
+    this.settings = [...new Set(custom)].slice(0, SETTINGS_MAX)
+  }
+}

@@ -1,0 +1,48 @@
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { Line } from './line.ts'
+import { sqlTokens } from './sql-tokens.ts'
+import type { Statement } from './statements.ts'
+
+// What a transaction may not do while it is away from the database of its session. Only texts are read here. The fence sees at
+// the commit what functions, views and triggers have done: see `check_relocated`.
+
+const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])
+const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
+
+/** What the statement uses that each database has for itself, in words. */
+export function localUse({ sql }: Statement, localTables: ReadonlySet<string>): string | undefined {
+  let [last, isInFrom] = [';', false]
+  for (const { kind, text } of sqlTokens(sql ?? '', false)) {
+    const word = kind === 'name' ? text.slice(text.lastIndexOf('.') + 1) : kind === 'sign' ? text : '?'
+    if (last === ';' && (word === 'notify' || word === 'listen')) return `uses ${word.toUpperCase()}`
+    if (word === '(' && last === 'pg_notify') return 'uses NOTIFY'
+    if (word === '(' && /^pg_(?:try_)?advisory_(?:xact_)?lock/.test(last)) return 'takes an advisory lock'
+    const isTable = BEFORE_TABLE.has(last) || (last === ',' && isInFrom)
+    // `excluded.jobs`, after IS DISTINCT FROM, is a column.
+    if (isTable && kind === 'name' && localTables.has(word) && !text.startsWith('excluded.'))
+      return `uses the local table ${word}`
+    isInFrom = word === 'from' || (isInFrom && !ENDS_FROM.has(word) && word !== ')')
+    last = word
+  }
+  return undefined
+}
+
+export const usesLocal = (use: string): SqlError =>
+  new SqlError(
+    SQLSTATE.notSupported,
+    `meridian: this transaction has to run in another region, and ${use}`,
+    'Do that in a transaction of its own.',
+  )
+
+/** Why a statement must not run where its transaction is. */
+export function refusalAway({ tenancy, shared }: Line, statement: Statement): SqlError | undefined {
+  if (!tenancy.isDiverted) return undefined
+  if (statement.shape.afterEnd === 'work' && tenancy.isAwayFrom(tenancy.key))
+    return new SqlError(
+      SQLSTATE.notSupported,
+      'meridian: this text goes on after the end of a transaction that runs in another region',
+      'Send what follows COMMIT or ROLLBACK as a query of its own.',
+    )
+  const use = tenancy.isVisiting ? localUse(statement, shared.catalog.localTables) : undefined
+  return use === undefined ? undefined : usesLocal(use)
+}
