@@ -33,8 +33,38 @@ export const tagSql = (type: KeyType): string =>
 /**
  * The checks that read `meridian.shard`.
  *
- * The setting `meridian.gates` has ` OPENING/LEASE/VERSION/TENANT;` for each lock of the transaction. The tenant `*` and the
- * opening 0 stand for any. It ends with the transaction or its savepoint, as the locks do, and then reads as ''.
+ * The setting `meridian.gates` has ` OPENING/LEASE/VERSION/TENANT;` for each lock of the transaction. It is one string,
+ * because each row asks it, and `strpos` is fast. It ends with the transaction or its savepoint, as the locks do, and then
+ * reads as ''. A text tenant is written in hex. With version 12 of the fence, these entries stand for a lock on:
+ *
+ *     ` 7/3/12/42;`  the tenant 42, in the shard that was opened as number 7 and has the lease 3
+ *     ` 7/3/12/*;`   every tenant of that shard
+ *     ` 0/3/12/*;`   the whole fence. Each further lease gets such an entry too, so that the commit checks it
+ *
+ * `look_up` returns at once for a tenant that it has admitted, and in a migration. Otherwise its loop finds the row of the
+ * tenant, and takes the first branch that fits:
+ *
+ *  1. No row has the tenant: NOT_LEADER.
+ *  2. The round before has locked this row: the loop ends. There is a second round only if the fence was narrowed meanwhile.
+ *  3. No shard has claimed the keys, as after `adopt`: it locks their layout, and makes no entry.
+ *  4. The string is short (see `LOCKS_MAX`): it locks the tenant. It does not wait for that lock: RANGE_FROZEN.
+ *  5. The whole fence is locked already: it adds only an entry for a new lease.
+ *  6. The shard is locked already: it adds nothing.
+ *  7. There are fewer than twice `LOCKS_MAX` entries: it locks the shard.
+ *  8. It locks the whole fence.
+ *
+ * So a transaction that writes the tenants 1 to 100 of one shard takes branch 4 for the first 20, branch 7 for the next,
+ * and branch 6 for the rest. For a tenant without an entry, `meridian.admitted` remembers the last one admitted.
+ *
+ * Under the lock it then judges the row, again by the first branch that fits:
+ *
+ *  1. Unclaimed keys pass, unless their row has changed since the snapshot of the transaction: TOKEN_MISMATCH.
+ *  2. The session has named another token than the shard's: TOKEN_MISMATCH.
+ *  3. The shard is open, and the snapshot has its present row: it passes while the lease lasts.
+ *  4. The shard is closed, has no lease, or may have been opened anew since the snapshot: NOT_LEADER.
+ *  5. What is left is frozen, or may be. Who has an entry with its opening goes on, and others get RANGE_FROZEN.
+ *
+ * Only the first entry makes it return true, so one trigger at the commit checks them all.
  */
 export const lookUpSql = (type: KeyType): string => `
 -- Returns whether the transaction needs one more check at its commit.
