@@ -19,11 +19,7 @@ type TypeValue = {
   readonly isCertain: boolean
 } & ({ readonly parameter: number } | { readonly text: string; readonly start: number })
 
-/**
- * What a statement does with the OIDs of types. Parameters and columns are counted from 0.
- *
- * @internal
- */
+/** What a statement does with the OIDs of types. Parameters and columns are counted from 0. @internal */
 export interface TypeQuery {
   /** Literals in the order of the text. */
   readonly values: readonly TypeValue[]
@@ -41,8 +37,8 @@ export interface TypeQuery {
  *
  * @param sql one character for each byte
  * @throws if it is no SQL
- * @internal
  */
+/** @internal */
 export function readTypeQuery(sql: string): TypeQuery {
   // Places in the tree count bytes.
   const statements = (parseSync(sql.replaceAll(/[\x80-\xff]/g, '_')).stmts ?? []).flatMap(({ stmt }) => stmt ?? [])
