@@ -67,6 +67,10 @@ const CASES = String.raw`
   select * from a where not t = 1 => open
   select * from a where t in (1, 3) and x = 2 => pinned 1 3
   select * from a where t in (1, x) => open
+  select * from a where (t, id) = (1, 2) => pinned 1
+  select * from a where (id, t) in ((1, 2), (1, 3)) => pinned 2 3
+  select * from a, (select) e where (e.*, t, x) = (2, 1) => open
+  select * from a where (t, id) > (1, 2) => open
   select * from a where t not in (1) => open
   select * from a where t = all('{}') => open
   select * from a where t = any(array[1, 2]) => pinned 1 2

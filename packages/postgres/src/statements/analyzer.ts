@@ -10,7 +10,7 @@ export interface Analysis {
 }
 
 /** A longer one would hold up all other sessions while it is parsed. */
-export const SHAPE_CHARS_MAX = 16 * 1024
+const SHAPE_CHARS_MAX = 16 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
 /** What a verdict takes beside its text, and each of its values. */
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]

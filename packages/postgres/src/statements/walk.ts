@@ -285,6 +285,8 @@ export class Walk {
   #condition(node: Node | undefined, scope: Scope, filtered: readonly Use[]): void {
     if (node === undefined) return
     const confine = (target: Node | undefined, source: Node | undefined, isArray = false): void => {
+      // `(t, id) IN ((1, 2), (1, 3))` confines each column by itself.
+      for (const [at, field] of isArray ? [] : fieldsOf(target).entries()) confine(field, fieldAt(source, at))
       const column = columnOf(target, scope)
       if (column !== undefined && filtered.includes(column.use)) this.#equal(column, source, scope, isArray)
     }
@@ -323,6 +325,19 @@ export class Walk {
     const isPlain = subLinkType === 'ANY_SUBLINK' || subLinkType === 'EXPR_SUBLINK'
     return isPlain && scope !== undefined && more === undefined ? columnOf(only?.val, scope) : undefined
   }
+}
+
+/** Of a row constructor. None if one of them stands for several. */
+function fieldsOf(node: Node | undefined): Node[] {
+  const fields = node !== undefined && 'RowExpr' in node ? (node.RowExpr.args ?? []) : []
+  return fields.some(isStar) ? [] : fields
+}
+
+/** Of a row, or of each in a list of rows. */
+function fieldAt(node: Node | undefined, at: number): Node | undefined {
+  if (node === undefined || !('List' in node)) return fieldsOf(node)[at]
+  const items = (node.List.items ?? []).map((row) => fieldsOf(row)[at])
+  return items.every((each) => each !== undefined) ? { List: { items } } : undefined
 }
 
 function isStar(node: Node | undefined): boolean {
