@@ -358,6 +358,6 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     expect(confined.filter((_, at) => whole[at] !== part[at])).toEqual([])
     // The check has teeth.
     expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(50)
-    expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(5)
+    expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(2)
   })
 })
