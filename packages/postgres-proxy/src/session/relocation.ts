@@ -2,7 +2,7 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { closeStatement, statement } from '../server-connection.ts'
-import { errorResponse, IDLE } from '../wire/messages.ts'
+import { errorResponse, FAILED, IDLE } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
@@ -147,6 +147,12 @@ export function giveUp(line: Line, replay: Replay, wasChecking: boolean): void {
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
   line.enter(PASSING)
   if (!wasChecking || replay.hasPrepared || line.exchange.isSkipping) return line.events.onEnd(error)
+  // Its BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.
+  if (replay.isBlock && line.exchange.status === IDLE && line.exchange.isAnswered && !line.exchange.isInBatch) {
+    line.endPermit()
+    const aborted = AbortedTransaction.after(error, FAILED, false)
+    return void line.aside(() => Promise.resolve(), { name: 'aborted', aborted })
+  }
   line.permit?.end()
   abort(line, error.code === SQLSTATE.tryAgain ? why : error)
 }
