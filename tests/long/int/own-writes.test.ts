@@ -28,6 +28,8 @@ describe('what a proxy asks after a global write', () => {
 
     regions.cutStreams('ap', true)
     expect(await write(53)).toEqual([true, 1, 0])
+    // A replay is about to read the copy there.
+    expect((await app.query(`select meridian.await_readers('ap-pg') as there`)).rows).toEqual([{ there: false }])
     await Promise.all([app.end(), blocker.end()])
   })
 })

@@ -96,15 +96,20 @@ export class Recorder {
   }
 
   /** Once all is answered. Undefined if a part of it has committed, or it was too long. */
-  take(): Recording | undefined {
+  read(): Recording | undefined {
     if (!this.isKept || this.#sent.isEmpty) return undefined
-    const sent = messagesOf(this.#sent.take())
     const isSilent = this.#told.isEmpty
-    const told = isSilent ? [] : messagesOf(this.#told.take())
-    this.forget()
+    const [sent, told] = [messagesIn(this.#sent), isSilent ? [] : messagesIn(this.#told)]
     // A Query that the database has skipped would shift the batches.
     if (sent.filter(([type]) => endsBatch(type)).length !== this.#readies) return undefined
     return told.length === 0 && !isSilent ? undefined : { sent, told }
+  }
+
+  /** As `read`, and forgets it. */
+  take(): Recording | undefined {
+    const recording = this.read()
+    this.forget()
+    return recording
   }
 
   get #isBlock(): boolean {
@@ -116,6 +121,12 @@ export class Recorder {
     else this.forget()
     return this.isKept
   }
+}
+
+function messagesIn(kept: Outbox): Buffer[] {
+  const bytes = kept.take()
+  kept.add(bytes)
+  return messagesOf(bytes)
 }
 
 /** The names of the statements that these messages prepare. */

@@ -73,9 +73,22 @@ export function repeat(line: Line): void {
 export function takeDetour(line: Line, { key, isGlobal, error }: Detour): void {
   line.enter(PASSING)
   line.recorder.detours++
+  completeAnswer(line, error)
   const obstacle = relocate(line, key, isGlobal ? 'global' : 'rows', error)
   if (obstacle === undefined || !line.upstream.staysApartFrom(key)) return
   line.toClient.add(replaced(line.toClient.take(), error, obstacle))
+}
+
+/** A replay compares whole answers. If the client has only the start of one, it gets all that came before the refusal. */
+function completeAnswer({ recorder, toClient, client }: Line, refusal: Buffer): void {
+  const recording = recorder.read()
+  if (recording !== undefined && Replay.of(recording) !== undefined) return
+  const kept = toClient.take()
+  const before = kept.subarray(0, Math.max(0, kept.indexOf(refusal)))
+  toClient.add(kept, before.length)
+  if (before.length === 0) return
+  recorder.told(before)
+  client.socket.write(before)
 }
 
 /**

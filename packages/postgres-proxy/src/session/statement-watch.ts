@@ -97,7 +97,8 @@ export class StatementWatch {
       if (target.startsWith('S')) this.#named.delete(target.slice(1, 1 + NAME_BYTES))
       return 'prelude'
     }
-    if (type === CLIENT.execute) return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'none'
+    if (type === CLIENT.execute && reader.unread < reader.size)
+      return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'none'
     if (type !== CLIENT.describe || (this.#named.keyCount === 0 && this.#unnamedStatement?.effect === undefined))
       return 'none'
     return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'

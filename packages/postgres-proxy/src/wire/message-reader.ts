@@ -65,7 +65,11 @@ export class MessageReader {
 
   /** The next `count` bytes, or undefined until they are here. */
   peek(count: number): Buffer | undefined {
-    return this.unread < count ? undefined : this.#buffer.subarray(this.#at, this.#at + count)
+    if (this.unread < count) return undefined
+    // Most often a message arrives alone, and a new view would cost more than reading it.
+    return this.#at === 0 && count === this.#buffer.length
+      ? this.#buffer
+      : this.#buffer.subarray(this.#at, this.#at + count)
   }
 
   /** The current message, or undefined until it is here. @throws SqlError if it is longer than `sizeMax` */

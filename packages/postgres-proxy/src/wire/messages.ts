@@ -155,15 +155,19 @@ export class Fields {
   }
 
   int16(): number {
-    return this.bytes(2).readUInt16BE()
+    return this.#bytes.readUInt16BE(this.#skip(2))
   }
 
   int32(): number {
-    return this.bytes(4).readInt32BE()
+    return this.#bytes.readInt32BE(this.#skip(4))
   }
 
   string(): string {
     const start = this.#at
+    if (this.#bytes[start] === 0) {
+      this.#at++
+      return ''
+    }
     const end = this.#bytes.indexOf(0, start)
     if (end < 0) throw violation('a string in a message has no end')
     this.#at = end + 1
@@ -177,11 +181,16 @@ export class Fields {
   }
 
   bytes(length: number): Buffer {
-    if (length < 0 || this.#at + length > this.#bytes.length) throw violation('a message is shorter than its fields')
-    return this.#bytes.subarray(this.#at, (this.#at += length))
+    return this.#bytes.subarray(this.#skip(length), this.#at)
   }
 
   rest(): Buffer {
     return this.bytes(this.#bytes.length - this.#at)
+  }
+
+  /** @returns where the skipped bytes begin */
+  #skip(length: number): number {
+    if (length < 0 || this.#at + length > this.#bytes.length) throw violation('a message is shorter than its fields')
+    return (this.#at += length) - length
   }
 }
