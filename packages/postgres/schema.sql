@@ -125,7 +125,8 @@ CREATE TABLE meridian.mark (
     boot text DEFAULT ''::text NOT NULL,
     prior_boot text DEFAULT ''::text NOT NULL,
     lsn numeric DEFAULT 0 NOT NULL,
-    handover jsonb
+    handover jsonb,
+    echoes jsonb
 )
 WITH (fillfactor='10');
 
@@ -197,6 +198,19 @@ declare
 begin
   perform meridian.durable(), set_config('meridian.asked', pg_current_wal_insert_lsn()::text, false);
   insert into meridian.signal values ('{}', null) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
+
+CREATE FUNCTION meridian.ask_receipt(OUT node text, OUT lsn numeric) RETURNS record
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $$
+declare
+  sent tid;
+begin
+  select agent.node, pg_current_wal_insert_lsn() - '0/0' into node, lsn from meridian.agent, meridian.durable();
+  insert into meridian.signal values ('{}', jsonb_build_object('receipt', lsn)) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $$;
 
@@ -354,6 +368,11 @@ declare
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
 begin
   if stream is null then return null; end if;
+  if new.news ? 'receipt' then
+    insert into meridian.proof as p (id, receipt) values (split_part(own, '_', 2), (new.news ->> 'receipt')::numeric)
+      on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
+    return null;
+  end if;
   -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
   if new.mark = '{}' then
     perform meridian.durable() from meridian.stream where name = own for key share skip locked;
@@ -362,7 +381,7 @@ begin
   m.term := split_part(own, '_', 2);
   if has_news then perform meridian.await_news(own, m, new.news); end if;
   if exists (select from meridian.mark where shard = '' and term = m.term) then
-    update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = m.term;
+    update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes from (select (m).*) given) where shard = '' and term = m.term;
   else
     insert into meridian.mark select (m).*;
   end if;
@@ -716,6 +735,38 @@ CREATE FUNCTION meridian.copies_in(a bytea, b bytea) RETURNS TABLE(start_key byt
   from meridian.copy c where c.start_key < meridian.bound(b)
     and c.start_key >= coalesce((select x.start_key from meridian.copy x where x.start_key <= a order by 1 desc limit 1), a) $$;
 
+CREATE FUNCTION meridian.coverage() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  versions text := concat((select max(version) from meridian.copy), ' ', (select version from meridian.fence));
+  known jsonb := nullif(current_setting('meridian.coverage', true), '');
+begin
+  if known ->> 'versions' = versions then return known; end if;
+  with parts as (
+    select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
+    union all select start_key, end_key, document ->> 'state' = 'following' and document -> 'refusal' is null
+        and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
+      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies where document is not null
+  ), spans as (
+    select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
+  )
+  select jsonb_build_object('versions', versions,
+    'isAllOwned', (
+  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
+  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where stream is null) each), 'state', case when (
+  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
+  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where counts and stream is null) each) then 'owner'
+      when (
+  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
+  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where counts) each) then 'complete' when (
+  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
+  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where true) each) then 'coming' else 'absent' end,
+    'streams', array(select distinct stream from spans where counts and stream is not null),
+    'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
+  return set_config('meridian.coverage', known::text, false);
+end $$;
+
 CREATE FUNCTION meridian.doubt(own text, doubt jsonb) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -749,6 +800,18 @@ end $_$;
 CREATE FUNCTION meridian.durable() RETURNS text
     LANGUAGE sql
     RETURN set_config('synchronous_commit'::text, CASE WHEN (strpos(current_setting('synchronous_standby_names'::text), 'meridian_'::text) > 0) THEN 'local'::text ELSE 'on'::text END, true);
+
+CREATE FUNCTION meridian.echoes() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if (pg_sequence_last_value('meridian.calm') + (select version from meridian.fence)::bigint * 100000000 > meridian.now_ms()) is not true then
+    if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
+        where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
+  end if;
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
+    from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
+end $$;
 
 CREATE FUNCTION meridian.end_cascade() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -810,6 +873,18 @@ begin
       'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
     from meridian.fence f, meridian.installation i,
       lateral (select case when f.version - seen between 0 and 1000 then seen else 0 end as since) known);
+end $$;
+
+CREATE FUNCTION meridian.find_tenant(query text) RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  tenant text;
+begin
+  execute pg_catalog.convert_from(pg_catalog.decode(query, 'hex'), 'UTF8') into tenant;
+  return pg_catalog.encode(pg_catalog.convert_to(tenant, 'UTF8'), 'hex');
+exception when others then
+  return null;
 end $$;
 
 CREATE FUNCTION meridian.follow(target regclass, image anyelement, whose text) RETURNS boolean
@@ -1364,9 +1439,10 @@ begin
   m.boot := present.id;
   m.lsn := pg_current_wal_insert_lsn() - '0/0';
   m.freezes := (select freezes from meridian.schema);
+  m.echoes := coalesce(meridian.echoes(), m.echoes);
   if present.standing = 'resumed' then m.wall_ms := meridian.now_ms(); end if;
   if changes ? 'handover' then m.handover := m.handover || jsonb_build_object('n', m.n); end if;
-  update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = '';
+  update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes from (select (m).*) given) where shard = '' and term = '';
   return m;
 end $$;
 
@@ -1930,6 +2006,56 @@ begin
   return place;
 end $$;
 
+CREATE FUNCTION meridian.watch_copy(has_writer boolean, unchecked bigint) RETURNS jsonb
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
+    AS $$
+declare
+  -- First: a copy is given up before this rises.
+  purges bigint := coalesce(pg_sequence_last_value('meridian.purges'), 0);
+  now_ms bigint := meridian.now_ms();
+  receipts jsonb;
+  echoes jsonb;
+  coverage jsonb;
+  state text;
+  current_ms bigint;
+  leased_until bigint;
+  is_leased boolean := false;
+  is_unread boolean := false;
+begin
+  -- Before the coverage: a later mark may have sealed a copy.
+  select coalesce(jsonb_object_agg(s.document ->> 'source', greatest(m.lsn, p.receipt)), '{}'),
+      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then m.echoes -> (select node from meridian.agent) end)
+    into receipts, echoes from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+      left join meridian.proof p on p.id = m.term where s.document ->> 'kind' = 'steady';
+  coverage := meridian.coverage();
+  state := coverage ->> 'state';
+  if state in ('owner', 'complete') and exists (select from jsonb_array_elements_text(coverage -> 'leases') lease
+      where (meridian.lease_end(lease::integer) > now_ms) is not true) then
+    state := 'coming';
+  elsif state = 'owner' then
+    current_ms := now_ms;
+  elsif state = 'complete' then
+    select case when every(coalesce((echoes ->> stream)::bigint <= meridian.now_ms(), false)) then least(min((echoes ->> stream)::bigint), now_ms) end
+      into current_ms from jsonb_array_elements_text(coverage -> 'streams') stream;
+    if current_ms is null then state := 'coming'; end if;
+  end if;
+  perform pg_advisory_xact_lock(1296388698, 0);
+  leased_until := coalesce(pg_sequence_last_value('meridian.copy_leased_until'), 0);
+  if current_ms + 2000 > now_ms then
+    is_leased := current_ms >= greatest(pg_sequence_last_value('meridian.copy_outdated_at'), date_part('epoch', pg_postmaster_start_time()) * 1000);
+    if is_leased then perform setval('meridian.copy_leased_until', greatest(leased_until, current_ms + 2000)); end if;
+  -- Only while the copy is too old in any case. Otherwise a stream of writers would never let it be read again.
+  elsif has_writer and leased_until < now_ms then
+    is_unread := setval('meridian.copy_outdated_at', meridian.now_ms() + 1) > 0;
+  end if;
+  if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, 2147483648)); end if;
+  return jsonb_build_object('isOn', (select is_on from meridian.read_checks),
+    'state', case when coverage -> 'isAllOwned' = 'true' then 'owner' else state end, 'ageMs', now_ms - current_ms,
+    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
+end $$;
+
 CREATE FUNCTION meridian.watch_fence() RETURNS jsonb
     LANGUAGE plpgsql
     AS $$
@@ -2014,6 +2140,20 @@ CREATE TABLE meridian.copy (
     stream text,
     version bigint
 );
+
+CREATE UNLOGGED SEQUENCE meridian.copy_leased_until
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.copy_outdated_at
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE TABLE meridian.course (
     sequence regclass NOT NULL,
@@ -2398,7 +2538,22 @@ CREATE UNLOGGED SEQUENCE meridian.paused_until
 CREATE TABLE meridian.proof (
     id text NOT NULL,
     has_hole boolean DEFAULT false NOT NULL,
-    compared text
+    compared text,
+    receipt numeric
+);
+
+CREATE UNLOGGED SEQUENCE meridian.purges
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE TABLE meridian.read_checks (
+    single boolean DEFAULT true NOT NULL,
+    is_on boolean NOT NULL,
+    has_agent boolean DEFAULT false NOT NULL,
+    CONSTRAINT read_checks_single_check CHECK (single)
 );
 
 CREATE UNLOGGED SEQUENCE meridian.recalls
@@ -2546,6 +2701,13 @@ CREATE TABLE meridian.tombstone (
     key jsonb NOT NULL
 );
 
+CREATE UNLOGGED SEQUENCE meridian.unchecked
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
 );
@@ -2634,6 +2796,9 @@ ALTER TABLE ONLY meridian.mixed_since
 
 ALTER TABLE ONLY meridian.proof
     ADD CONSTRAINT proof_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.read_checks
+    ADD CONSTRAINT read_checks_pkey PRIMARY KEY (single);
 
 ALTER TABLE ONLY meridian.removed_shards
     ADD CONSTRAINT removed_shards_pkey PRIMARY KEY (version);

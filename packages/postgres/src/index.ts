@@ -17,6 +17,12 @@ export { DRAINED_LOCKS, PROXY_LOCKS } from './stored/fence/locks.ts'
 /** @internal */
 export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */
+export { COPY_LEASE } from './stored/sql/copy-lease-sql.ts'
+/** @internal */
+export type { CopyLook } from './stored/sql/copy-lease-sql.ts'
+/** @internal */
+export { readChecks, switchChecks } from './stored/read-checks.ts'
+/** @internal */
 export { openShards, renewLeases } from './stored/fence/fence.ts'
 /** @internal */
 export { mirrorFence } from './stored/fence/mirror.ts'

@@ -1,6 +1,7 @@
 import type { Clock } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
 import { endLeases } from '../stored/fence/fence.ts'
+import { announceAgent } from '../stored/read-checks.ts'
 import { isSynchronous } from '../streams/plan/synchronous.ts'
 import type { Session } from '../streams/session.ts'
 import { beat } from '../streams/steps/marks.ts'
@@ -22,6 +23,7 @@ export async function writeMarks(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
+  await session.connections.use(announceAgent)
   for (;;) {
     await clock.sleep(MARK_EVERY_MS, signal)
     const { state } = session

@@ -12,6 +12,7 @@ import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import type { Database } from '../db/connection.ts'
 import { keysOfSpan } from '../db/keys.ts'
+import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { describeTables } from '../tenants/describe-tables.ts'
 import { measureDisk } from '../tenants/measure-disk.ts'
@@ -46,7 +47,9 @@ export function tenantService(current: () => AgentRun): Service {
       const { session, breaches } = current()
       const tables = await session.forSteps.use(describeTables).catch(failed)
       const cascades = await session.forSteps.use(stuckLines).catch(failed)
-      return { keyspace: session.state.keyspace, ...tables, breaches: [...breaches, ...cascades] }
+      const { keyspace } = session.state
+      const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)
+      return { keyspace, ...tables, breaches: [...breaches, ...cascades, ...unchecked] }
     },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {

@@ -1,6 +1,6 @@
 /** The columns that travel. */
 export const MARK_COLUMNS =
-  'n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover'
+  'n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes'
 
 /**
  * Streams and their marks. `meridian.mark` has the last mark that this database has sent, and the last that each stream has
@@ -26,7 +26,8 @@ create table if not exists meridian.mark (
 alter table meridian.mark add if not exists level integer not null default 0,
   add if not exists freezes integer not null default 0, add if not exists frozen_at text,
   add if not exists boot text not null default '', add if not exists prior_boot text not null default '',
-  add if not exists lsn numeric not null default 0, add if not exists handover jsonb;
+  add if not exists lsn numeric not null default 0, add if not exists handover jsonb,
+  add if not exists echoes jsonb;
 
 -- A mark travels as an insert into this table. Neither end keeps the row, so no stream passes it on.
 create table if not exists meridian.signal (mark jsonb not null, news jsonb) with (vacuum_truncate = false);
@@ -45,6 +46,7 @@ begin
   m.boot := present.id;
   m.lsn := pg_current_wal_insert_lsn() - '0/0';
   m.freezes := (select freezes from meridian.schema);
+  m.echoes := coalesce(meridian.echoes(), m.echoes);
   if present.standing = 'resumed' then m.wall_ms := meridian.now_ms(); end if;
   if changes ? 'handover' then m.handover := m.handover || jsonb_build_object('n', m.n); end if;
   update meridian.mark set (${MARK_COLUMNS}) = (select ${MARK_COLUMNS} from (select (m).*) given) where shard = '' and term = '';

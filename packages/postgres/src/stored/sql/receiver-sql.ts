@@ -146,6 +146,11 @@ declare
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
 begin
   if stream is null then return null; end if;
+  if new.news ? 'receipt' then
+    insert into meridian.proof as p (id, receipt) values (split_part(own, '_', 2), (new.news ->> 'receipt')::numeric)
+      on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
+    return null;
+  end if;
   -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
   if new.mark = '{}' then
     perform meridian.durable() from meridian.stream where name = own for key share skip locked;

@@ -5,6 +5,7 @@ import { rangesCondition } from '../../db/keys.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
 import { readInstallation } from '../../stored/installation.ts'
+import { outlastCopyLeases } from '../../stored/read-checks.ts'
 import { narrow } from './publications.ts'
 
 /** One transaction deletes from so many pages of a table: 16 MB. */
@@ -30,6 +31,8 @@ export async function tableWithRows(db: Database, keys: readonly KeyRange[]): Pr
  */
 export async function purge(db: Database, keys: readonly KeyRange[]): Promise<void> {
   await narrow(db, keys)
+  if ((await tableWithRows(db, keys)) === undefined) return
+  await outlastCopyLeases(db)
   const own = await readInstallation(db)
   for (const table of copiedTables(own)) {
     const from = `${quoteTable(table)} where ${rangesCondition(own.keyType, table.column, keys)}`

@@ -1,0 +1,55 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { counted, waitMsOf } from '@meridian/topology'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { PROXY_LOCKS, SHARED_LOCKS } from './fence/locks.ts'
+import { COPY_LEASE } from './sql/copy-lease-sql.ts'
+
+/** Whether proxies check what sessions without a tenant read in a database. */
+export interface ReadChecks {
+  readonly isOn: boolean
+  /** Its agent is of an earlier release, which purges rows under a reader. */
+  readonly hasOldAgent: boolean
+  /** Statements that the checks would have held, led elsewhere or refused. A crash or a switch begins the count anew. */
+  readonly unchecked: number
+}
+
+export async function readChecks(db: Database): Promise<ReadChecks> {
+  const [found] = await rows<ReadChecks>(
+    db,
+    `select is_on as "isOn", node is not null and not has_agent as "hasOldAgent",
+       coalesce(pg_sequence_last_value('meridian.unchecked'), 0)::float8 as unchecked from meridian.read_checks, meridian.agent`,
+  )
+  if (found === undefined) throw new Error('assertion: meridian.read_checks has no row')
+  return found
+}
+
+/** Proxies follow within a second. */
+export async function switchChecks(db: Database, isOn: boolean): Promise<void> {
+  await db.query(
+    `update meridian.read_checks set is_on = $1 where is_on <> $1 returning setval('meridian.unchecked', 0)`,
+    [isOn],
+  )
+}
+
+/** For an agent that calls {@link outlastCopyLeases}. */
+export async function announceAgent(db: Database): Promise<void> {
+  await db.query('update meridian.read_checks set has_agent = true where not has_agent')
+}
+
+/** For `status`: none if the checks are on. */
+export async function uncheckedLines(db: Database, keyspace: string): Promise<string[]> {
+  const { isOn, unchecked } = await readChecks(db)
+  if (isOn) return []
+  return [
+    `sessions without a tenant are not checked, and may read old or missing rows. The checks would have stepped in at ${counted(unchecked, 'statement')}. ` +
+      `Switch them on: meridian postgres read-checks ${keyspace} --on`,
+  ]
+}
+
+/** Call it after copies are given up, and before their rows are deleted. No proxy passes an answer that may lack them. */
+export async function outlastCopyLeases(db: Database): Promise<void> {
+  await db.query(`select nextval('meridian.purges')`)
+  const isRead = `select is_on and exists (select from pg_locks where classid = ${PROXY_LOCKS} and ${SHARED_LOCKS}) from meridian.read_checks`
+  if (await value<boolean>(db, isRead)) await delay(waitMsOf(COPY_LEASE.ageMs))
+}

@@ -1,0 +1,176 @@
+import { CALM, CALM_STEP_MS } from '../fence/admit-sql.ts'
+import { BASE_LOCKS } from '../fence/locks.ts'
+
+const AGE_MS = 2_000
+const LOOK_LOCK = BASE_LOCKS + 22
+const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
+
+/** What `meridian.watch_copy` answers. */
+export interface CopyLook {
+  /** Whether the checks of this database are on. */
+  readonly isOn: boolean
+  /**
+   * - `owner`: its fence has every range. `ageMs` is 0 if all are open under a lease.
+   * - `complete`: it follows the owners of the others.
+   * - `coming`: it has, or is getting, rows of every range, but some copy does not follow its owner now.
+   * - `absent`: it keeps no copy of some range.
+   */
+  readonly state: 'owner' | 'complete' | 'coming' | 'absent'
+  /** If it owns all or is complete: it has every commit of more than this time ago. */
+  readonly ageMs: number | null
+  /** Proxies may rely on that age for the default `max_age`, and writers wait for them. */
+  readonly isLeased: boolean
+  /** No lease runs, and no later one will lack a commit from before this look. */
+  readonly isUnread: boolean
+  /** Rises before rows are purged. */
+  readonly purges: number
+  /** By the agent of each source: its commits before this LSN are applied. */
+  readonly receipts: Readonly<Partial<Record<string, number>>>
+}
+
+/**
+ * A session without a tenant may read rows of any tenant. So it needs a copy lease: its database is complete, and no older
+ * than `ageMs`. No clocks are compared. Each mark echoes the last stamp that its sender has of each reader. So a reader has
+ * all that the sender had committed when its own clock showed that stamp.
+ *
+ * A proxy acknowledges a write in another database when the reading one has a receipt for it, or is unread, or after `ageMs`.
+ * A purge waits for `ageMs` after it has raised `purges`, so no look promises rows that go.
+ */
+export const COPY_LEASE = {
+  ageMs: AGE_MS,
+  /** A setting by which a role allows older rows. */
+  maxAge: 'meridian.max_age',
+  /** It answers `t` or `f`. Earlier versions of the schema lack the functions. */
+  isInstalledSql: `select to_regproc('meridian.watch_copy') is not null`,
+  /** @param hasWriter a commit waits for it @param unchecked statements that the checks would not have run as they were */
+  lookSql: (hasWriter: boolean, unchecked: number): string => `select meridian.watch_copy(${hasWriter}, ${unchecked})`,
+  /** After a commit, in a transaction that may write. It gives the agent of the database, and the LSN of the receipt. */
+  receiptSql: 'select * from meridian.ask_receipt()',
+  /** $1 is a list of queries, each as hex of UTF-8. It gives a row for each: its answer in that form, or NULL. */
+  lookUpSql: 'select meridian.find_tenant(query) from pg_catalog.unnest($1::pg_catalog.text[]) query',
+} as const
+
+/** Whether the spans for which the condition holds cover all keys. */
+const covers = (condition: string): string => `(
+  select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
+  from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where ${condition}) each)`
+
+/** See {@link COPY_LEASE}. It can be applied again. */
+export const COPY_LEASE_SQL = `
+-- Only a new installation begins with the checks on. has_agent: an agent that waits before a purge has run here.
+create table if not exists meridian.read_checks (
+  single boolean primary key default true check (single),
+  is_on boolean not null,
+  has_agent boolean not null default false
+);
+insert into meridian.read_checks (is_on) select not exists (select from meridian.installation) on conflict do nothing;
+create unlogged sequence if not exists meridian.unchecked minvalue 0;
+create unlogged sequence if not exists meridian.purges;
+-- By this clock: the end of the last copy lease, and the time before which a copy is too old for another.
+create unlogged sequence if not exists meridian.copy_leased_until minvalue 0;
+create unlogged sequence if not exists meridian.copy_outdated_at minvalue 0;
+alter table meridian.proof add if not exists receipt numeric;
+
+-- Null while a range here has no lease: another database may write it, and these marks would not tell.
+create or replace function meridian.echoes() returns jsonb language plpgsql as $$
+begin
+  if (${CALM} + (select version from meridian.fence)::bigint * ${CALM_STEP_MS} > meridian.now_ms()) is not true then
+    if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
+        where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
+  end if;
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
+    from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
+end $$;
+
+-- What the fence and the copies cover. A session keeps it until one of them changes. Keys are in hex, and g is above all.
+create or replace function meridian.coverage() returns jsonb language plpgsql as $$
+declare
+  versions text := concat((select max(version) from meridian.copy), ' ', (select version from meridian.fence));
+  known jsonb := nullif(current_setting('meridian.coverage', true), '');
+begin
+  if known ->> 'versions' = versions then return known; end if;
+  with parts as (
+    select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
+    union all select start_key, end_key, document ->> 'state' = 'following' and document -> 'refusal' is null
+        and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
+      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies where document is not null
+  ), spans as (
+    select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
+  )
+  select jsonb_build_object('versions', versions,
+    'isAllOwned', ${covers('stream is null')}, 'state', case when ${covers('counts and stream is null')} then 'owner'
+      when ${covers('counts')} then 'complete' when ${covers('true')} then 'coming' else 'absent' end,
+    'streams', array(select distinct stream from spans where counts and stream is not null),
+    'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
+  return set_config('meridian.coverage', known::text, false);
+end $$;
+
+-- See CopyLook. The lock orders a new lease and the word that none runs.
+create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb ${AS_AGENT} as $$
+declare
+  -- First: a copy is given up before this rises.
+  purges bigint := coalesce(pg_sequence_last_value('meridian.purges'), 0);
+  now_ms bigint := meridian.now_ms();
+  receipts jsonb;
+  echoes jsonb;
+  coverage jsonb;
+  state text;
+  current_ms bigint;
+  leased_until bigint;
+  is_leased boolean := false;
+  is_unread boolean := false;
+begin
+  -- Before the coverage: a later mark may have sealed a copy.
+  select coalesce(jsonb_object_agg(s.document ->> 'source', greatest(m.lsn, p.receipt)), '{}'),
+      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then m.echoes -> (select node from meridian.agent) end)
+    into receipts, echoes from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+      left join meridian.proof p on p.id = m.term where s.document ->> 'kind' = 'steady';
+  coverage := meridian.coverage();
+  state := coverage ->> 'state';
+  if state in ('owner', 'complete') and exists (select from jsonb_array_elements_text(coverage -> 'leases') lease
+      where (meridian.lease_end(lease::integer) > now_ms) is not true) then
+    state := 'coming';
+  elsif state = 'owner' then
+    current_ms := now_ms;
+  elsif state = 'complete' then
+    select case when every(coalesce((echoes ->> stream)::bigint <= meridian.now_ms(), false)) then least(min((echoes ->> stream)::bigint), now_ms) end
+      into current_ms from jsonb_array_elements_text(coverage -> 'streams') stream;
+    if current_ms is null then state := 'coming'; end if;
+  end if;
+  perform pg_advisory_xact_lock(${LOOK_LOCK}, 0);
+  leased_until := coalesce(pg_sequence_last_value('meridian.copy_leased_until'), 0);
+  if current_ms + ${AGE_MS} > now_ms then
+    is_leased := current_ms >= greatest(pg_sequence_last_value('meridian.copy_outdated_at'), date_part('epoch', pg_postmaster_start_time()) * 1000);
+    if is_leased then perform setval('meridian.copy_leased_until', greatest(leased_until, current_ms + ${AGE_MS})); end if;
+  -- Only while the copy is too old in any case. Otherwise a stream of writers would never let it be read again.
+  elsif has_writer and leased_until < now_ms then
+    is_unread := setval('meridian.copy_outdated_at', meridian.now_ms() + 1) > 0;
+  end if;
+  if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, ${2 ** 31})); end if;
+  return jsonb_build_object('isOn', (select is_on from meridian.read_checks),
+    'state', case when coverage -> 'isAllOwned' = 'true' then 'owner' else state end, 'ageMs', now_ms - current_ms,
+    'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
+end $$;
+
+-- Each reader notes the LSN when it has applied all before.
+create or replace function meridian.ask_receipt(out node text, out lsn numeric) ${AS_AGENT} as $$
+declare
+  sent tid;
+begin
+  select agent.node, pg_current_wal_insert_lsn() - '0/0' into node, lsn from meridian.agent, meridian.durable();
+  insert into meridian.signal values ('{}', jsonb_build_object('receipt', lsn)) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
+
+-- With the rights of its caller, whose transaction it does not fail.
+create or replace function meridian.find_tenant(query text) returns text language plpgsql stable as $$
+declare
+  tenant text;
+begin
+  execute pg_catalog.convert_from(pg_catalog.decode(query, 'hex'), 'UTF8') into tenant;
+  return pg_catalog.encode(pg_catalog.convert_to(tenant, 'UTF8'), 'hex');
+exception when others then
+  return null;
+end $$;
+grant execute on function meridian.watch_copy, meridian.ask_receipt, meridian.find_tenant to public;
+`
