@@ -6,6 +6,7 @@ import { contextOf } from '../../program/program.ts'
 import { wholeNumber } from '../../input/whole-number.ts'
 import type { AdoptOptions } from './adopt.ts'
 import type { InspectOptions } from './inspect.ts'
+import type { ReadChecksOptions } from './read-checks.ts'
 import type { RecopyOptions, RejoinOptions } from './repair.ts'
 import type { SetupOptions } from './setup.ts'
 import type { VerifyOptions } from './verify.ts'
@@ -32,6 +33,7 @@ export function addPostgresCommands(program: Command): Command {
   addSetupCommands(postgres)
   addVerifyCommand(postgres)
   addRepairCommands(postgres)
+  addReadChecksCommand(postgres)
   withExamples(postgres, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
   return postgres
 }
@@ -167,6 +169,23 @@ function addVerifyCommand(postgres: Command): void {
       (await import('./verify.ts')).runVerify(contextOf(self), named, options),
     )
   withExamples(verify, 'meridian postgres verify shop')
+}
+
+function addReadChecksCommand(postgres: Command): void {
+  const checks = onDatabases(
+    postgres,
+    'read-checks',
+    'Show or switch the checks of sessions without a tenant.',
+    'With the checks on, proxies let such a session read only a complete and current copy. A new keyspace begins with them on. ' +
+      'An upgraded one only counts the statements that they would hold, lead elsewhere or refuse.',
+  )
+  checks
+    .option('--on', 'switch them on; all agents must be upgraded')
+    .option('--off', 'switch them off: such sessions may then read old or missing rows')
+    .action(async (named: string[], options: ReadChecksOptions, self: Command) =>
+      (await import('./read-checks.ts')).runReadChecks(contextOf(self), named, options),
+    )
+  withExamples(checks, 'meridian postgres read-checks shop --on')
 }
 
 function addRepairCommands(postgres: Command): void {
