@@ -1,4 +1,6 @@
-import { keyOfTenant } from '@meridian/postgres'
+import { systemClock } from '@meridian/loop'
+import { homeTenant, keyOfTenant } from '@meridian/postgres'
+import { SeenStatements } from '@meridian/postgres/statements'
 import type { NoRouteReason, Route } from '@meridian/router'
 import { compareEnds, compareTokens, getOrInsert, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -7,6 +9,8 @@ import type { ReadLease } from './fence-watch.ts'
 import { keyNamesOf } from './login/key-names.ts'
 import type { KeyNames } from './login/key-names.ts'
 import { Link } from './meter/link.ts'
+import { SharedCatalog } from './reads/catalog.ts'
+import type { CopyWatch } from './reads/copy-watch.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { TypeLists } from './session/type-lists.ts'
@@ -29,6 +33,14 @@ export interface Running {
 
 export type Destination = Route & { readonly clientAddress: string }
 
+/** The database of sessions without a tenant. */
+export interface Reading {
+  /** Undefined until the map names one. */
+  readonly address: string | undefined
+  /** Before this time, writers waited for another. */
+  readonly sinceMs: number
+}
+
 /** Where the tenants of one keyspace are, and the read leases there. Shared by its sessions. */
 export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
@@ -39,6 +51,9 @@ export class Destinations implements Disposable {
   /** The settings that name the tenant. */
   keyNames: KeyNames
   readonly typeLists = new TypeLists()
+  readonly catalog: SharedCatalog
+  /** That of the global rows. */
+  readonly homeKey: Key
   readonly running = new Set<Running>()
   readonly #routes: Routes
   readonly #unsubscribe: () => void
@@ -49,9 +64,19 @@ export class Destinations implements Disposable {
   readonly #watches = new Map<string, FenceWatch>()
   readonly #links = new Map<string, Link>()
   readonly #measuredFrom: string | undefined
+  #reading: Reading = { address: undefined, sinceMs: -Infinity }
+  #readingVersion = -1
 
   /** @param measuredFrom the proxy's region, if it measures its links */
-  constructor(keyspace: ServedKeyspace, routes: Routes, onMapChange: () => void, measuredFrom?: string) {
+  constructor(
+    keyspace: ServedKeyspace,
+    routes: Routes,
+    onMapChange: () => void,
+    measuredFrom?: string,
+    seen = new SeenStatements(),
+  ) {
+    this.catalog = new SharedCatalog(seen)
+    this.homeKey = keyOfTenant(keyspace.keyType, homeTenant(keyspace.keyType))
     this.#measuredFrom = measuredFrom
     this.keyspace = keyspace
     this.keyNames = keyNamesOf(keyspace.setting)
@@ -82,6 +107,20 @@ export class Destinations implements Disposable {
 
   routedKey(key: Key | undefined): Key {
     return key ?? this.#routes.homeKey(this.keyspace.name)
+  }
+
+  get reading(): Reading {
+    if (this.#readingVersion === this.version) return this.#reading
+    this.#readingVersion = this.version
+    const [found, { address }] = [this.find(undefined), this.#reading]
+    if (typeof found !== 'string' && found.clientAddress !== address)
+      this.#reading = { address: found.clientAddress, sinceMs: address === undefined ? -Infinity : systemClock.nowMs() }
+    return this.#reading
+  }
+
+  /** Undefined unless that database is watched. */
+  copyAt(address: string): CopyWatch | undefined {
+    return this.#watches.get(address)?.copy
   }
 
   isMoving(key: Key | undefined): boolean {
@@ -163,6 +202,7 @@ export class Destinations implements Disposable {
 
   [Symbol.dispose](): void {
     this.#unsubscribe()
+    this.catalog.close()
     this.closeWatches()
   }
 

@@ -4,6 +4,7 @@ import type { FenceMirror, ShardRow } from '@meridian/postgres'
 import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
 import { PING_SQL } from './meter/link.ts'
+import { CopyWatch, SAFE_SHARE } from './reads/copy-watch.ts'
 import type { ServedKeyspace } from './routes.ts'
 import { rowOf, ServerConnection } from './server-connection.ts'
 import type { Row, ServerLogin } from './server-connection.ts'
@@ -13,8 +14,6 @@ import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 /** Between two looks at a closed fence, ms. */
 export const FENCE_EVERY_MS = 10
 const RENEW_EVERY_MS = READ_LEASE.ms / 4
-/** The clocks of the proxy and of the database may each be wrong by 1 %. */
-const SAFE_SHARE = 0.98
 /** After this silence, either side closes the connection. That frees the locks of a proxy that is cut off. */
 const SILENT_MS = 5_000
 const AGAIN_MS = 200
@@ -27,10 +26,11 @@ const MESSAGE_BYTES_MAX = 256 * 1024 * 1024
 const NOT_INSTALLED = ['3F000', '42P01', '42883']
 /** They replace those of the role and of the database. */
 const SETTINGS = Object.entries({
-  application_name: 'meridian proxy',
   client_encoding: 'UTF8',
   default_transaction_isolation: 'read committed',
+  default_transaction_read_only: 'off',
   idle_session_timeout: String(SILENT_MS),
+  jit: 'off',
   lock_timeout: '0',
   search_path: 'pg_catalog',
   statement_timeout: '0',
@@ -91,6 +91,12 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
   successors: [],
 })
 
+/** For a connection of the proxy itself. @param login of any session */
+export function ownLogin(login: ServerLogin, name: string): ServerLogin {
+  const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
+  return { ...login, parameters: new Map([...kept, ...SETTINGS, ['application_name', name]]) }
+}
+
 export interface FenceEvents {
   /** The fence has told the application's own name for `meridian.key`. */
   onSetting(name: string | undefined): void
@@ -112,6 +118,9 @@ export class FenceWatch {
   readonly #leases = new Map<number, ReadLease>()
   /** Why it has ended. An SqlError if trying again is of no use. */
   failure: Error | undefined
+  readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
+    if (this.#questions.length < LOOKS_MAX) this.#ask(sql, onRow)
+  })
   readonly #address: string
   readonly #keyspace: ServedKeyspace
   readonly #events: FenceEvents
@@ -143,6 +152,7 @@ export class FenceWatch {
       this.failure = isFinal ? error : new Error(`the proxy cannot read the fence: ${messageOf(error)}`)
       this.#failedAtMs = systemClock.nowMs()
       this.#fence = undefined
+      this.copy.end()
       for (const lease of this.#leases.values()) end(lease, 'none')
       events.onChange()
     })
@@ -187,6 +197,7 @@ export class FenceWatch {
   release(lease: ReadLease): void {
     if (lease.state !== 'held' && this.#releasedAtMs.get(lease.opening) !== Infinity) return
     end(lease, 'none')
+    this.copy.doubt()
     this.#releasedAtMs.set(lease.opening, Infinity)
     if (this.#reports.size >= REPORTS_MAX || this.#reports.has(lease.opening)) return
     this.#reports.set(lease.opening, systemClock.nowMs())
@@ -199,9 +210,8 @@ export class FenceWatch {
 
   async #run(login: ServerLogin): Promise<never> {
     const { signal } = this.#closed
-    const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
-    const own = { ...login, parameters: new Map([...kept, ...SETTINGS]) }
-    const open = (limited: AbortSignal) => ServerConnection.open(this.#address, own, limited)
+    const open = (limited: AbortSignal) =>
+      ServerConnection.open(this.#address, ownLogin(login, 'meridian proxy'), limited)
     const server = (this.#server = await withTimeLimit(systemClock, SILENT_MS, open, signal))
     const renewals = setInterval(() => this.#renew(), RENEW_EVERY_MS).unref()
     try {
@@ -212,6 +222,7 @@ export class FenceWatch {
       )
       this.#ask(READ_LEASE.joinSql)
       this.#look('renewal')
+      this.copy.renew()
       for (;;) this.#hear(await server.peer.next(MESSAGE_BYTES_MAX, signal))
     } finally {
       clearInterval(renewals)
@@ -233,6 +244,7 @@ export class FenceWatch {
     for (const [opening, atMs] of this.#reports)
       if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
     this.#ping()
+    this.copy.renew()
     this.#look('renewal', () => this.#forgetUnused())
   }
 
@@ -282,6 +294,7 @@ export class FenceWatch {
   }
 
   #recall(opening: number): void {
+    this.copy.doubt()
     const shard = this.#leases.get(opening) ?? this.#fence?.shards.find((each) => each.opening === opening)
     const lease = shard && this.leaseOf(shard.start)
     if (lease === undefined) this.#isBehind = true
@@ -300,6 +313,7 @@ export class FenceWatch {
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards
     if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
+    if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetStamp()
     this.#fence = fence
     this.#sentAtMs = sentAtMs
     this.#isBehind = false

@@ -5,6 +5,7 @@ import type { SecureContext } from 'node:tls'
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { GLOBAL_WRITES } from '@meridian/postgres'
+import type { SeenStatements } from '@meridian/postgres/statements'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
 import { Destinations } from './destinations.ts'
@@ -68,6 +69,8 @@ export interface ProxyOptions {
   readonly observer?: ProxyObserver
   /** Without it, the proxy counts nothing. */
   readonly meter?: ProxyMeter | undefined
+  /** Counts the statements of sessions without a tenant that depend on where tenants are. */
+  readonly statements?: SeenStatements | undefined
   readonly log: Logger
 }
 
@@ -93,7 +96,13 @@ export class PostgresProxy implements AsyncDisposable {
     this.#options = options
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits }
     const { keyspace, routes, meter } = options
-    this.#destinations = new Destinations(keyspace, routes, () => this.#prepareSoon(), meter?.region)
+    this.#destinations = new Destinations(
+      keyspace,
+      routes,
+      () => this.#prepareSoon(),
+      meter?.region,
+      options.statements,
+    )
     this.#cancels = new Cancels(options.peers ?? [])
     // Such as no free file descriptor. The listener goes on.
     this.server.once('listening', () => this.server.on('error', (err) => options.log.warn({ err }, 'accept failed')))

@@ -14,6 +14,8 @@ export type Verdict =
    * rejects with an SqlError, the statement fails with that.
    */
   | { readonly kind: 'wait'; readonly until: (signal: AbortSignal) => Promise<void> }
+  /** More of its Bind has to arrive. */
+  | { readonly kind: 'incomplete' }
   /** It fails as if the database had refused it. The session goes on. */
   | { readonly kind: 'refuse'; readonly error: SqlError }
 
@@ -23,6 +25,6 @@ export const RUN: Verdict = { kind: 'run' }
  * The one place where a statement is admitted. It is the current message of the client: a Query, or a Bind. A tenant that it names
  * counts already. It is asked again whenever the statement has had to wait, and in a replay.
  */
-export function verdictOn(_line: Line, _statement: Statement): Verdict {
-  return RUN
+export function verdictOn(line: Line, statement: Statement): Verdict {
+  return line.reads.judge(statement)
 }

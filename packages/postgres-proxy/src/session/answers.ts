@@ -59,6 +59,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
   if (passes && !isKept) meter?.heard(type, detail)
   line.exchange.received(type, detail)
+  line.reads.heard(type, detail)
   if (passes && changed !== undefined) line.toClient.add(changed)
   reader.pass(passes && changed === undefined ? line.toClient : undefined)
 
@@ -89,6 +90,7 @@ function onRefusal(line: Line, { tenant, second, isGlobal }: Refusal, passes: bo
   const key = written === undefined ? undefined : destinations.keyOf(written)
   const isApart = key !== undefined && upstream.staysApartFrom(key)
   if (!isApart && (!isFree || key === upstream.key)) upstream.doubt()
+  if (isFree && !isGlobal) line.reads.refused(tenant)
   if (!passes || line.phase.name !== 'passing') return undefined
   const { reader } = line.server.peer
   const error = reader.peek(reader.size)

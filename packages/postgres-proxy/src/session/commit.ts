@@ -16,7 +16,9 @@ type Wait = () => Promise<void>
 
 /** The one place where the answer to a commit is held back. It is asked once, when a transaction has ended and before `finish`. */
 function waitsOf(line: Line): Wait[] | undefined {
-  return line.globalWrite.end() ? [() => awaitGlobalRows(line)] : undefined
+  const ofTenants = line.reads.commitWait()
+  if (!line.globalWrite.end()) return ofTenants && [ofTenants]
+  return [() => awaitGlobalRows(line), ...(ofTenants ? [ofTenants] : [])]
 }
 
 /** Keeps the last answers back if a transaction has just ended, and they have to wait. All must be answered. */
@@ -77,7 +79,10 @@ export function finish(line: Line): void {
   line.endPermit()
   line.refusals.clear()
   line.meter?.finish(tenancy.current)
-  if (line.hasSent) tenancy.endTransaction()
+  if (line.hasSent) {
+    tenancy.endTransaction()
+    line.reads.finish()
+  }
   line.hasSent = line.hasWaited = false
   tenancy.change = undefined
   seams.clear()

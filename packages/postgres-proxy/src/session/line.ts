@@ -1,5 +1,6 @@
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
+import { ReadCheck } from '../reads/read-check.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FLUSH, message, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
@@ -48,6 +49,7 @@ export class Line {
   readonly prelude = new Prelude()
   readonly refusals = new Refusals()
   readonly globalWrite = new GlobalWrite()
+  readonly reads: ReadCheck = new ReadCheck(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
   readonly ended = new AbortController()

@@ -4,6 +4,7 @@ import type { Key } from '@meridian/topology'
 import type { Destinations, Running } from '../destinations.ts'
 import { continues, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { ReadLease } from '../fence-watch.ts'
+import type { Era } from '../reads/copy-watch.ts'
 import type { ServerConnection, ServerLogin } from '../server-connection.ts'
 
 const MOVED = 'the tenant has left this database during the transaction'
@@ -32,6 +33,8 @@ export class Permit implements Running {
   readonly #options: PermitOptions
   readonly #events: PermitEvents
   #lease: ReadLease
+  /** Set while an answer is due that may rest on the rows of other tenants. */
+  #era: Era | undefined
   #lapsedAtMs: number | undefined
   #timer: NodeJS.Timeout | undefined
   #hasEnded = false
@@ -46,6 +49,11 @@ export class Permit implements Running {
     options.destinations.running.add(this)
   }
 
+  /** @param era in which a statement was sent that reads any tenant. Undefined: all are answered */
+  reads(era: Era | undefined): void {
+    this.#era = era && (this.#era ?? era)
+  }
+
   maySend(): boolean {
     return (!this.#hasEnded && isValid(this.#lease)) || this.#wait()
   }
@@ -56,6 +64,7 @@ export class Permit implements Running {
    */
   mayAnswer(): boolean {
     const { state, untilMs } = this.#lease
+    if (this.#mayMeetPurge) return this.#wait()
     return state === 'recalled' ? systemClock.nowMs() < untilMs || this.#wait() : this.maySend()
   }
 
@@ -79,6 +88,10 @@ export class Permit implements Running {
       this.#lease = next
       next.users++
     }
+    if (this.#mayMeetPurge)
+      return this.#era?.isOver === true
+        ? this.lose('this database has dropped rows while the statement ran')
+        : void this.#wait()
     if (this.#lapsedAtMs === undefined) return
     this.#lapsedAtMs = undefined
     this.#events.onResume()
@@ -95,6 +108,10 @@ export class Permit implements Running {
     clearTimeout(this.#timer)
     this.#lease.users--
     this.#options.destinations.finished(this, this.#lease)
+  }
+
+  get #mayMeetPurge(): boolean {
+    return this.#era !== undefined && systemClock.nowMs() >= this.#era.untilMs
   }
 
   #wait(): false {

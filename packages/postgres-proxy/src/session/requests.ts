@@ -93,6 +93,7 @@ function whilePassing(line: Line): boolean {
 
   const { statement } = watch
   const refusal = statement && (judge(line, statement) ?? refusalAway(line, statement))
+  if (refusal === 'incomplete') return false
   if (refusal === 'waits') return line.block()
   // The client has the first answer to it, so the whole transaction fails.
   if (refusal !== undefined && line.phase.name === 'replaying') line.phase.replay.refusal ??= refusal
@@ -100,13 +101,16 @@ function whilePassing(line: Line): boolean {
   if ((!exchange.isInBatch || line.permit === undefined) && (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)) {
     const mayBeMissing = reader.type === CLIENT.describe && line.upstream.missing.size > 0
     if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing) return prelude.add(reader)
-    if (!mayBegin(line, meaning, refusal === undefined)) return line.block()
+    if (!mayBegin(line, meaning, refusal === undefined && line.reads.mayGoAhead)) return line.block()
     line.permit ??= line.upstream.permit(line.events)
     if (exchange.isIdle && line.phase.name !== 'replaying') line.begin()
   }
   // Also inside a batch: an error can show that the last one has not ended.
   if (!prelude.isEmpty) line.sendPrelude()
-  return refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader.type, refusal))
+  const isSent =
+    refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader.type, refusal))
+  if (isSent && statement !== undefined) line.reads.sent(statement, refusal !== undefined)
+  return isSent
 }
 
 /** Whether the current message may be sent behind those before it. If not, it starts what will let it go. */
@@ -146,12 +150,14 @@ const mayBeNext = ({ exchange, seams, hasSent }: Line): boolean =>
   hasSent && (exchange.status !== IN_TRANSACTION || seams.hasEnding)
 
 /** Carries the verdict out. @returns undefined if the statement may run, or the error with which it fails */
-function judge(line: Line, statement: Statement): SqlError | 'waits' | undefined {
+function judge(line: Line, statement: Statement): SqlError | 'waits' | 'incomplete' | undefined {
   if (line.exchange.isSkipping) return undefined
   const verdict: Verdict = line.refusals.due ? { kind: 'refuse', error: line.refusals.due } : verdictOn(line, statement)
   switch (verdict.kind) {
     case 'run':
       return undefined
+    case 'incomplete':
+      return verdict.kind
     case 'refuse':
       return verdict.error
     case 'route': {

@@ -89,6 +89,10 @@ export class Upstream {
     return new Upstream(server, options)
   }
 
+  get options(): PermitOptions {
+    return this.#options
+  }
+
   get key(): Key | undefined {
     return this.#key
   }

@@ -12,6 +12,7 @@ import {
   PROXY_LOCKS,
   READ_LEASE,
   renewLease,
+  switchChecks,
   tablesFile,
   value,
 } from '@meridian/postgres'
@@ -106,6 +107,8 @@ export class TwoRegions implements Routes, AsyncDisposable {
         setting: 'app.tenant_id',
       })
       await install(agent, tables, { keyType: 'bigint', adopt: false })
+      // Without streams, no copy is complete.
+      await switchChecks(agent, false)
       return { server, database, agent }
     }
     const regions = new TwoRegions(

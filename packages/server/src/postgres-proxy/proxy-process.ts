@@ -5,6 +5,7 @@ import { openNatsBus } from '@meridian/feed/nats'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
 import type { SideDuty } from '@meridian/loop'
 import { parseAddress, tlsOf } from '@meridian/postgres'
+import { SeenStatements } from '@meridian/postgres/statements'
 import { DEFAULT_LIMITS, PostgresProxy, routesOf } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
 import { UsageServiceDefinition } from '@meridian/protocol'
@@ -75,6 +76,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
 
   const serve = async (keyspace: ServedKeyspace, signal: AbortSignal): Promise<void> => {
+    const statements = new SeenStatements()
     const isRequired = !isLoopback(hostOf(listen))
     if (process.env['MERIDIAN_PROXY_COUNTS'] !== 'off')
       meter = new UsageReporter({
@@ -88,6 +90,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
             timeoutMs: REPORT_MS_MAX,
           }),
         onRows,
+        statements: () => statements,
         clock: systemClock,
       })
     // After the last transaction.
@@ -106,6 +109,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       },
       observer,
       meter,
+      statements,
       log,
     })
     await listening(serving.server, listen, 'the proxy')

@@ -1,0 +1,109 @@
+import { systemClock, withTimeLimit } from '@meridian/loop'
+import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog } from '@meridian/postgres/statements'
+import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
+import { messageOf } from '@meridian/topology'
+import { ownLogin } from '../fence-watch.ts'
+import { ServerConnection, statement } from '../server-connection.ts'
+import type { ServerLogin } from '../server-connection.ts'
+import type { Statement } from '../session/statements.ts'
+import { asBytes } from '../wire/messages.ts'
+
+const LOAD_MS = 30_000
+/** Between two loads, ms. */
+const AGAIN_MS = 1_000
+/** While one database owns everything, so many statements of a second are analyzed, only to be counted. */
+const SAMPLES_MAX = 200
+/** Of the samples that wait for the first catalog, characters. */
+const WAITING_MAX = 1024 * 1024
+const NOT_ASCII = /[\x80-\xff]/
+/** The analyzer calls it open. */
+const UNREADABLE = '\0'
+
+const decoded = (bytes: string): string => Buffer.from(bytes, 'latin1').toString()
+
+/** The analyzer for the catalog of the reading database. All sessions share it. */
+export class SharedCatalog {
+  /** Why the last load has failed. */
+  failure: string | undefined
+  readonly seen: SeenStatements
+  #analyzer: Analyzer | undefined
+  #stamp: string | undefined
+  /** Of prepared statements. */
+  #known = new WeakMap<Statement, Analysis>()
+  #nextLoadMs = -Infinity
+  #second = 0
+  #samples = 0
+  #waiting: string[] = []
+  #waitingChars = 0
+  readonly #closed = new AbortController()
+
+  constructor(seen: SeenStatements) {
+    this.seen = seen
+  }
+
+  /**
+   * Whether it is that of the database. If not, it is loaded.
+   *
+   * @param stamp undefined if it is not known
+   * @param login of any session
+   */
+  isFresh(stamp: string | undefined, address: string, login: ServerLogin): boolean {
+    if (this.#analyzer !== undefined && (stamp === undefined || stamp === this.#stamp)) return stamp !== undefined
+    if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
+    return false
+  }
+
+  /** Undefined until a catalog is loaded. @param server whose settings tell how to read the text */
+  analyze(prepared: Statement, { parameters }: ServerConnection): Analysis | undefined {
+    const isPrepared = prepared.types.length > 0 || prepared.sql?.includes('$1') === true
+    let analysis = isPrepared ? this.#known.get(prepared) : undefined
+    if (analysis !== undefined) return analysis
+    const { sql = UNREADABLE } = prepared
+    const text = NOT_ASCII.test(sql) ? (isUtf8(parameters) ? decoded(sql) : UNREADABLE) : sql
+    analysis = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
+    if (analysis !== undefined && isPrepared) this.#known.set(prepared, analysis)
+    return analysis
+  }
+
+  /** Whether the next statement is to be counted. */
+  takesSample(nowMs: number): boolean {
+    const second = Math.floor(nowMs / 1000)
+    if (second !== this.#second) [this.#second, this.#samples] = [second, 0]
+    return ++this.#samples <= SAMPLES_MAX
+  }
+
+  /** Counts a statement, as soon as there is a catalog. */
+  count(prepared: Statement, server: ServerConnection): void {
+    const { sql = '' } = prepared
+    const analysis = this.analyze(prepared, server)
+    if (analysis !== undefined) this.seen.note(analysis.verdict)
+    else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
+  }
+
+  close(): void {
+    this.#closed.abort()
+  }
+
+  /** In a connection of its own: the text of a view waits for the locks of its tables, and the fence's watch must not. */
+  async #load(address: string, login: ServerLogin): Promise<void> {
+    this.#nextLoadMs = Infinity
+    const read = async (signal: AbortSignal): Promise<void> => {
+      const server = await ServerConnection.open(address, ownLogin(login, 'meridian catalog'), signal)
+      try {
+        const questions = [CATALOG_STAMP_SQL, CATALOG_SQL].map((sql) => statement(asBytes(sql), []))
+        const [[stamp] = [], [json = ''] = []] = await server.ask(questions, signal)
+        const analyzer = (this.#analyzer = new Analyzer(parseCatalog(decoded(json))))
+        this.#stamp = stamp
+        this.#known = new WeakMap()
+        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
+      } finally {
+        server.close()
+      }
+    }
+    this.failure = await withTimeLimit(systemClock, LOAD_MS, read, this.#closed.signal).then(() => undefined, messageOf)
+    this.#nextLoadMs = systemClock.nowMs() + AGAIN_MS
+  }
+}
+
+/** Whether the bytes of a session are those of UTF-8. */
+export const isUtf8 = (parameters: ReadonlyMap<string, string>): boolean => parameters.get('client_encoding') === 'UTF8'

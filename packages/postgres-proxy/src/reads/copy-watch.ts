@@ -1,0 +1,189 @@
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { CopyLook } from '@meridian/postgres'
+import { CATALOG_STAMP_SQL } from '@meridian/postgres/statements'
+import type { Row } from '../server-connection.ts'
+
+/** The clocks of the proxy and of the database may each be wrong by 1 %. */
+export const SAFE_SHARE = 0.98
+/** For how long a look counts, ms. */
+const LOOK_MS = COPY_LEASE.ageMs * SAFE_SHARE
+/** Between two looks for those who wait, ms. */
+export const COPY_EVERY_MS = 20
+/** While statements are analyzed, the stamp of the catalog is read so often. A migration makes it due at once. */
+const STAMP = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
+
+/** What the looks at one database have shown. Its times are by `systemClock`. */
+export interface CopyView extends Pick<CopyLook, 'isOn' | 'state' | 'isUnread' | 'receipts'> {
+  /** When the last look was sent. */
+  readonly lookedAtMs: number
+  /** The same of the last that found the copy complete. A move interrupts that for a moment. */
+  readonly completeAtMs: number
+  /** It had all commits before this time. */
+  readonly currentAtMs: number
+  /** The same, as far as writers know that it is read. */
+  readonly leasedAtMs: number
+}
+
+/** A time in which no rows are purged. */
+export interface Era {
+  untilMs: number
+  isOver: boolean
+}
+
+/** What a statement asks of a copy. */
+export interface Demand {
+  /** When it arrived. */
+  readonly sinceMs: number
+  readonly maxAgeMs: number
+  /** It must see all commits before this time, whatever age it allows. */
+  readonly floorMs: number
+}
+
+const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+/** Of a database whose schema has no checks. */
+const UNCHECKED: CopyView = {
+  ...NEVER,
+  isOn: false,
+  state: 'owner',
+  isUnread: true,
+  receipts: {},
+  lookedAtMs: Infinity,
+  completeAtMs: Infinity,
+}
+
+/** Whether a statement has a copy lease at that time. See `COPY_LEASE`. */
+export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
+  const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
+  return nowMs < view.completeAtMs + LOOK_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
+}
+
+export function viewAfter(before: typeof NEVER, look: CopyLook, sentAtMs: number): CopyView {
+  const { isOn, state, isUnread, receipts, ageMs } = look
+  const { completeAtMs, currentAtMs, leasedAtMs } = before
+  const seen = { isOn, state, isUnread, receipts, lookedAtMs: sentAtMs }
+  if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
+  const atMs = sentAtMs - ageMs
+  return {
+    ...seen,
+    completeAtMs: sentAtMs,
+    currentAtMs: Math.max(currentAtMs, atMs),
+    leasedAtMs: look.isLeased ? Math.max(leasedAtMs, atMs) : leasedAtMs,
+  }
+}
+
+/** Sends a query on the connection of the fence's watch. */
+export type Ask = (sql: string, onRow: (row: Row, sentAtMs: number) => void) => void
+
+/** Keeps the copy lease of one database. */
+export class CopyWatch {
+  /** Undefined before the first look. */
+  view: CopyView | undefined
+  era: Era = { untilMs: -Infinity, isOver: false }
+  /** Statements that ran only because the checks are off. The next look tells the database. */
+  unchecked = 0
+  readonly #ask: Ask
+  readonly #listeners = new Set<() => void>()
+  #isInstalled = false
+  #hasWriter = false
+  #needsStamp = false
+  #purges: number | undefined
+  #askedAtMs = -Infinity
+  #doubtedAtMs = -Infinity
+  #stamp: { readonly text: string; readonly atMs: number } | undefined
+  #stampWantedAtMs = -Infinity
+
+  constructor(ask: Ask) {
+    this.#ask = ask
+  }
+
+  /** It owns every range, and no freeze has recalled a read lease since. */
+  get ownsAll(): boolean {
+    const { view } = this
+    return view?.state === 'owner' && view.completeAtMs >= view.lookedAtMs && view.lookedAtMs > this.#doubtedAtMs
+  }
+
+  /** That of the catalog, if a look has read it after `sinceMs`. From now on, looks do. */
+  stamp(nowMs: number, sinceMs = nowMs - STAMP.countsMs): string | undefined {
+    this.#stampWantedAtMs = nowMs
+    const isKnown = this.#stamp !== undefined && this.#stamp.atMs >= sinceMs
+    this.#needsStamp ||= !isKnown
+    return isKnown ? this.#stamp?.text : undefined
+  }
+
+  renew(): void {
+    const isDue = systemClock.nowMs() - (this.#stamp?.atMs ?? -Infinity) > STAMP.everyMs
+    if (this.#isInstalled) return this.#look(isDue)
+    this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
+      if (answer === 'f') return this.#show(UNCHECKED)
+      this.#isInstalled = true
+      this.#look(true)
+    })
+  }
+
+  /** The schema may be changing. */
+  forgetStamp(): void {
+    this.#stamp = undefined
+  }
+
+  /** A range is about to leave. */
+  doubt(): void {
+    this.#doubtedAtMs = systemClock.nowMs()
+  }
+
+  /** Nothing renews its leases any more. */
+  end(): void {
+    this.era.isOver = true
+    this.#isInstalled = false
+    this.view = undefined
+  }
+
+  /**
+   * Looks, unless a look has begun just now, and after `sinceMs`. Resolves at the next answer, or after `ms`.
+   *
+   * @param who waits for it
+   */
+  next(who: 'reader' | 'writer', sinceMs: number, ms: number, signal: AbortSignal): Promise<void> {
+    const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS
+    this.#hasWriter ||= who === 'writer'
+    if (this.#isInstalled && isDue) this.#look(this.#needsStamp)
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        signal.removeEventListener('abort', wake)
+        this.#listeners.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, signal.aborted ? 0 : ms)
+      signal.addEventListener('abort', wake)
+      this.#listeners.add(wake)
+    })
+  }
+
+  #look(mayStamp: boolean): void {
+    this.#askedAtMs = systemClock.nowMs()
+    if (mayStamp && this.#askedAtMs - this.#stampWantedAtMs < STAMP.wantedMs)
+      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#stamp = { text, atMs }))
+    this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.unchecked), ([json = ''], sentAtMs) =>
+      this.#note(JSON.parse(json) as CopyLook, sentAtMs),
+    )
+    this.unchecked = 0
+    this.#hasWriter = this.#needsStamp = false
+  }
+
+  #note(look: CopyLook, sentAtMs: number): void {
+    const isSame = look.purges === this.#purges
+    if (!isSame) {
+      this.era.isOver = true
+      this.era = { untilMs: -Infinity, isOver: false }
+    }
+    this.#purges = look.purges
+    this.era.untilMs = sentAtMs + LOOK_MS
+    this.#show(viewAfter((isSame && this.view) || NEVER, look, sentAtMs))
+  }
+
+  #show(view: CopyView): void {
+    this.view = view
+    for (const wake of this.#listeners) wake()
+  }
+}

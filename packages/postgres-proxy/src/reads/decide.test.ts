@@ -1,0 +1,199 @@
+import { describe, expect, it } from 'vitest'
+import { isCurrent, viewAfter } from './copy-watch.ts'
+import { decide } from './decide.ts'
+import type { Judged, Situation } from './decide.ts'
+import { maxAgeOf, ReadSettings } from './settings.ts'
+
+const kinds = (...names) => new Set(names)
+const statement = (reach, more: object = {}): Judged => ({
+  reach,
+  pins: reach === 'open' || reach === 'none' ? [] : ['pin'],
+  writes: kinds(),
+  locks: kinds(),
+  regional: undefined,
+  why: reach === 'open' ? 'does not confine notes to a tenant' : undefined,
+  ...more,
+})
+const [writes, locks] = [{ writes: kinds('tenant') }, { locks: kinds('tenant') }]
+const STATEMENTS = {
+  'global read': statement('none'),
+  'global lock': statement('none', { locks: kinds('global') }),
+  job: statement('none', { regional: 'uses the local table jobs' }),
+  'sign-up': statement('insert', { ...writes, pins: [] }),
+  insert: statement('insert', writes),
+  read: statement('pinned'),
+  write: statement('pinned', writes),
+  lock: statement('pinned', locks),
+  'open read': statement('open'),
+  'open write': statement('open', writes),
+  'open lock': statement('open', locks),
+  'clean-up': statement('open', { writes: kinds('global') }),
+}
+const USUAL: Situation = {
+  owner: 'unknown',
+  copy: 'current',
+  hasLooked: true,
+  mayOwnAll: false,
+  isOverdue: false,
+  isAtHome: true,
+  isAway: false,
+  mayLeave: true,
+  regional: undefined,
+  isSerializable: false,
+  hasOldSnapshot: false,
+  keepsToOwned: false,
+}
+
+function outcome(judged: Judged, situation: Partial<Situation>): string {
+  const decision = decide(judged, { ...USUAL, regional: judged.regional, ...situation })
+  return decision.kind === 'refuse' ? decision.error.code : decision.kind
+}
+
+describe('the decision', () => {
+  const [GO, NO] = ['go-to-owner', '0A000']
+  const [here, elsewhere, frozen] = [{ owner: 'here' }, { owner: 'elsewhere' }, { owner: 'frozen' }] as const
+  const stays = { mayLeave: false }
+
+  it.each<[keyof typeof STATEMENTS, Partial<Situation>, string, string, string]>([
+    ['global read', {}, 'run', 'run', 'run'],
+    ['global lock', {}, 'run', 'run', 'run'],
+    ['global lock', { isAtHome: false }, 'go-home', 'go-home', 'go-home'],
+    ['global lock', { isAtHome: false, ...stays }, NO, NO, NO],
+    ['job', {}, 'run', 'run', 'run'],
+    ['job', { isAway: true }, 'go-back', 'go-back', 'go-back'],
+    ['job', { isAway: true, ...stays }, NO, NO, NO],
+    ['sign-up', {}, 'run', 'run', 'run'],
+    ['insert', here, 'run', 'run', 'run'],
+    ['insert', elsewhere, GO, GO, GO],
+    ['insert', { ...elsewhere, keepsToOwned: true }, GO, GO, GO],
+    ['insert', { ...elsewhere, ...stays }, 'run', 'wait', NO],
+    ['insert', { ...elsewhere, regional: 'uses NOTIFY' }, NO, NO, NO],
+    ['insert', { owner: 'unasked' }, 'run', 'look-up', 'look-up'],
+    ['insert', { owner: 'missing' }, 'run', 'wait', NO],
+    ['write', frozen, GO, GO, GO],
+    ['write', { ...frozen, ...stays }, 'run', 'run', 'run'],
+    ['read', here, 'run', 'run', 'run'],
+    ['read', elsewhere, 'run', GO, GO],
+    ['read', { ...elsewhere, hasLooked: false }, 'run', 'wait', GO],
+    ['read', { ...elsewhere, ...stays }, 'run', 'wait', NO],
+    ['read', { ...elsewhere, regional: 'uses NOTIFY' }, 'run', 'wait', NO],
+    ['read', { ...elsewhere, isSerializable: true }, GO, GO, GO],
+    ['read', { ...elsewhere, hasOldSnapshot: true }, GO, GO, GO],
+    ['read', { owner: 'unasked' }, 'run', 'look-up', 'look-up'],
+    ['read', { owner: 'missing' }, 'run', 'wait', NO],
+    ['lock', here, 'run', 'run', 'run'],
+    ['lock', elsewhere, GO, GO, GO],
+    ['lock', { ...elsewhere, ...stays }, NO, NO, NO],
+    ['lock', { owner: 'unasked' }, 'look-up', 'look-up', 'look-up'],
+    ['lock', { owner: 'missing' }, 'run', 'wait', NO],
+    ['open read', {}, 'run', 'wait', NO],
+    ['open read', { hasLooked: false }, 'run', 'wait', 'wait'],
+    ['open read', { isOverdue: true }, 'run', '57P03', NO],
+    ['open read', { isSerializable: true }, NO, NO, NO],
+    ['open read', { hasOldSnapshot: true }, '40001', 'wait', NO],
+    ['open read', { hasOldSnapshot: true, isAway: true }, NO, 'wait', NO],
+    ['open write', {}, 'run', 'wait', NO],
+    ['open write', { keepsToOwned: true }, 'run', 'run', 'run'],
+    ['open lock', {}, NO, NO, NO],
+    ['open lock', { mayOwnAll: true }, 'wait', 'wait', 'wait'],
+    ['open lock', { keepsToOwned: true }, 'run', 'run', 'run'],
+    ['clean-up', { keepsToOwned: true }, 'run', 'wait', NO],
+  ])('%s, %j: %s with a current copy, %s with a late one, %s without', (name, situation, ...wanted) => {
+    const copies = ['current', 'late', 'absent'] as const
+    expect(copies.map((copy) => outcome(STATEMENTS[name], { ...situation, copy }))).toEqual(wanted)
+  })
+
+  it('never runs on rows of another owner without a current copy, never locks them, and never waits for ever', () => {
+    const flags = [
+      'hasLooked',
+      'mayOwnAll',
+      'isOverdue',
+      'isAtHome',
+      'isAway',
+      'mayLeave',
+      'isSerializable',
+      'hasOldSnapshot',
+    ]
+    const wrong: string[] = []
+    for (const [name, judged] of Object.entries(STATEMENTS))
+      for (const owner of ['elsewhere', 'unasked', 'missing', 'unknown'] as const)
+        for (const copy of ['current', 'late', 'absent'] as const)
+          for (let bits = 0; bits < 2 ** flags.length; bits++) {
+            const at = { owner, copy, ...Object.fromEntries(flags.map((flag, n) => [flag, (bits >> n) % 2 === 1])) }
+            const { isOverdue, hasOldSnapshot, mayLeave } = { ...USUAL, ...at }
+            const kind = outcome(judged, at)
+            const isSafe = copy === 'current' && !hasOldSnapshot && (!judged.locks.has('tenant') || owner === 'missing')
+            const isRight =
+              kind === 'run'
+                ? judged.reach === 'none' || name === 'sign-up' || isSafe
+                : kind === 'wait'
+                  ? !isOverdue
+                  : mayLeave || !kind.startsWith('go')
+            if (!isRight) wrong.push(`${name} ${JSON.stringify(at)}: ${kind}`)
+          }
+    expect(wrong.slice(0, 3)).toEqual([])
+  })
+})
+
+describe('a copy lease', () => {
+  const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
+  const look = {
+    isOn: true,
+    state: 'complete',
+    ageMs: 500,
+    isLeased: true,
+    isUnread: false,
+    purges: 0,
+    receipts: {},
+  } as const
+  const leased = viewAfter(NEVER, look, 10_000)
+  const moving = viewAfter(leased, { ...look, state: 'coming', ageMs: null, isLeased: false }, 10_500)
+  const outdated = viewAfter(NEVER, { ...look, isLeased: false }, 10_000)
+  const old = viewAfter(leased, { ...look, ageMs: 60_000, isLeased: false }, 69_500)
+
+  it.each([
+    ['counts from the echo', leased, 11_400, 2_000, -Infinity, true],
+    ['ends before the age, for the drift of clocks', leased, 11_490, 2_000, -Infinity, false],
+    ['bridges a move', moving, 11_400, 2_000, -Infinity, true],
+    ['is not given while writers do not wait', outdated, 10_000, 2_000, -Infinity, false],
+    ['is stricter for a role that asks for it', leased, 10_000, 100, -Infinity, false],
+    ['lasts for a role that allows old rows', old, 70_000, 3_600_000, -Infinity, true],
+    ['but not without its own write', old, 70_000, 3_600_000, 20_000, false],
+    ['nor without a recent look at a complete copy', moving, 12_000, 3_600_000, -Infinity, false],
+  ])('%s', (_, view, nowMs, maxAgeMs, floorMs, wanted) => {
+    expect(isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs, floorMs })).toBe(wanted)
+  })
+})
+
+describe('the settings', () => {
+  it.each([
+    ['', 2_000],
+    ['1h', 3_600_000],
+    [' 1.5 s', 1_500],
+    ['0', 0],
+    ['5min', 300_000],
+  ])('read the age %j', (text, ms) => expect(maxAgeOf(text)).toBe(ms))
+
+  it.each(['soon', '-1s', '1 hour', '1e9'])('refuse the age %j', (text) =>
+    expect(maxAgeOf(text)).toMatchObject({ code: '22023' }),
+  )
+
+  it.each([
+    ['BEGIN', true, false],
+    ['BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY', true, true],
+    ['set transaction read only, isolation level serializable;', true, true],
+    ['begin isolation level read committed', true, false],
+    [`begin isolation level serializable; set local meridian.rows = 'owned'`, false, false],
+    ['SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE', false, false],
+    [`SET "meridian"."max_age" TO '1h'`, false, false],
+    [`select set_config('meridian.rows', 'owned', true)`, false, false],
+    ['DISCARD ALL', false, false],
+  ])('after %s are known: %s, and serializable: %s', (sql, isKnown, isSerializable) => {
+    const settings = new ReadSettings()
+    settings.note(['', '', 'read committed'])
+    settings.sent({ sql, shape: { isAtomic: sql.startsWith('select') } })
+    expect(settings).toMatchObject({ isKnown, isSerializable })
+    settings.endTransaction()
+    expect(settings).toMatchObject({ isKnown, isSerializable: false })
+  })
+})

@@ -1,0 +1,67 @@
+import type { Bound, Named } from '@meridian/postgres/statements'
+import type { Key } from '@meridian/topology'
+import type { Destinations } from '../destinations.ts'
+import type { Row } from '../server-connection.ts'
+import { Fields } from '../wire/messages.ts'
+import type { Owner } from './decide.ts'
+
+/** A statement with more keys counts as open. */
+const LOOK_UPS_MAX = 1_000
+
+/** The tenant that each look-up has found. Undefined: it has found no row. */
+export type Found = ReadonlyMap<string, string | undefined>
+
+/** Where the tenants of a statement are. `key` is that of one of them. */
+export function ownerOf(
+  named: Named | undefined,
+  found: Found,
+  address: string,
+  destinations: Destinations,
+): { owner: Owner; key?: Key } {
+  if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
+  if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
+  const tenants = [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
+  let place: { owner: Owner; key?: Key } = { owner: 'here' }
+  let only: string | undefined
+  for (const tenant of tenants) {
+    if (tenant === undefined) continue
+    const key = destinations.keyOf(tenant)
+    const route = destinations.find(key)
+    // A session that is led to a range without an owner waits for one.
+    const there = typeof route === 'string' ? '' : route.clientAddress
+    if (there !== (only ??= there)) return { owner: 'unknown' }
+    if (typeof route === 'string' || there !== address) place = { owner: 'elsewhere', key }
+    else if (route.frozen === true || destinations.openLease(route, key) === undefined) place = { owner: 'frozen', key }
+  }
+  if (!tenants.includes(undefined)) return place
+  return { owner: place.owner === 'here' ? 'missing' : 'unknown' }
+}
+
+/** The parameters that lie in `start`, the beginning of a Bind. @param isUtf8 otherwise only ASCII is read as text */
+export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean): Bound[] {
+  const fields = new Fields(start)
+  const bound: Bound[] = []
+  try {
+    fields.string()
+    fields.string()
+    const formats = Array.from({ length: fields.int16() }, () => fields.int16())
+    for (let left = fields.int16(); left > 0; left--) {
+      const [at, length] = [bound.length, fields.int32()]
+      const value = length === -1 ? null : fields.bytes(length)
+      const isBinary = formats[formats.length === 1 ? 0 : at] === 1
+      // No type has this OID.
+      const type = isUtf8 || value?.every((byte) => byte < 0x80) !== false ? (types[at] ?? 0) : -1
+      bound.push({ value, isBinary, type })
+    }
+  } catch {
+    // The others cannot be read, so their statement counts as open.
+  }
+  return bound
+}
+
+/** The parameter of `COPY_LEASE.lookUpSql`. */
+export const lookUpList = (lookUps: readonly string[]): string =>
+  `{${lookUps.map((sql) => Buffer.from(sql).toString('hex')).join(',')}}`
+
+/** Of a row of the answer to `COPY_LEASE.lookUpSql`. */
+export const tenantIn = ([hex]: Row = []): string | undefined => hex && Buffer.from(hex, 'hex').toString()
