@@ -30,7 +30,6 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
-    "desk.middleware.TenantMiddleware",
 ]
 TEMPLATES = [
     {

@@ -49,10 +49,6 @@ const RECIPES: readonly Recipe[] = [
   { name: 'PgBouncer', obtain: obtainPython, line: 'exec python3 sqlalchemy_rounds.py unprepared', isPooled: true },
 ]
 
-it('the middleware of the manual is that of the example', async () => {
-  expect(files.get('middleware.py')).toBe(await read('examples/django/desk/middleware.py'))
-})
-
 it.for(RECIPES)('the recipe for $name writes each row once while its tenant moves', async (recipe) => {
   await using stack = new AsyncDisposableStack()
   const { path: cwd } = stack.use(await tempDir('meridian-recipe-'))

@@ -114,13 +114,13 @@ it('the help desk keeps its users and its writes through a move, a migration and
   expect((await ann.get(bobsTicket)).text).toContain('urgent, in eu-west')
   expect((await bob.get('/')).location).toBe('/login/?next=/')
 
-  // Each job stays in the region that made it.
-  const workers = ['us-east', 'eu-west'].map((region) => desk.start('./manage.py worker', lab.database(region)))
-  const [early, late] = [tickets.acknowledged[0], tickets.acknowledged.at(-1)]
+  // Each job stays in the database that its application reads, wherever the tenant is.
+  const worker = desk.start('./manage.py worker', lab.proxy('ap-southeast'))
+  const mailed = [tickets.acknowledged[0], tickets.acknowledged.at(-1)]
   await until('the mail is sent', () =>
-    [early, late].every((title, at) => workers[at]?.logs().includes(`Subject: Received: ${title}\n`)),
+    mailed.every((title) => worker.logs().includes(`Subject: Received: ${title}\n`)),
   )
-  await Promise.all(workers.map((worker) => worker.stop()))
+  await worker.stop()
   expect(await lab.column('ap-southeast', 'select subject from desk_mail')).toEqual([])
   expect([...tickets.failures, ...groups.failures]).toEqual([])
 
@@ -210,7 +210,6 @@ async function startLab(desk: Desk, source: object) {
   }
   return {
     proxy: (region: string) => ({ DATABASE_URL: urls.get(region)?.proxy }),
-    database: (region: string) => ({ DATABASE_URL: urls.get(region)?.database }),
     /** The first column of a query in the database of a region. */
     async column(region: string, text: string): Promise<string[]> {
       const db = new pg.Client(urls.get(region)?.database).on('error', () => {})

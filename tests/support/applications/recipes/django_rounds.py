@@ -10,7 +10,7 @@ settings.configure(DATABASES={"default": database})
 django.setup()
 
 from django.db import models
-from middleware import TenantMiddleware
+from django_tenant import with_tenant
 
 
 class User(models.Model):
@@ -38,4 +38,4 @@ def view(name, organization_id):
 while name := input("name?\n"):
     User.objects.create(name=name)
     for tenant in 11, 21:
-        TenantMiddleware(view).process_view(name, view, (), {"organization_id": tenant})
+        with_tenant(tenant, lambda: view(name, tenant))
