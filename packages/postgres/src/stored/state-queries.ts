@@ -54,6 +54,10 @@ export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(sta
 export const streamOf = (state: Overview, name: string): Stream | undefined =>
   state.streams.find((stream) => stream.name === name)
 
+/** Whether its source has a publication and a filter just for it. */
+export const hasOwnFilter = ({ kind, oldPublication }: Stream): boolean =>
+  kind !== 'steady' && oldPublication === undefined
+
 export const steadyFrom = (state: Overview, node: NodeId): Stream | undefined =>
   state.streams.find(({ kind, source }) => kind === 'steady' && source === node)
 

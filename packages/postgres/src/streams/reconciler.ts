@@ -10,7 +10,6 @@ import { Peer } from '../stored/peers.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import type { Obstacle } from './obstacles.ts'
 import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
-import { plan } from './plan/plan.ts'
 import type { AgentLimits, Assignment, Facts, Step, Wait } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
 import type { Batch } from './schedule.ts'
@@ -18,6 +17,7 @@ import type { StepContext } from './steps/context.ts'
 import { isOutdatedPlan } from './steps/copies.ts'
 import { runSteps } from './steps/run-step.ts'
 import { StreamUpkeep } from './stream-upkeep.ts'
+import { planWithOldStreams } from './upgrade/old-plan.ts'
 
 const AT_REST_MS = 500
 /** For so long after a change, the databases are read more often, ms. */
@@ -137,7 +137,7 @@ export class Reconciler {
       if (assignments !== undefined) {
         const begunMs = clock.nowMs()
         this.#callOff(assignments)
-        const planned = plan(this.factsOf(local, assignments))
+        const planned = planWithOldStreams(this.factsOf(local, assignments))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
         // The end of a step wakes the loop. Only waits need polling.

@@ -1,7 +1,6 @@
 import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
-import { slotReaching, stillKnows } from '../../stored/state-queries.ts'
+import { slotReaching, stillKnows, usableSlot } from '../../stored/state-queries.ts'
 import type { Position, Ownership } from '../../stored/state.ts'
-import { lostFromOldSlot } from '../upgrade/old-streams.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
 import { ownershipsIn, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
@@ -43,7 +42,12 @@ const isInOwnership = (at: Position, { since }: Ownership): boolean =>
 function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss {
   const after = (at: Position, unchanged: Position | undefined, gap: string | undefined): Loss => {
     const slot = slotReaching(facts.local, at)
-    const from = slot && at.lsn !== undefined ? { slot: slot.name, lsn: at.lsn } : lostFromOldSlot(facts.local, at)
+    // The slot of the stream that has ended there has passed no row that the copy lacks.
+    const own = usableSlot(facts.local, at.slot)
+    const from =
+      slot && at.lsn !== undefined
+        ? { slot: slot.name, lsn: at.lsn }
+        : own && { slot: own.name, lsn: Math.max(at.lsn ?? 0, own.confirmed ?? 0) }
     return from === undefined ? { from, unchanged: undefined, gap: NO_SLOT } : { from, unchanged, gap }
   }
   const taken = successor.history[facts.self]

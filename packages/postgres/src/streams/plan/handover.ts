@@ -4,6 +4,7 @@ import { temporaryPublication } from '../../stored/names.ts'
 import {
   filterFor,
   filterOf,
+  hasOwnFilter,
   isSound,
   ledIn,
   markOf,
@@ -12,8 +13,6 @@ import {
   subscriptionOf,
 } from '../../stored/state-queries.ts'
 import type { DatabaseState, Stream, Ownership } from '../../stored/state.ts'
-import { isOldStream } from '../upgrade/old-streams.ts'
-import { mayStop } from '../upgrade/old-synchronous.ts'
 import { copiesOn } from './copy-index.ts'
 import type { Facts, Planned } from './step.ts'
 
@@ -40,7 +39,6 @@ function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
   const steady = steadyFrom(theirs, self)?.name ?? ''
   const [ahead, behind] = [markOf(theirs, steady), markOf(theirs, name)]
   if (ahead === undefined || behind === undefined || ahead.wallMs - behind.wallMs > BEHIND_MS_MAX) return false
-  if (!mayStop(facts, stream, steady)) return false
   const isUnderWay = ahead.n < (ownMark(local)?.handover?.n ?? 0)
   return !isUnderWay && [steady, name].every((each) => isSound(theirs, each) && subscriptionOf(theirs, each)?.enabled)
 }
@@ -48,7 +46,7 @@ function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
 /** The ownerships that have lasted through the whole copy, as far as both streams send them. */
 function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Ownership[] {
   const { name } = stream
-  const keys = isOldStream(stream) ? copiesOn(theirs, name) : filterOf(local, temporaryPublication(name))?.keys
+  const keys = hasOwnFilter(stream) ? filterOf(local, temporaryPublication(name))?.keys : copiesOn(theirs, name)
   const sent = common(keys ?? [], filterFor(local, reader)?.settled ?? [])
   return common(copiesOn(theirs, name), sent).flatMap((copy) =>
     ledIn(local, copy).filter(({ position }) => position.term === copy.position.term),

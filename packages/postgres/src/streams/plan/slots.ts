@@ -4,12 +4,12 @@ import { memo } from '../../db/memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../../stored/names.ts'
 import { filterFor, hasAgent, markOf, steadyFrom, streamOf, usableSlot } from '../../stored/state-queries.ts'
 import type { Copy, Slot, Ownership } from '../../stored/state.ts'
-import { isDismissed, isKeptForList } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { MAKING_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
+export const UNREAD = 'nobody will read it'
 const SPARE = 'spare slot'
 /** Each advance writes lines into PostgreSQL's log, so a spare slot with little WAL waits longer. */
 const ADVANCE = { bytes: 16 * 2 ** 20, aboveMs: 10_000, belowMs: 60_000 }
@@ -40,20 +40,15 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
     return [drop(slot, `its reader is ${unread} bytes of WAL behind, and the limit is ${slotBytesMax}`, true)]
   if (slot.lost && copied === undefined) return [drop(slot, 'PostgreSQL has removed its WAL', true)]
   if (copied !== undefined)
-    return !slot.active && isOrphan(facts, copied) ? [{ ...drop(slot, 'nobody will read it'), afterMs: idleMs }] : []
+    return !slot.active && isOrphan(facts, copied) ? [{ ...drop(slot, UNREAD), afterMs: idleMs }] : []
   const reader = [...facts.peers.keys()].find((node) => isReadBy(slot.name, node))
   if (reader === undefined) return [drop(slot, 'its reader is no database of this pool')]
   const theirs = peerState(facts, reader)
   if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
-  if (isDismissed(facts, slot, reader))
-    return [
-      { ...drop(slot, 'its reader is no standby of its keys'), afterMs: Math.max(facts.limits.deleteAfterMs, idleMs) },
-    ]
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
-  if (isKeptForList(facts, slot)) return []
   // A slot is made before its stream. But one that was handed over has had its stream.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
-  return [{ ...drop(slot, 'nobody will read it'), ...(!isDone && { afterMs: MAKING_MS }) }]
+  return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: MAKING_MS }) }]
 }
 
 /** Its reader has the last marks. After a burst of WAL, it confirms them a moment later. */

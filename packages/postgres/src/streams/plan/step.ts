@@ -78,6 +78,8 @@ export interface Facts {
   readonly isStrict?: boolean | undefined
   /** Absent: nothing is recorded. */
   readonly recorded?: Recorded | undefined
+  /** Set while commits wait for several streams: their `synchronous_standby_names`, and the LSN that all have confirmed. */
+  readonly awaited?: { readonly names: string; readonly confirmed: number } | undefined
   readonly limits: AgentLimits
   /** Keys whose residency forbids this region, and whose deletion somebody waits for. Sorted, without overlaps. */
   readonly forbidden?: readonly KeyRange[]

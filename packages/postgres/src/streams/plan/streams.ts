@@ -6,6 +6,7 @@ import { publicationOf, steadyPublication, temporaryPublication } from '../../st
 import {
   freezesOf,
   hasAgent,
+  hasOwnFilter,
   isPublished,
   markOf,
   ownMark,
@@ -15,7 +16,6 @@ import {
   usableSlot,
 } from '../../stored/state-queries.ts'
 import type { DatabaseState, Mark, Stream, Subscription } from '../../stored/state.ts'
-import { isOldStream, whyOldStreamEnds } from '../upgrade/old-streams.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
@@ -80,7 +80,7 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   if (source !== undefined && hasLostPublication(stream, source))
     return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)
-  const damage = whyOldStreamEnds(local, stream, source) ?? (source && damageOf(local, stream, source))
+  const damage = source && damageOf(local, stream, source)
   if (damage !== undefined) return [end(stream, damage)]
   if (mark?.hasHole)
     return [
@@ -110,7 +110,7 @@ const hasLostSlot = ({ name, madeMs }: Stream, source: DatabaseState): boolean =
 
 /** The source drops the publication of a first copy whose slot comes late. */
 function hasLostPublication(stream: Stream, { nowMs, publications }: DatabaseState): boolean {
-  if (stream.kind === 'steady' || isOldStream(stream) || nowMs <= stream.madeMs) return false
+  if (!hasOwnFilter(stream) || nowMs <= stream.madeMs) return false
   return !publications.some(({ name }) => name === temporaryPublication(stream.name))
 }
 

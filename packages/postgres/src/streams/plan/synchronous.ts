@@ -3,7 +3,6 @@ import { holds, overlapping } from '../../db/key-sets.ts'
 import { signatureOf } from '../../stored/names.ts'
 import { markOf, steadyFrom, usableSlot } from '../../stored/state-queries.ts'
 import type { Overview } from '../../stored/state.ts'
-import { awaitedWithOld } from '../upgrade/old-synchronous.ts'
 import { ownOwnerships } from './copy-index.ts'
 import { peerState } from './step.ts'
 import type { Facts, Recorded, Step } from './step.ts'
@@ -61,7 +60,7 @@ function inOrder(facts: Facts, recorded: Recorded, change: Step | undefined): St
 const namesFor = ({ self }: Facts, stream: string): string => `ANY 1 (${stream}, ${signatureOf(self)})`
 
 /** The steady stream to the synchronous standby, if that has caught up. */
-function joiningStream(facts: Facts): string | undefined {
+export function joiningStream(facts: Facts): string | undefined {
   const { local, self, synchronousStandby } = facts
   const theirs = synchronousStandby && peerState(facts, synchronousStandby)
   const stream = theirs && steadyFrom(theirs, self)?.name
@@ -77,13 +76,12 @@ function awaitedSlot(facts: Facts, standby: NodeId): Overview['slots'][number] |
 }
 
 function nextSetting(facts: Facts): Step | undefined {
-  const { local, synchronousStandby: standby, isStrict, limits } = facts
+  const { local, synchronousStandby: standby, isStrict, awaited, limits } = facts
   if (!canSynchronize(local) || (isSynchronous(local) && !mayRelease(facts))) return undefined
   const set = (names: string): Step => ({ kind: 'set-synchronous', on, names })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
   const stream = joiningStream(facts)
-  const old = awaitedWithOld(facts, stream)
-  const names = old?.names ?? (stream && namesFor(facts, stream))
+  const names = awaited?.names ?? (stream && namesFor(facts, stream))
   if (names !== undefined && names !== local.synchronousNames) return set(names)
   if (!isSynchronous(local)) return undefined
   const slot = awaitedSlot(facts, standby)
@@ -92,7 +90,7 @@ function nextSetting(facts: Facts): Step | undefined {
   // No commit of a range waits yet. After a takeover from that standby, the first ones would.
   const isIdle = ownOwnerships(local.copies).length === 0 && typeof facts.peers.get(standby) === 'string'
   if (isIdle || slot === undefined) return set('')
-  return { ...set(''), afterMs: limits.synchronousWaitMs, progress: old?.confirmed ?? slot.confirmed ?? 0 }
+  return { ...set(''), afterMs: limits.synchronousWaitMs, progress: awaited?.confirmed ?? slot.confirmed ?? 0 }
 }
 
 /** Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged. */

@@ -1,14 +1,14 @@
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { overlapping } from '../../db/key-sets.ts'
-import { idOfStream, isStreamName } from '../../stored/names.ts'
-import { hasAgent, markOf, usableSlot } from '../../stored/state-queries.ts'
+import { idOfStream, isReadBy, isStreamName } from '../../stored/names.ts'
+import { hasAgent, markOf } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, Overview, Position, Slot, Stream } from '../../stored/state.ts'
 import { UNCONVERTED } from '../../stored/upgrade/old-state.ts'
 import { copiesOn, ownOwnerships } from '../plan/copy-index.ts'
-import { reachable } from '../plan/step.ts'
-import type { Facts, LostFrom } from '../plan/step.ts'
+import { peerState, reachable } from '../plan/step.ts'
+import type { Facts } from '../plan/step.ts'
 
-// Where the plan treats a stream of 0.4.0 otherwise than a temporary one. Pure.
+// Questions about the streams of 0.4.0. Pure.
 
 export const isOldStream = ({ oldPublication }: Stream): boolean => oldPublication !== undefined
 
@@ -36,19 +36,15 @@ export function upgradeObstacle(facts: Facts, keys: KeyRange): string | undefine
 }
 
 /** Why its reader must end it. */
-export function whyOldStreamEnds(local: Overview, stream: Stream, source: Overview | undefined): string | undefined {
-  if (!isOldStream(stream)) return undefined
+export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefined {
+  const [{ local }, source] = [facts, peerState(facts, stream.source)]
+  if (!isOldStream(stream) || stream.kind === 'fetch' || !local.installed) return undefined
   if (markOf(local, stream.name)?.oldTerm?.ended) return 'its term has ended'
-  return source?.tables === local.tables && stream.tables !== local.tables ? 'it lacks a table' : undefined
+  const isLacking = source?.standing === 'resumed' && source.tables === local.tables && stream.tables !== local.tables
+  return isLacking ? 'it lacks a table' : undefined
 }
 
-/** 0.4.0 let the spare slot pass its standbys. But a stream's own slot has passed no row that the copy lacks. */
-export function lostFromOldSlot(local: Overview, { slot, lsn = 0 }: Position): LostFrom | undefined {
-  const found = usableSlot(local, slot)
-  return found && { slot: found.name, lsn: Math.max(lsn, found.confirmed ?? 0) }
-}
-
-/** Whether {@link lostFromOldSlot} may still need it. */
+/** Whether a list of lost transactions may still need it: 0.4.0 let the spare slot pass its standbys. */
 export function isKeptForList(facts: Facts, slot: Slot): boolean {
   const { local, self } = facts
   if (!isOldSlot(local, slot)) return false
@@ -64,10 +60,10 @@ export function isKeptForList(facts: Facts, slot: Slot): boolean {
 }
 
 /** Whether it sends keys that its reader is no standby of. Its filter cannot be narrowed. */
-export const isDismissed = ({ local, assignments }: Facts, slot: Slot, reader: NodeId): boolean =>
+export const isDismissed = ({ local, assignments }: Facts, slot: Slot): boolean =>
   slot.active &&
   isOldSlot(local, slot) &&
   ownOwnerships(local.copies)
     .filter(({ position }) => position.term === idOfStream(slot.name))
     .flatMap((ownership) => overlapping(assignments, ownership))
-    .some(({ role, learners }) => role === 'leader' && !learners.includes(reader))
+    .some(({ role, learners }) => role === 'leader' && !learners.some((node) => isReadBy(slot.name, node)))

@@ -1,6 +1,5 @@
 import { isReadBy, signatureOf } from '../../stored/names.ts'
 import { markOf, steadyFrom } from '../../stored/state-queries.ts'
-import type { Stream } from '../../stored/state.ts'
 import { copiesOn } from '../plan/copy-index.ts'
 import { peerState } from '../plan/step.ts'
 import type { Facts } from '../plan/step.ts'
@@ -9,15 +8,8 @@ import { isOldSlot } from './old-streams.ts'
 // A steady stream also confirms the rows that it skips. So commits wait for a stream of 0.4.0 until the standby has moved its
 // copy, and for the steady one from before that.
 
-interface Awaited {
-  /** For `synchronous_standby_names`. */
-  readonly names: string
-  /** The LSN that all of them have confirmed. */
-  readonly confirmed: number
-}
-
 /** Undefined: no commit needs a stream of 0.4.0. @param joining a steady stream that has caught up */
-export function awaitedWithOld(facts: Facts, joining?: string): Awaited | undefined {
+export function awaitedWithOld(facts: Facts, joining?: string): Facts['awaited'] {
   const { local, self, synchronousStandby: standby } = facts
   if (standby === undefined) return undefined
   const theirs = peerState(facts, standby)
@@ -36,5 +28,5 @@ export function awaitedWithOld(facts: Facts, joining?: string): Awaited | undefi
 }
 
 /** A handover stops its stream. Commits that wait for that one go on before the next is stopped. */
-export const mayStop = (facts: Facts, { name }: Stream, steady: string): boolean =>
+export const mayStop = (facts: Facts, name: string, steady: string | undefined): boolean =>
   !facts.local.synchronousNames.includes(name) || awaitedWithOld(facts, steady)?.names === facts.local.synchronousNames
