@@ -125,7 +125,7 @@ function mayFollow(line: Line): boolean {
   if (exchange.isAnswered) return true
   // It would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return line.isAnswered()
-  return !(line.shared.hasPipelineFailed && seams.hasWrite && !exchange.isInBatch && mayBeNext(line))
+  return !(line.shared.hasPipelineFailed && !exchange.isInBatch && mayBeNext(line))
 }
 
 /** See `Seam`. False until it is seen to. */

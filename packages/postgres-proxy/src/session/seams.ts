@@ -10,16 +10,12 @@ import type { Statement } from './statements.ts'
  */
 export type Seam = 'end' | 'chain' | 'tenant'
 
-const READS = /^\s*(?:select|show|set|begin)\b/i
-
 /** Finds the seams in what is sent to a database. It starts anew when the session is idle. */
 export class Seams {
   /** After the statement that was sent last. */
   due: Seam | undefined
   /** A statement may have ended a transaction. */
   hasEnding = false
-  /** A statement may have written. */
-  hasWrite = false
   /** A statement may have changed the tenant of the session unseen. */
   isUnsure = false
   #hasSavepoint = false
@@ -48,12 +44,11 @@ export class Seams {
 
   clear(): void {
     this.due = undefined
-    this.hasEnding = this.hasWrite = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
+    this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
   }
 
   #seamOf({ sql, shape, maySetKey }: Statement, change: 'names' | 'clears' | undefined): Seam | undefined {
     this.hasEnding ||= sql === undefined || shape.afterEnd !== undefined
-    this.hasWrite ||= sql === undefined || !READS.test(sql)
     this.isUnsure ||= maySetKey
     this.#hasSavepoint ||= shape.hasSavepoint
     this.#isUndoable ||= this.#hasSavepoint && (change === 'names' || maySetKey)

@@ -11,7 +11,7 @@ const byDestinations = new WeakMap<Destinations, Shared>()
 /** What the sessions of one proxy learn for each other. */
 export class Shared {
   readonly catalog = new Catalog()
-  /** A transaction could not be replayed, because the next had run. From now on, the next waits if this one may write. */
+  /** A transaction could not be replayed, because the next had run. From now on, each waits for the one before. */
   hasPipelineFailed = false
   /** How often each kind of transaction has got other answers in a replay. -Infinity once it has got the same. */
   readonly #differences = new Map<string, number>()
