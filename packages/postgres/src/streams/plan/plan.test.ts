@@ -154,7 +154,7 @@ describe('a standby', () => {
     ['and those of a later commit', givenUp(), endedAt(2_000, 499), 'note-unlisted'],
     ['saves rows that differed', givenUp({ ...WRITTEN, differs: true }), {}, 'save-rows'],
     ['replaces a copy that cannot go on', { copies: [sealed] }, {}, 'replace-copy'],
-    ['names the transaction that this waits for', { copies: [sealed] }, writing(60_000), 'replace, obstacle'],
+    ['names the transaction that this waits for', { copies: [sealed] }, writing(60_000), 'replace-copy, obstacle'],
     [
       'also in a first copy',
       { copies: [{ ...ownership, state: 'copying', stream: STREAM, source: US }] },
@@ -171,7 +171,7 @@ describe('a standby', () => {
   })
 
   it.each<[string, Change, Peer, string]>([
-    ['asks its region first', {}, {}, 'unfollow later, release later'],
+    ['asks its region first', {}, {}, 'unfollow-owner later, release-copy later'],
     ['deletes rows that the owner has', givenUp(), {}, 'delete-rows'],
     ['keeps those that it has lost', givenUp(), endedAt(1_999), 'note-unlisted'],
     ['keeps them until it has read the others', givenUp(), undefined, 'wait'],
