@@ -144,6 +144,16 @@ it('knows the templates of pg_partman, with and without the right to read its se
   expect(kindsOf(await inspect(await database.connect('app'), 'tenant_id'))).toEqual({ ...kinds, pattern: 'tenant_id' })
 })
 
+it('makes sessions global that get their tenant at the login', async () => {
+  const db = await withSchema(`
+    create table teams (id int primary key);
+    create table web_sessions (id text primary key, secret_hash bytea, team_id int references teams);
+    create table api_sessions (id text primary key, token text, team_id int not null references teams);
+    create table sessions (id int primary key, speaker text, team_id int references teams)`)
+  const kinds = { teams: 'global', web_sessions: 'global', api_sessions: 'team_id', sessions: 'team_id' }
+  expect(kindsOf(await inspect(db, 'teams'))).toEqual(kinds)
+})
+
 it('needs no foreign keys, and says which one would make a child', async () => {
   const db = await withSchema(`
     create table "Site" ("siteId" uuid primary key);

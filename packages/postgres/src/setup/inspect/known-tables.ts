@@ -58,6 +58,11 @@ export function polymorphicColumn({ columns }: Relation): string | undefined {
 /** Applications read such a table before they know the tenant. */
 export const isForLogins = ({ name }: Relation): boolean => LOGIN.test(snakeCase(name))
 
+/** A table `sessions` may also list talks or visits, so its columns count too. */
+export const isLoginSessions = ({ name, columns }: Relation): boolean =>
+  /(^|_)sessions?$/.test(snakeCase(name)) &&
+  columns.some((column) => /(^|_)(secret|token|session_(key|data)|payload)(_|$)/.test(snakeCase(column.name)))
+
 /** `team_users` with a column `user_id` lists members. */
 export const isUsers = ({ name, columns }: Relation): boolean =>
   USERS.test(snakeCase(name)) &&

@@ -11,6 +11,7 @@ import {
   isForLogins,
   isHistory,
   isJobQueue,
+  isLoginSessions,
   isOfQueueLibrary,
   isQueueOrCache,
   isUsers,
@@ -94,6 +95,9 @@ function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind 
   if (column === undefined) return isUsers(table) ? { kind: 'global', reason: 'users belong to no tenant' } : undefined
   const isRequired = columnOf(table, column)?.notNull === true
   if (!isRequired && isUsers(table)) return { kind: 'global', reason: `users need no tenant: ${column} may be NULL` }
+  // A row cannot pass from the home to a tenant elsewhere, so nobody could log in after a move.
+  if (!isRequired && isLoginSessions(table))
+    return { kind: 'global', reason: `a session gets its ${column} only at the login` }
   if (links.some(({ key }) => key.nulled.includes(column)) && !isRequired)
     return { kind: 'global', reason: `rows outlive their tenant: a delete sets ${column} to NULL` }
   const how =
