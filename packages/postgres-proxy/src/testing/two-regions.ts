@@ -21,7 +21,17 @@ import { selfSigned, startPostgres, TEST_PASSWORD } from '@meridian/postgres/tes
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
 import type { Route, RouteResult } from '@meridian/router'
 import { tempDir, waitFor } from '@meridian/testkit'
-import { EMPTY_KEY, keyspaceName, nodeId, parseShardId, rangeId, regionId, token } from '@meridian/topology'
+import {
+  codeOf,
+  EMPTY_KEY,
+  keyspaceName,
+  messageOf,
+  nodeId,
+  parseShardId,
+  rangeId,
+  regionId,
+  token,
+} from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import pg from 'pg'
 import type { Client, ClientConfig } from 'pg'
@@ -276,3 +286,10 @@ export class TwoRegions implements Routes, AsyncDisposable {
 export async function one(client: Pick<Client, 'query'>, text: string, values: unknown[] = []): Promise<unknown> {
   return (await client.query({ text, values, rowMode: 'array' })).rows[0]?.[0]
 }
+
+/** The code and the message of the error, or `none`. */
+export const failure = (client: Pick<Client, 'query'>, text: string, values: unknown[] = []): Promise<string> =>
+  client.query(text, values).then(
+    () => 'none',
+    (error: unknown) => `${String(codeOf(error))} ${messageOf(error)}`,
+  )

@@ -1,0 +1,115 @@
+import { switchChecks } from '@meridian/postgres'
+import { waitFor } from '@meridian/testkit'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { parseStatement, SYNC } from '../server-connection.ts'
+import { answers, bind, execute, isReady, query, rawSession } from '../testing/raw-client.ts'
+import { failure, one, TwoRegions } from '../testing/two-regions.ts'
+import type { RunningProxy } from '../testing/two-regions.ts'
+
+// Sessions read the east, which has no copy of the tenants from 100 on: as if they were restricted to the west.
+
+let regions: TwoRegions
+let running: RunningProxy
+const started = new AsyncDisposableStack()
+beforeAll(async () => {
+  regions = started.use(await TwoRegions.start())
+  for (const { agent } of [regions.east, regions.west]) {
+    await agent.query(
+      'create unique index on public.notes (id); create table public.drafts (a int); grant all on public.drafts to app',
+    )
+    await switchChecks(agent, true)
+  }
+  await regions.east.agent.query(`insert into public.people values (1); insert into public.notes values (1, 1, 'east')`)
+  await regions.west.agent.query(`insert into public.notes values (100, 2, 'west')`)
+  running = started.use(await regions.startProxy())
+})
+afterAll(() => started.disposeAsync())
+
+const connect = () => running.connect({ database: 'shop' })
+const run = (sql: string): Buffer[] => [parseStatement('', sql), bind(''), execute()]
+const WEST = 'select body from notes where tenant = 100 and id = 2'
+
+describe('without a complete copy, a session without a tenant', () => {
+  it.each([
+    ['select here() from people', [], 'east'],
+    ['select body from notes where tenant = $1 and id = 2', [100], 'west'],
+    ['select body from notes where tenant = any($1) and id = 2', [[100, 101]], 'west'],
+    ['select body from notes where id = $1', [1], 'east'],
+    ['insert into notes values ($1, 3) returning here()', [101], 'west'],
+    ['select body from notes where id = $1', [2], /^0A000 .* names a row that this database lacks/],
+    ['select body from notes where tenant in (1, 100)', [], /^0A000 .* does not name tenants of one owner/],
+    ['select count(*) from notes', [], /^0A000 .* keeps no copy of some tenants/],
+    ['delete from people where not exists (select from notes where body = name)', [], /^0A000 .* confine notes/],
+    ['insert into notes select unnest($1::int[]), 4', [[100]], /^0A000 /],
+    ['copy notes from stdin', [], /^0A000 /],
+  ])('gets for %s, with %j: %s', async (sql, values, wanted) => {
+    const app = await connect()
+    if (typeof wanted === 'string') expect(await one(app, sql, values)).toBe(wanted)
+    else expect(await failure(app, sql, values)).toMatch(wanted)
+    expect(await one(app, 'select here() from people')).toBe('east')
+  })
+
+  it('sends no row of another owner to its own database', async () => {
+    const app = await connect()
+    await app.query('begin')
+    await app.query(`insert into notes values (100, 5, 'secret')`)
+    await app.query('commit')
+    await app.query(`begin; insert into notes values (1, 6)`)
+    expect(await failure(app, `insert into notes values (100, 7, 'secret')`)).toMatch(/^0A000 /)
+    expect(regions.east.server.logs()).not.toContain('secret')
+  })
+
+  it('finds a row that its own transaction has written', async () => {
+    const app = await connect()
+    await app.query(`begin; insert into notes values (1, 8, 'new')`)
+    expect(await one(app, 'update notes set body = here() where id = $1 returning body', [8])).toBe('east')
+    await app.query('rollback')
+  })
+
+  it('knows a table as soon as it is there', async () => {
+    const app = await connect()
+    await app.query('select from notes where tenant = 1')
+    await regions.east.agent.query('create table public.fresh as select 7 as a; grant all on public.fresh to app')
+    expect(await one(app, 'select a from fresh')).toBe(7)
+  })
+
+  it.each([
+    ['a block that begins in the batch', [...run('begin'), ...run(WEST), SYNC], ['D west', 'Z T']],
+    [
+      'a look-up in a batch',
+      [...run('select 1'), ...run('select body from notes where id = 1'), SYNC],
+      ['D 1', 'D east', 'Z I'],
+    ],
+    [
+      'a refusal in a batch',
+      [...run('insert into drafts values (1)'), ...run('table notes'), ...run('select 1'), SYNC],
+      ['E 0A000', 'Z I'],
+    ],
+    [
+      'pipelined owners',
+      [query(WEST), query('select here() from notes where id = 1'), query(WEST)],
+      ['D west', 'Z I', 'D east', 'Z I', 'D west', 'Z I'],
+    ],
+    ['a failed block', [query('begin; select 1 / 0'), query('table notes')], ['E 22012', 'Z E', 'E 25P02', 'Z E']],
+  ])('is answered in order: %s', async (_, messages, wanted) => {
+    const peer = await rawSession(running.port, 'shop')
+    peer.socket.write(Buffer.concat(messages))
+    let left = wanted.filter(isReady).length
+    const got = await answers(peer, (answer) => isReady(answer) && --left === 0)
+    peer.socket.destroy()
+    expect(got.filter((answer) => /^[DEZ] |closed/.test(answer))).toEqual(wanted)
+    expect(await one(regions.east.agent, 'select count(*)::int from public.drafts')).toBe(0)
+  })
+
+  it('waits while a copy is coming, and then gets 57P03', async () => {
+    const { agent } = regions.east
+    await agent.query(`select meridian.put_copy('', '', '{"state": "copying"}', meridian.next_version())`)
+    onTestFinished(async () => void (await agent.query('delete from meridian.copy')))
+    await using hasty = await regions.startProxy({ limits: { holdMs: 1_500 } })
+    const outcome = await waitFor('a session that is not too slow for this hold', async () => {
+      const error = await failure(await hasty.connect({ database: 'shop' }), 'table notes')
+      return error.includes('current copy') && error
+    })
+    expect(outcome).toMatch(/^57P03 /)
+  })
+})

@@ -1,0 +1,49 @@
+import { once } from 'node:events'
+import { MeridianClient } from '@meridian/client'
+import { silentLogger } from '@meridian/loop'
+import { TEST_PASSWORD } from '@meridian/postgres/testing'
+import type { PostgresServer } from '@meridian/postgres/testing'
+import { keyspaceName, regionId } from '@meridian/topology'
+import pg from 'pg'
+import { PostgresProxy, routesOf, Users } from '../../packages/postgres-proxy/src/index.ts'
+import { startPostgresRegions } from './postgres-regions.ts'
+
+export const SCHEMA = `
+  create table people (id bigint primary key);
+  create table accounts (tenant bigint not null, code uuid not null default gen_random_uuid(), balance int not null default 0,
+    note text, primary key (tenant, code), unique (code));
+  create table members (tenant bigint, person bigint references people on delete cascade, primary key (tenant, person));
+  create table jobs (name text)`
+export const CODE = { 1: '00000000-0000-4000-8000-000000000001', 57: '00000000-0000-4000-8000-000000000057' }
+
+/** Two regions with real streams, and the proxy of `us`. That is the home, and owns the tenants 1 and 57. */
+export async function startReading(stack: AsyncDisposableStack, servers: readonly PostgresServer[]) {
+  const tables = { tables: ['accounts', 'members'], global: ['people'], local: ['jobs'] }
+  const regions = stack.use(await startPostgresRegions({ servers, schema: SCHEMA, ...tables, database: 'reads' }))
+  await regions.open()
+  await regions.settled()
+  await regions.us.sql(`insert into people values (1), (2); insert into members values (1, 1), (57, 2);
+    insert into accounts values (1, '${CODE[1]}', 0), (57, '${CODE[57]}', 1000)`)
+  const region = regionId('us')
+  const { router } = stack.use(
+    new MeridianClient({ servers: [regions.serverOf('us')], region, bus: regions.bus, name: 'proxy' }),
+  )
+  const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
+  const { server } = stack.use(
+    new PostgresProxy({
+      routes: routesOf(router, region),
+      keyspace: { name: keyspaceName('shop'), database: 'reads', keyType: 'bigint' },
+      users: () => users,
+      limits: { holdMs: 60_000, drainMs: 0 },
+      log: silentLogger,
+    }),
+  )
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const login = { host: '127.0.0.1', port: server.address().port, user: 'app', password: TEST_PASSWORD }
+  const connect = async (database = 'shop', options = '') => {
+    const client = new pg.Client({ ...login, database, options })
+    await client.on('error', () => {}).connect()
+    return client
+  }
+  return { regions, connect }
+}
