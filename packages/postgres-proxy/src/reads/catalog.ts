@@ -5,8 +5,10 @@ import { messageOf } from '@meridian/topology'
 import { ownLogin } from '../fence-watch.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
+import type { Line } from '../session/line.ts'
 import type { Statement } from '../session/statements.ts'
 import { asBytes } from '../wire/messages.ts'
+import type { Stamp } from './copy-watch.ts'
 
 const LOAD_MS = 30_000
 /** Between two loads, ms. */
@@ -27,7 +29,7 @@ export class SharedCatalog {
   failure: string | undefined
   readonly seen: SeenStatements
   #analyzer: Analyzer | undefined
-  #stamp: string | undefined
+  #stamp: Stamp | undefined
   /** Of prepared statements. */
   #known = new WeakMap<Statement, Analysis>()
   #nextLoadMs = -Infinity
@@ -47,8 +49,10 @@ export class SharedCatalog {
    * @param stamp undefined if it is not known
    * @param login of any session
    */
-  isFresh(stamp: string | undefined, address: string, login: ServerLogin): boolean {
-    if (this.#analyzer !== undefined && (stamp === undefined || stamp === this.#stamp)) return stamp !== undefined
+  isFresh(stamp: Stamp | undefined, address: string, login: ServerLogin): boolean {
+    const own = this.#stamp
+    if (own !== undefined && (stamp === undefined || stamp.text === own.text || stamp.atMs <= own.atMs))
+      return stamp !== undefined
     if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
     return false
   }
@@ -87,13 +91,14 @@ export class SharedCatalog {
   /** In a connection of its own: the text of a view waits for the locks of its tables, and the fence's watch must not. */
   async #load(address: string, login: ServerLogin): Promise<void> {
     this.#nextLoadMs = Infinity
+    const atMs = systemClock.nowMs()
     const read = async (signal: AbortSignal): Promise<void> => {
       const server = await ServerConnection.open(address, ownLogin(login, 'meridian catalog'), signal)
       try {
         const questions = [CATALOG_STAMP_SQL, CATALOG_SQL].map((sql) => statement(asBytes(sql), []))
-        const [[stamp] = [], [json = ''] = []] = await server.ask(questions, signal)
+        const [[text = ''] = [], [json = ''] = []] = await server.ask(questions, signal)
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(decoded(json))))
-        this.#stamp = stamp
+        this.#stamp = { text, atMs }
         this.#known = new WeakMap()
         for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
       } finally {
@@ -103,6 +108,14 @@ export class SharedCatalog {
     this.failure = await withTimeLimit(systemClock, LOAD_MS, read, this.#closed.signal).then(() => undefined, messageOf)
     this.#nextLoadMs = systemClock.nowMs() + AGAIN_MS
   }
+}
+
+/** Whether the shared catalog is that of the reading database. @param sinceMs it must be known to be that of this time, or later */
+export function isCatalogFresh({ destinations, upstream, server }: Line, sinceMs?: number): boolean {
+  const { address = server.address } = destinations.reading
+  const { login } = upstream.options
+  const stamp = destinations.watch(address, login).copy.stamp(systemClock.nowMs(), sinceMs)
+  return destinations.catalog.isFresh(stamp, address, login)
 }
 
 /** Whether the bytes of a session are those of UTF-8. */

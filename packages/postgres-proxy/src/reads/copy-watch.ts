@@ -31,6 +31,12 @@ export interface Era {
   isOver: boolean
 }
 
+/** It changes with the catalog. */
+export interface Stamp {
+  readonly text: string
+  readonly atMs: number
+}
+
 /** What a statement asks of a copy. */
 export interface Demand {
   /** When it arrived. */
@@ -90,7 +96,7 @@ export class CopyWatch {
   #purges: number | undefined
   #askedAtMs = -Infinity
   #doubtedAtMs = -Infinity
-  #stamp: { readonly text: string; readonly atMs: number } | undefined
+  #stamp: Stamp | undefined
   #stampWantedAtMs = -Infinity
 
   constructor(ask: Ask) {
@@ -104,11 +110,11 @@ export class CopyWatch {
   }
 
   /** That of the catalog, if a look has read it after `sinceMs`. From now on, looks do. */
-  stamp(nowMs: number, sinceMs = nowMs - STAMP.countsMs): string | undefined {
+  stamp(nowMs: number, sinceMs = nowMs - STAMP.countsMs): Stamp | undefined {
     this.#stampWantedAtMs = nowMs
     const isKnown = this.#stamp !== undefined && this.#stamp.atMs >= sinceMs
     this.#needsStamp ||= !isKnown
-    return isKnown ? this.#stamp?.text : undefined
+    return isKnown ? this.#stamp : undefined
   }
 
   renew(): void {

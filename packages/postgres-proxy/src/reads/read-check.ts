@@ -12,16 +12,16 @@ import type { Line } from '../session/line.ts'
 import { hasFailed } from '../session/naming.ts'
 import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
 import type { Statement } from '../session/statements.ts'
-import { CLIENT, FAILED, IDLE, SERVER } from '../wire/messages.ts'
+import { CLIENT, FAILED, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { awaitCopy } from './await-copy.ts'
-import { isUtf8 } from './catalog.ts'
+import { isCatalogFresh, isUtf8 } from './catalog.ts'
 import { COPY_EVERY_MS, isCurrent } from './copy-watch.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { boundOf, lookUpList, ownerOf, tenantIn } from './owners.ts'
 import type { Found } from './owners.ts'
+import { RemoteWrite } from './remote-write.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
 
 /** A transaction changes its database at most so often. */
@@ -37,6 +37,9 @@ const cannotGo = (): SqlError =>
     'meridian: this statement needs another database, and its transaction cannot be replayed there',
     'Begin the transaction with SET LOCAL meridian.key, or use two transactions.',
   )
+
+const noCatalog = (why = 'it has no answer yet'): SqlError =>
+  new SqlError(SQLSTATE.notNow, `meridian: the proxy cannot read the catalog: ${why}`, 'See: meridian status')
 
 /** Its connection is closed, and the session ends with this. */
 function unanswered(error: unknown): never {
@@ -58,10 +61,6 @@ class Transaction {
   writing: (string | undefined)[] = []
   /** When it began to use its database. */
   sinceMs = -Infinity
-  mayHaveWritten = false
-  hasCommitted = false
-  /** Its last statement has failed or rolled back. */
-  isUndone = false
 }
 
 /** The statement that is being judged. */
@@ -74,14 +73,19 @@ interface Pending {
   isUnchecked?: boolean
 }
 
+interface Facts {
+  readonly copy: CopyWatch
+  readonly view: CopyView
+  readonly pending: Pending
+}
+
 /** Gathers what `decide` needs to know about the statements of one session, and lets its writes wait for the reading database. */
 export class ReadCheck {
   readonly #line: Line
   readonly #settings = new ReadSettings()
+  readonly #write = new RemoteWrite()
   #transaction = new Transaction()
   #pending: Pending | undefined
-  /** Of its last commit that the reading database may lack. */
-  #floorMs = -Infinity
 
   constructor(line: Line) {
     this.#line = line
@@ -98,7 +102,7 @@ export class ReadCheck {
     const { tenancy, destinations, upstream, server, permit, exchange } = this.#line
     const isPlaced = permit !== undefined || upstream.isSettled
     if (tenancy.current !== undefined) {
-      if (!isPlaced || server.address !== destinations.reading.address) this.#noteWriter(statement)
+      if (!isPlaced || server.address !== destinations.reading.address) this.#write.noteNamed(this.#line, statement)
       return RUN
     }
     if (!isPlaced) return RUN
@@ -106,14 +110,13 @@ export class ReadCheck {
     if (copy?.ownsAll === true) return RUN
     if (exchange.status === FAILED && exchange.isAnswered && !exchange.isRunningBatch && statement.shape.isAtomic)
       return RUN
-    return this.#check(statement, copy ?? destinations.watch(server.address, upstream.options.login).copy)
+    return this.#prepare(statement, copy ?? destinations.watch(server.address, upstream.options.login).copy)
   }
 
   /** The statement goes to the database, or its refusal does. */
   sent(statement: Statement, isRefused: boolean): void {
     const [line, transaction, pending] = [this.#line, this.#transaction, this.#pending]
     this.#pending = undefined
-    const { shape } = statement
     if (!isRefused) this.#settings.sent(statement)
     if (line.tenancy.current !== undefined) return
     const { destinations, server } = line
@@ -125,12 +128,11 @@ export class ReadCheck {
     const copy = destinations.copyAt(server.address)
     if (verdict === undefined || copy?.view === undefined || isRefused) return
     if (pending?.isUnchecked === true) copy.unchecked++
-    if (shape.isAtomic || verdict.reach !== 'none') this.#noteSnapshot(copy.view)
+    if (statement.shape.isAtomic || verdict.reach !== 'none') this.#noteSnapshot(copy.view)
     transaction.regional ??= verdict.regional
     transaction.hasLocked ||= verdict.locks.size > 0
-    if (verdict.isOpaque || verdict.writes.has('tenant')) {
+    if (this.#write.note(verdict)) {
       const { tenants, lookUps } = pending?.named ?? {}
-      transaction.mayHaveWritten = true
       transaction.writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
     }
     if (verdict.reach !== 'none' && copy.view.isOn) line.permit?.reads(copy.era)
@@ -138,17 +140,10 @@ export class ReadCheck {
 
   /** Of each answer of the database. @param detail see `detailOf` */
   heard(type: number, detail: string): void {
-    const transaction = this.#transaction
-    if (type === SERVER.error) transaction.isUndone = true
-    else if (type === SERVER.commandComplete) {
-      transaction.isUndone = detail === 'ROLLBACK'
-      transaction.hasCommitted ||= detail === 'COMMIT'
-    } else if (type === SERVER.ready) {
-      transaction.hasCommitted ||= detail.charCodeAt(0) === IDLE && !transaction.isUndone
-      if (!this.#line.exchange.isAnswered) return
-      transaction.writing.length = 0
-      this.#line.permit?.reads(undefined)
-    }
+    this.#write.heard(type, detail)
+    if (type !== SERVER.ready || !this.#line.exchange.isAnswered) return
+    this.#transaction.writing.length = 0
+    this.#line.permit?.reads(undefined)
   }
 
   /** The fence has refused a row of this tenant. That answers the look-up of its statement. */
@@ -159,83 +154,52 @@ export class ReadCheck {
 
   /** The transaction has ended. @returns what its last answers wait for, if it has written elsewhere */
   commitWait(): (() => Promise<void>) | undefined {
-    const line = this.#line
-    const { mayHaveWritten, hasCommitted } = this.#transaction
-    this.#transaction.mayHaveWritten = false
-    const { destinations, server } = line
-    if (!mayHaveWritten || !hasCommitted || server.address === destinations.reading.address) return undefined
-    if (destinations.copyAt(server.address)?.view?.isOn === false) return undefined
-    return async () => {
-      const [atMs, { maxAgeMs }] = [systemClock.nowMs(), this.#settings]
-      const allowsOld = typeof maxAgeMs === 'number' && maxAgeMs > COPY_LEASE.ageMs
-      if (!(await awaitCopy(line, allowsOld))) this.#floorMs = atMs
-    }
+    return this.#write.waitFor(this.#line, this.#settings.allowsOld)
   }
 
   /** Its client knows that the transaction has ended. */
   finish(): void {
     this.#transaction = new Transaction()
     this.#pending = undefined
+    this.#write.clear()
     this.#settings.endTransaction()
-  }
-
-  /** For a session with a tenant, in another database than the reading one. */
-  #noteWriter(statement: Statement): void {
-    const { destinations, server, upstream } = this.#line
-    const transaction = this.#transaction
-    if (transaction.mayHaveWritten || statement.shape.isBegin) return
-    const isOn = destinations.copyAt(server.address)?.view?.isOn
-    if (isOn === false) return
-    if (isOn === true && upstream.isSettled) this.#isCatalogFresh()
-    const verdict = destinations.catalog.analyze(statement, server)?.verdict
-    transaction.mayHaveWritten = verdict === undefined || verdict.isOpaque || verdict.writes.has('tenant')
   }
 
   #sample(statement: Statement): void {
     const { destinations, server } = this.#line
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
-    this.#isCatalogFresh()
+    isCatalogFresh(this.#line)
     destinations.catalog.count(statement, server)
   }
 
-  /** @param sinceMs it must be known to be that of this time, or of a later one */
-  #isCatalogFresh(sinceMs?: number): boolean {
-    const { destinations, upstream, server } = this.#line
-    const { address = server.address } = destinations.reading
-    const { login } = upstream.options
-    return destinations.catalog.isFresh(
-      destinations.watch(address, login).copy.stamp(systemClock.nowMs(), sinceMs),
-      address,
-      login,
-    )
-  }
-
-  #check(statement: Statement, copy: CopyWatch): Verdict {
+  /** Waits until there is a look at the copy, and a catalog to judge the statement by. */
+  #prepare(statement: Statement, copy: CopyWatch): Verdict {
     const line = this.#line
-    const { destinations, server, exchange } = line
+    const { destinations, server, upstream } = line
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
     this.#arrive(pending)
     const { view } = copy
     const analysis = (pending.analysis = destinations.catalog.analyze(statement, server))
-    const isFresh = this.#isCatalogFresh(analysis?.verdict.hasUnknownName === true ? pending.sinceMs : undefined)
-    if (view === undefined || analysis === undefined) {
-      if (view?.isOn === false || (line.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
-      return this.#waitFor(
-        `the proxy cannot read the catalog: ${destinations.catalog.failure ?? 'it has no answer yet'}`,
-        copy,
-        pending,
-      )
+    const isFresh = isCatalogFresh(line, analysis?.verdict.hasUnknownName === true ? pending.sinceMs : undefined)
+    if (view !== undefined && analysis !== undefined) {
+      const hasRows = statement.shape.isAtomic || analysis.verdict.reach !== 'none'
+      // A current copy answers rightly whatever a statement reads.
+      const needsFresh = view.isOn && hasRows && server.address === destinations.reading.address
+      if (isFresh || !needsFresh || this.#isCurrent(view, nowMs, pending.sinceMs))
+        return this.#check(statement, analysis, { copy, view, pending })
     }
-    const { verdict } = analysis
-    if (
-      !isFresh &&
-      view.isOn &&
-      server.address === destinations.reading.address &&
-      (statement.shape.isAtomic || verdict.reach !== 'none')
-    )
-      if (!this.#isCurrent(view, nowMs, pending.sinceMs) && nowMs - pending.sinceMs < COPY_LEASE.ageMs)
-        return this.#wait(copy, pending)
+    if (view?.isOn === false || (line.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
+    if (nowMs - pending.sinceMs > upstream.options.holdMs)
+      return { kind: 'refuse', error: noCatalog(destinations.catalog.failure) }
+    destinations.watch(server.address, upstream.options.login)
+    return this.#wait(copy, pending)
+  }
+
+  #check(statement: Statement, analysis: Analysis, facts: Facts): Verdict {
+    const line = this.#line
+    const { destinations, server, exchange } = line
+    const [{ verdict }, { view, pending }] = [analysis, facts]
     // Its Parse may have taken the snapshot.
     if (line.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
     if (verdict.reach === 'none' && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
@@ -270,10 +234,11 @@ export class ReadCheck {
     }
     // Earlier answers may end the transaction, or show that it has written.
     if (decision.kind !== 'run' && !exchange.isAnswered) return AGAIN
-    return this.#carryOut(decision, { copy, view, pending, key, situation })
+    return this.#carryOut(decision, facts, key, situation.copy === 'current')
   }
 
-  #carryOut(decision: Decision, { copy, view, pending, key, situation }: Facts): Verdict {
+  /** @param key of a tenant that the statement names */
+  #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Verdict {
     const { destinations } = this.#line
     switch (decision.kind) {
       case 'run':
@@ -295,7 +260,7 @@ export class ReadCheck {
         const lookUps = pending.named?.lookUps ?? []
         return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(lookUps)], (rows) => {
           pending.found = new Map(lookUps.map((sql, at) => [sql, tenantIn(rows[at])]))
-          if (situation.copy === 'current') for (const [sql, tenant] of pending.found) this.#remember(sql, tenant)
+          if (hasLease) for (const [sql, tenant] of pending.found) this.#remember(sql, tenant)
         })
       }
     }
@@ -353,7 +318,7 @@ export class ReadCheck {
     const { reading } = destinations
     const { maxAgeMs } = this.#settings
     const floorMs = Math.max(
-      this.#floorMs,
+      this.#write.floorMs,
       server.address === reading.address ? reading.sinceMs : this.#transaction.sinceMs,
     )
     return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })
@@ -387,21 +352,4 @@ export class ReadCheck {
   #wait(copy: CopyWatch, { sinceMs }: Pending): Verdict {
     return { kind: 'wait', until: (signal) => copy.next('reader', sinceMs, COPY_EVERY_MS, signal) }
   }
-
-  #waitFor(why: string, copy: CopyWatch, pending: Pending): Verdict {
-    const { destinations, server, upstream } = this.#line
-    const { holdMs, login } = upstream.options
-    if (systemClock.nowMs() - pending.sinceMs > holdMs)
-      return { kind: 'refuse', error: new SqlError(SQLSTATE.notNow, `meridian: ${why}`, 'See: meridian status') }
-    destinations.watch(server.address, login)
-    return this.#wait(copy, pending)
-  }
-}
-
-interface Facts {
-  readonly copy: CopyWatch
-  readonly view: CopyView
-  readonly pending: Pending
-  readonly key: Key | undefined
-  readonly situation: Situation
 }

@@ -33,6 +33,10 @@ export class ReadSettings {
   /** The end of the transaction may change them again. */
   #isPassing = false
 
+  get allowsOld(): boolean {
+    return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
+  }
+
   get isSerializable(): boolean {
     return (this.#level ?? this.#isolation) === 'serializable'
   }

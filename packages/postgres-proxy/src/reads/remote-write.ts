@@ -1,11 +1,15 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
+import type { Verdict } from '@meridian/postgres/statements'
 import { statement } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
 import type { Line } from '../session/line.ts'
 import { askOwn, beginOwn, COMMIT } from '../session/own-queries.ts'
 import { stateQuestion } from '../session/session-state.ts'
+import type { Statement } from '../session/statements.ts'
+import { IDLE, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { isCatalogFresh } from './catalog.ts'
 import { COPY_EVERY_MS, SAFE_SHARE } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 
@@ -15,6 +19,57 @@ const ASK = statement(COPY_LEASE.receiptSql, [])
 const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
   view.currentAtMs >= atMs || (view.completeAtMs >= view.lookedAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
 
+/** Whether a transaction has written tenant rows in another database than the reading one, so that its commit has to wait. */
+export class RemoteWrite {
+  /** Of the session's last commit that the reading database may lack. */
+  floorMs = -Infinity
+  #mayHaveWritten = false
+  #hasCommitted = false
+  /** The last statement has failed or rolled back. */
+  #isUndone = false
+
+  /** Of a statement of the transaction. Undefined: it has none. @returns whether that may write tenant rows */
+  note(verdict: Verdict | undefined): boolean {
+    const mayWrite = verdict === undefined || verdict.isOpaque || verdict.writes.has('tenant')
+    this.#mayHaveWritten ||= mayWrite
+    return mayWrite
+  }
+
+  /** Of a statement of a session that has named its tenant. Nothing else analyzes those. */
+  noteNamed(line: Line, prepared: Statement): void {
+    const { destinations, server, upstream } = line
+    const isOn = destinations.copyAt(server.address)?.view?.isOn
+    if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
+    if (isOn === true && upstream.isSettled) isCatalogFresh(line)
+    this.note(destinations.catalog.analyze(prepared, server)?.verdict)
+  }
+
+  /** Of each answer of the database. @param detail see `detailOf` */
+  heard(type: number, detail: string): void {
+    if (type === SERVER.error) this.#isUndone = true
+    else if (type === SERVER.commandComplete) {
+      this.#isUndone = detail === 'ROLLBACK'
+      this.#hasCommitted ||= detail === 'COMMIT'
+    } else if (type === SERVER.ready) this.#hasCommitted ||= detail.charCodeAt(0) === IDLE && !this.#isUndone
+  }
+
+  /** The transaction has ended. @param allowsOld see `awaitCopy` @returns what its last answers wait for */
+  waitFor(line: Line, allowsOld: boolean): (() => Promise<void>) | undefined {
+    const { destinations, server } = line
+    if (!this.#mayHaveWritten || !this.#hasCommitted || server.address === destinations.reading.address)
+      return undefined
+    if (destinations.copyAt(server.address)?.view?.isOn === false) return undefined
+    return async () => {
+      const atMs = systemClock.nowMs()
+      if (!(await awaitCopy(line, allowsOld))) this.floorMs = atMs
+    }
+  }
+
+  clear(): void {
+    this.#mayHaveWritten = this.#hasCommitted = this.#isUndone = false
+  }
+}
+
 /**
  * After a commit of tenant rows in another database than the reading one. When it returns, no session of this region reads
  * under a copy lease without that commit, unless its role allows older rows. See `COPY_LEASE`.
@@ -22,7 +77,7 @@ const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean
  * @param allowsOld this session does, so it needs the commit there even if nobody else reads
  * @returns whether the reading database is known to have the commit
  */
-export async function awaitCopy(line: Line, allowsOld: boolean): Promise<boolean> {
+async function awaitCopy(line: Line, allowsOld: boolean): Promise<boolean> {
   const { destinations, upstream } = line
   const atMs = systemClock.nowMs()
   const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
