@@ -107,6 +107,11 @@ export class SessionMeter {
     this.#waits.globalEarlyRoundTrips = this.#waits.roundTrips - this.#waits.switchRoundTrips + 1
   }
 
+  /** While the client waited, the proxy has asked the database for the receipt of a commit. That is a round trip of the tenant. */
+  gotReceipt(): void {
+    if (this.#waiting === 'proxy' && this.#globalAt === undefined) this.#roundTrip(this.#lap())
+  }
+
   /** The transaction is rolled back, and will be played again. */
   replays(): void {
     this.wait('proxy')

@@ -108,6 +108,7 @@ async function askReceipt(line: Line): Promise<Row> {
     const [receipt = [], ...state] = await line.step((signal) =>
       askOwn(server, signal, () => server.ask(messages, signal)),
     )
+    line.meter?.gotReceipt()
     if (more.length > 0) line.upstream.noteState(state)
     return receipt
   } catch (error) {
