@@ -8,7 +8,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { parseStatement, rowOf, SYNC } from './server-connection.ts'
 import { expectRecipes, linesOf, secureAddress, story } from './testing/drivers/recipes.ts'
-import { answers, execute, isReady, NEVER, query, rawSession } from './testing/raw-client.ts'
+import { answers, bind, execute, isReady, NEVER, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
 import type { RunningProxy } from './testing/two-regions.ts'
 import { CLIENT, int16, message, OPENING, packet, SERVER } from './wire/messages.ts'
@@ -108,6 +108,21 @@ it('tells a client the process id that its notifications have', async () => {
   await client.query('listen news; notify news')
   expect(await notified).toMatchObject([{ processId: Reflect.get(client, 'processID') }])
   await client.end()
+})
+
+it('follows the comment of a write that a driver prepares inside its transaction, before it binds it', async () => {
+  const peer = await rawSession(running.port)
+  const parse = parseStatement(
+    'write',
+    'insert into notes (tenant) values (100) returning here() /* meridian.key=100 */',
+  )
+  for (const batch of [[query('begin')], [parse, SYNC]]) {
+    peer.socket.write(Buffer.concat(batch))
+    await answers(peer, isReady)
+  }
+  peer.socket.write(Buffer.concat([bind('write'), execute(), SYNC]))
+  expect(await answers(peer, isReady)).toEqual(['2', 'D west', 'C', 'Z T'])
+  peer.end()
 })
 
 describe('a session that has left the database of its login', () => {

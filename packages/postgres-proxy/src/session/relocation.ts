@@ -24,10 +24,10 @@ export const DETOURS_MAX = 8
 
 /** `currval` must not tell the ids of an attempt that was undone. */
 const FORGET_IDS = statement('discard sequences', [])
-/** No tag tells of a write in a function, or in WITH. */
+/** No tag tells of a write in a function, or in WITH. A write that is only prepared has its lock too, but takes no id. */
 const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
   where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) 'RowExclusiveLock'
-    and relkind operator(pg_catalog.=) 'r'`
+    and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
 
 const HOME_IS_BEHIND = new SqlError(
   SQLSTATE.tryAgain,
