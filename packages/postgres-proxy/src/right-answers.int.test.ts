@@ -154,6 +154,12 @@ describe('a global write is replayed', () => {
     expect(await session('shop', sent)).toBe('D 1, D 100, D west, Z I')
   })
 
+  it('and so is a BEGIN that was sent behind another transaction', async () => {
+    await using proxy = await regions.startProxy()
+    const sent = ['reset all', 'begin', 'set local meridian.key = 100', 'select here()'].flatMap((sql) => batch(sql))
+    expect(await play(await rawSession(proxy.port, 'shop'), sent)).toBe('D west, Z T')
+  })
+
   it('at the latest in the second attempt, if the next transaction follows at once', async () => {
     await using proxy = await regions.startProxy()
     const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
@@ -199,6 +205,11 @@ describe('0A000, and no 40001, tells of a transaction that would always fail', (
       () => [[query('copy people (id) from stdin'), copyData(`${++ids}\n`), message(CLIENT.copyDone)]],
     ],
     ['DO', 'shop/100', () => [`do $$ begin ${write()}; end $$`]],
+    [
+      'two owners that each refuse the first row',
+      'shop',
+      () => [`insert into notes values (case here() when 'east' then 100 else 1 end)`],
+    ],
     ['two owners', 'shop', () => ['begin', 'insert into notes values (1)', 'insert into notes values (100)', 'commit']],
   ])('%s', async (_, database, steps) => {
     ids++

@@ -6,6 +6,7 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Line } from './line.ts'
 import { relocate } from './relocation.ts'
 import type { Reason } from './relocation.ts'
+import { failedReplay } from './replay.ts'
 import { peekTenants, readTenants } from './session-state.ts'
 import { KEY_HINT } from './statement-watch.ts'
 import type { Naming } from './statement-watch.ts'
@@ -39,6 +40,10 @@ export function nameTenant(line: Line, naming: Naming): boolean {
       throw new SqlError(SQLSTATE.inTransaction, 'a transaction cannot name a second tenant', KEY_HINT)
   }
   const outcome = leadTo(line, key, 'named')
+  if (outcome === 'stuck' && line.recorder.isShared) {
+    line.shared.hasPipelineFailed = true
+    throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
+  }
   if (outcome === 'stuck') throw namedTooLate(line.globalWrite.table)
   if (outcome === 'there' || (outcome === 'waits' && line.phase.name === 'aside')) tenancy.name(key, naming)
   return outcome !== 'waits'

@@ -1,3 +1,4 @@
+import type { Key } from '@meridian/topology'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
@@ -22,6 +23,8 @@ export class Recorder {
   hasWritten = false
   /** How often the fence has led it elsewhere. */
   detours = 0
+  /** The keys to which it was led. */
+  visited: Key[] | undefined
   /** It is repeated only once: the refusal may be for the row of another tenant. */
   isRepeat = false
   /** It has ended, and the next transaction was on its way by then. */
@@ -40,6 +43,7 @@ export class Recorder {
 
   begin(unnamed: Buffer | undefined): void {
     this.detours = 0
+    this.visited = undefined
     this.isRepeat = this.#willRepeat
     this.#willRepeat = false
     this.restart(unnamed, NOTHING)

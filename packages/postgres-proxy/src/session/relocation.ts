@@ -74,7 +74,11 @@ export function takeDetour(line: Line, { key, isGlobal, error }: Detour): void {
   line.enter(PASSING)
   line.recorder.detours++
   completeAnswer(line, error)
-  const obstacle = relocate(line, key, isGlobal ? 'global' : 'rows', error)
+  const visited = (line.recorder.visited ??= [])
+  // Each of two owners has refused a row of the other, because they read the rows in different orders.
+  const isCircle = visited.includes(key) && visited.at(-1) !== key && line.upstream.staysApartFrom(key)
+  visited.push(key)
+  const obstacle = isCircle ? forGood(false) : relocate(line, key, isGlobal ? 'global' : 'rows', error)
   if (obstacle === undefined || !line.upstream.staysApartFrom(key)) return
   line.toClient.add(replaced(line.toClient.take(), error, obstacle))
 }
@@ -176,7 +180,7 @@ export const forGood = (isFree: boolean): SqlError =>
     ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
     : new SqlError(
         SQLSTATE.notSupported,
-        'meridian: this transaction belongs to one tenant, and writes another that has a different owner',
+        'meridian: this transaction needs two tenants that have different owners',
         'Use a transaction for each tenant, or move both to one region. To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action.',
       )
 

@@ -85,9 +85,10 @@ function whilePassing(line: Line): boolean {
     return line.block()
   }
   if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(line)) return line.block()
-  const begun = mayNameTenant(line) ? plainBegin(reader) : undefined
+  const mayName = watch.isBegin && mayNameTenant(line)
   // Its transaction may have to go elsewhere, so it must not share the database with the one before.
-  if (begun !== undefined && !exchange.isAnswered) return line.block()
+  if (mayName && !exchange.isAnswered) return line.block()
+  const begun = mayName ? plainBegin(reader) : undefined
   if (begun !== undefined && line.tenancy.namesTransactions && line.isIdle) return keepBegin(line, begun)
   if (typeof meaning === 'object' && !(meaning.isLocal ? nameTenant : setTenant)(line, meaning)) return line.block()
 

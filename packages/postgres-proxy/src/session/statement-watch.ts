@@ -20,7 +20,7 @@ const UNNAMED_BYTES_MAX = 1024 * 1024
 const KEY_STATEMENTS_MAX = 4096
 export const TENANT_BYTES_MAX = 1024
 
-export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as the first statement of a transaction. To set it for the session, use a statement of its own, outside a transaction.`
+export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as the first statement of a transaction. To set it for the session, use a statement of its own, outside a transaction. In a comment, write ${KEY_SETTING}='...'.`
 
 /** A message names a tenant. */
 export interface Naming {
@@ -109,6 +109,11 @@ export class StatementWatch {
     const dropped = this.statement?.shape.deallocates
     if (dropped === true) this.#named.doubt()
     else if (dropped !== undefined) this.#named.doubt(dropped)
+  }
+
+  /** Whether the message that was read last prepares or runs a BEGIN. */
+  get isBegin(): boolean {
+    return (this.statement ?? this.#parsed)?.shape.isBegin === true
   }
 
   /** Of the message that was read last. */
