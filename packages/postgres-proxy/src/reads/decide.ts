@@ -50,6 +50,7 @@ export type Judged = Pick<Verdict, 'reach' | 'writes' | 'locks' | 'regional' | '
 const RUN: Decision = { kind: 'run' }
 const WAIT: Decision = { kind: 'wait' }
 const NAME_IT = `Name one tenant, in WHERE or by SET LOCAL meridian.key`
+const IN_EACH = `Or run it in each region, after SET meridian.rows = 'owned'.`
 const SPLIT = 'Use two transactions, or keep the tenants in one region.'
 
 const refuse = (code: string, message: string, hint: string): Decision => ({
@@ -109,7 +110,7 @@ function atOwner(statement: Judged, at: Situation): Decision {
   if (!at.isOverdue && (!at.hasLooked || at.mayOwnAll)) return WAIT
   return never(
     `this statement ${verb} rows that several regions may own: it ${causeOf(statement, at)}`,
-    `${NAME_IT}. Or run it in each region, after SET meridian.rows = 'owned'.`,
+    `${NAME_IT}. ${IN_EACH}`,
   )
 }
 
@@ -121,6 +122,11 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
       ? never(message, `${NAME_IT}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
   }
+  if (at.copy === 'absent' && at.hasLooked && at.isAway)
+    return never(
+      `the database that owns what this transaction writes or locks keeps no copy of some tenants, and this statement needs all: ${cause}`,
+      `${NAME_IT}. ${IN_EACH}`,
+    )
   if (at.copy === 'absent' && at.hasLooked)
     return never(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
