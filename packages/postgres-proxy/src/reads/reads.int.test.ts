@@ -112,4 +112,19 @@ describe('without a complete copy, a session without a tenant', () => {
     })
     expect(outcome).toMatch(/^57P03 /)
   })
+
+  it('is refused a write that the fence leads from a complete copy to such an owner, and goes on', async () => {
+    // The east now claims a complete copy.
+    const look = { isOn: true, state: 'complete', ageMs: 0, isLeased: true, isUnread: false, purges: 0, receipts: {} }
+    const admin = await regions.east.database.connect('postgres')
+    await admin.query(`set session_replication_role = replica; insert into public.notes values (100, 2, 'west');
+      create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb return '${JSON.stringify(look)}'::jsonb`)
+    const app = await connect()
+    await waitFor('the copy lease', async () => (await failure(app, 'table notes')) === 'none')
+    for (const values of [[], ['west']]) {
+      const write = `update notes set body = 'lost' where body = ${values.length > 0 ? '$1' : `'west'`}`
+      expect(await failure(app, write, values)).toMatch(/^0A000 .* the database that owns what this transaction writes/)
+    }
+    expect(await one(regions.west.agent, 'select body from public.notes where id = 2')).toBe('west')
+  })
 })

@@ -1,7 +1,9 @@
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, errorResponse, int16, message } from '../wire/messages.ts'
+import { CLIENT, errorResponse, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 
+/** What `withSetting` puts before a Query. The replay expects its answer, so it must still run. */
+const OWN_SETTING = /^set local meridian\.(?:relocated|visitor) = '\w+'; /
 const MARK = /meridian_refuses_(\d+)/
 /** The database's error about a mark is far shorter, bytes. */
 const ERROR_BYTES_MAX = 1024
@@ -18,14 +20,17 @@ export class Refusals {
   readonly #errors = new Map<string, SqlError>()
   #made = 0
 
-  /** @param type of the refused message: Query or Bind @returns what to send in its place */
-  standIn(type: number, error: SqlError): Buffer {
+  /** @param reader at the refused message: a Query or a Bind @returns what to send in its place */
+  standIn(reader: MessageReader, error: SqlError): Buffer {
+    const { type, size } = reader
     this.due = undefined
     const number = String(++this.#made)
     this.#errors.delete(String(this.#made - OPEN_MAX))
     this.#errors.set(number, error)
     const mark = `meridian_refuses_${number}`
-    return type === CLIENT.query ? message(type, mark) : message(type, '', mark, int16(0), int16(0), int16(0))
+    if (type !== CLIENT.query) return message(type, '', mark, int16(0), int16(0), int16(0))
+    const setting = OWN_SETTING.exec(reader.peek(size)?.toString('latin1', HEADER_BYTES) ?? '')?.[0]
+    return message(type, setting === undefined ? mark : `${setting}select ${mark}`)
   }
 
   /** What the client gets for the current message of the database, an error. Undefined if that is about no stand-in. */

@@ -108,8 +108,7 @@ function whilePassing(line: Line): boolean {
   }
   // Also inside a batch: an error can show that the last one has not ended.
   if (!prelude.isEmpty) line.sendPrelude()
-  const isSent =
-    refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader.type, refusal))
+  const isSent = refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader, refusal))
   if (isSent && statement !== undefined) line.reads.sent(statement, refusal !== undefined)
   return isSent
 }
@@ -191,7 +190,7 @@ function send(line: Line, meaning: Meaning): boolean {
   const translated = translation?.request(reader, watch.statement, () => line.isAnswered())
   if (translated === 'incomplete') return false
   if (translated === 'waits') return line.block()
-  if (translated instanceof SqlError) return sendInPlace(line, line.refusals.standIn(reader.type, translated))
+  if (translated instanceof SqlError) return sendInPlace(line, line.refusals.standIn(reader, translated))
   if (line.upstream.missing.size > 0 && !prepareMissing(line)) return false
   line.seams.sent(reader, watch.statement, changeBy(line, meaning))
   if (typeof meaning === 'object' && !meaning.isLocal) tenancy.change ??= 'set'
