@@ -87,6 +87,13 @@ const CASES = String.raw`
   select * from (select * from a limit 1) a where t = 1 => open
   with a as (select * from a) select * from a where t = 1 => open
   with a as (select 1 t) select * from a => none
+  with d as (delete from child where t = 1 returning p) insert into child (p) select p from d on conflict do nothing => pinned 1
+  with u as (update c set x = 2 where t = 1 and x = 1 returning x) select from u join a on a.t = u.x => open
+  with w as (select id from a where t = 1) select from w join b on b.p = w.id => pinned 1
+  with w as (select x as id from a where t = 1) select from w join b on b.p = w.id => open
+  with w (x, id) as (select id, x from a where t = 1) select from w join b on b.p = w.id => open
+  with w as (select id, x from a where t = 1) select from w v (x, id) join b on b.p = v.id => open
+  with w as (select t from a limit 1) select from w where t = 1 => open
   with a as (select 1 t) select * from public.a => open
   with a as (select 1 t) delete from a => open
   with x as (select from a), a as (select 1) select from x => open

@@ -28,9 +28,13 @@ export interface Item {
   qualified(alias: string, name: string, schema: string | undefined): Meaning
 }
 
+/** Those columns of a query that take all their values from a column of a table, by their names. */
+export type Outputs = ReadonlyMap<string, Column>
+
 export interface Scope {
   readonly items: readonly Item[]
-  readonly ctes: ReadonlySet<string>
+  /** By name. */
+  readonly ctes: ReadonlyMap<string, Outputs>
   readonly outer: Scope | undefined
 }
 
@@ -40,6 +44,12 @@ export const unknownItem = (alias: string | undefined): Item => ({
   column: () => UNCLEAR,
   qualified: (wanted) => (alias === undefined || wanted === alias ? UNCLEAR : undefined),
 })
+
+/** Conditions on it filter no table, but pins pass out of it. */
+export function cteItem(outputs: Outputs, alias: string): Item {
+  const column = (name: string): Meaning => outputs.get(name) ?? UNCLEAR
+  return { uses: [], column, qualified: (wanted, name) => (wanted === alias ? column(name) : undefined) }
+}
 
 export function tableItem(use: Use, alias: string | undefined): Item {
   const { columns, stored } = use.table

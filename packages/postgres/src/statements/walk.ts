@@ -1,4 +1,5 @@
 import type {
+  CommonTableExpr,
   CopyStmt,
   DeleteStmt,
   InsertStmt,
@@ -16,8 +17,8 @@ import type { Table } from './catalog.ts'
 import type { Constants } from './constants.ts'
 import type { Effects } from './effects.ts'
 import type { Equality } from './pins.ts'
-import { columnOf, joinItem, namesOf, tableItem, UNCLEAR, unknownItem } from './scope.ts'
-import type { Column, Item, Scope, Use } from './scope.ts'
+import { columnOf, cteItem, joinItem, namesOf, tableItem, UNCLEAR, unknownItem } from './scope.ts'
+import type { Column, Item, Outputs, Scope, Use } from './scope.ts'
 
 /** They read no rows. FETCH reads those of a cursor, which was judged when it was declared. */
 const WITHOUT_ROWS = new Set(
@@ -30,7 +31,7 @@ const WALKED = new Set(
     ' ',
   ),
 )
-const TOP: Scope = { items: [], ctes: new Set(), outer: undefined }
+const TOP: Scope = { items: [], ctes: new Map(), outer: undefined }
 
 /** Whether `FOR UPDATE` or the like takes the rows of an item with this name. */
 type Locking = (alias: string | undefined) => boolean
@@ -52,8 +53,8 @@ export class Walk {
   hasExpressions = false
   readonly #effects: Effects
   readonly #constants: Constants
-  /** Of each SELECT that has been walked. */
-  readonly #scopes = new Map<SelectStmt | undefined, Scope>()
+  /** Of each SELECT, UPDATE and DELETE that has been walked. */
+  readonly #scopes = new Map<object | undefined, Scope>()
 
   constructor(effects: Effects, constants: Constants) {
     this.#effects = effects
@@ -106,15 +107,31 @@ export class Walk {
 
   /** The scope of a statement, before its FROM. */
   #with(clause: WithClause | undefined, outer: Scope): Scope {
-    const ctes = new Set(outer.ctes)
+    const ctes = new Map(outer.ctes)
     const scope = { items: [], ctes, outer }
     const all = (clause?.ctes ?? []).flatMap((node) => ('CommonTableExpr' in node ? [node.CommonTableExpr] : []))
-    if (clause?.recursive === true) for (const { ctename = '' } of all) ctes.add(ctename)
+    if (clause?.recursive === true) for (const { ctename = '' } of all) ctes.set(ctename, new Map())
     for (const cte of all) {
       this.#any(cte, scope)
-      ctes.add(cte.ctename ?? '')
+      ctes.set(cte.ctename ?? '', this.#outputsOf(cte))
     }
     return scope
+  }
+
+  /** Only a DELETE returns rows as its WHERE saw them. */
+  #outputsOf({ ctequery, aliascolnames }: CommonTableExpr): Outputs {
+    const [select, removal] = [
+      selectOf(ctequery),
+      ctequery && 'DeleteStmt' in ctequery ? ctequery.DeleteStmt : undefined,
+    ]
+    const scope = this.#scopes.get(select ?? removal)
+    const outputs = new Map<string, Column>()
+    if (scope === undefined || aliascolnames !== undefined) return outputs
+    for (const { name, val } of targetsOf(select?.targetList ?? removal?.returningClause?.exprs)) {
+      const column = columnOf(val, scope)
+      if (column !== undefined) outputs.set(name ?? column.name, column)
+    }
+    return outputs
   }
 
   #select(select: SelectStmt, outer: Scope, isLocked = false): void {
@@ -141,7 +158,9 @@ export class Walk {
     const table = this.#target(relation)
     if (table !== undefined) this.#write(table, access, assigned(rest.targetList))
     const items = [this.#item(table && { table }, relation)]
-    this.#filter(rest, this.#fromAll(fromClause ?? usingClause, { ...start, items }, NO_LOCKS))
+    const scope = this.#fromAll(fromClause ?? usingClause, { ...start, items }, NO_LOCKS)
+    this.#scopes.set(statement, scope)
+    this.#filter(rest, scope)
     // It sees the new values, of which WHERE says nothing.
     this.#any(returningClause, { ...start, items: [unknownItem(undefined)] })
   }
@@ -230,10 +249,10 @@ export class Walk {
     if ('JoinExpr' in node) return this.#join(node.JoinExpr, scope, locking)
     if ('RangeVar' in node) {
       const { schemaname, relname = '', alias } = node.RangeVar
-      const isCte = schemaname === undefined && scope.ctes.has(relname)
-      const table = isCte
-        ? undefined
-        : this.#effects.table(schemaname, relname, false, locking(alias?.aliasname ?? relname))
+      const name = alias?.aliasname ?? relname
+      const outputs = schemaname === undefined ? scope.ctes.get(relname) : undefined
+      if (outputs !== undefined) return alias?.colnames ? unknownItem(name) : cteItem(outputs, name)
+      const table = this.#effects.table(schemaname, relname, false, locking(name))
       return this.#item(table && { table }, node.RangeVar)
     }
     if ('RangeTableSample' in node) {

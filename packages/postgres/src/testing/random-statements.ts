@@ -51,5 +51,9 @@ export function randomStatement(random: SeededRandom): string {
     const shown = column === undefined ? names.map((name) => `${name}.id`).join(', ') : `${pick(names)}.${column}`
     return `select ${shown} from ${from(names, outer, depth)} where ${condition([...names, ...names, ...outer], depth)}`
   }
-  return query([], 1)
+  if (below(4) > 0) return query([], 1)
+  // It hides the table of that name.
+  const columns = random.pick(['id, t, x, p', 'id, x as t, t as x, p'])
+  const rows = `select ${columns} from ${pick(['a', 'b', 'c'])} s where ${condition(['s'], 0)} order by id limit 2`
+  return `with c as (${rows}) ${query([], 1)}`
 }
