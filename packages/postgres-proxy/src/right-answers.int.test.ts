@@ -210,6 +210,7 @@ describe('0A000, and no 40001, tells of a transaction that would always fail', (
       'shop',
       () => [`insert into notes values (case here() when 'east' then 100 else 1 end)`],
     ],
+    ['a text that goes on after its COMMIT', 'shop/100', () => [`${write()}; commit; select 1`]],
     ['two owners', 'shop', () => ['begin', 'insert into notes values (1)', 'insert into notes values (100)', 'commit']],
   ])('%s', async (_, database, steps) => {
     ids++

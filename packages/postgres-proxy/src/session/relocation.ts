@@ -147,6 +147,7 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
     play(line, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
+    replay.isUnseen = taken.told.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
     if (replay.isChecking) replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }

@@ -112,6 +112,8 @@ export class Replay {
   isChecking: boolean
   /** It starts with BEGIN, so its batches need not wait for each other. */
   isBlock = false
+  /** The client has no answer yet. Those that are awaited belong to the proxy's own setting. */
+  isUnseen = false
   /** With which the proxy has refused one of its statements. */
   refusal: SqlError | undefined
   /** See `kindOf`. Only one that checks has it. */
@@ -172,6 +174,11 @@ export class Replay {
   hear(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
     const { type, size } = reader
     if (isAside(type)) return type === SERVER.notice
+    // A Query fails as a whole, together with the setting before it.
+    if (this.isUnseen && type === SERVER.error) {
+      this.#heard = this.#wanted.length
+      return false
+    }
     const whole = translated ?? reader.peek(size)
     if (whole === undefined && size <= RECORDING_BYTES_MAX) return undefined
     if (isRow(type)) this.#rowBytes += size
