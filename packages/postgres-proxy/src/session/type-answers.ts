@@ -61,7 +61,10 @@ export function descriptionFor(
     else if (isType || isComputed)
       changes.set(column, (value) => Buffer.from(mapDigits(value.toString('latin1'), map), 'latin1'))
     else if (isBinary && carriesOids(type, oids))
-      changes.set(column, (value) => void translateInside(value, type, oids))
+      changes.set(column, (value) => {
+        translateInside(value, type, oids)
+        return value
+      })
   }
   return { description, changes }
 }
