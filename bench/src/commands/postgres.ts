@@ -9,19 +9,21 @@ export function addPostgresBench(bench: Command): void {
     .description(
       'It starts three regions with PostgreSQL. proxy: CPU and memory beside PgBouncer. fence: TPC-B with and without it. ' +
         'transfer: the pause of a tenant, and what others notice. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
-        'copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
+        'migration: the pauses of schema run. copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
         'a range for each tenant costs, also when a region is lost. list: how fast the console lists tenants. lag: a stream under TPC-B beside a plain subscription. ' +
         'moves: many small tenants beside a large one. Takes about 20 minutes. Needs Linux, pgbench, PgBouncer and Chromium, 8 GB of memory and 8 GB of disk.',
     )
     .option(
       '--only <part,...>',
-      'run only some of proxy, schema, copy, global, tax, tenants, list, lag, fence, transfer, moves',
+      'run only some of proxy, schema, migration, copy, global, tax, tenants, list, lag, fence, transfer, moves',
     )
     .option(
       '--tenants <n>',
       'tenants with a range each, in the parts tenants and fence; tenants in the parts tax and list (default 10000)',
     )
     .option('--moves <n>', 'small tenants in the part moves (default 1000)')
+    .option('--few-rows <n>', 'rows of the small table in the part migration (default 1000)')
+    .option('--many-rows <n>', 'rows of the large table in the part migration (default 10000000)')
     .option('--quick', 'small sizes, to try it; its results are not kept with the others')
     .option('--out <dir>', 'folder for results (default bench/results)')
     .option('--base-port <port>', 'first port; the other ports follow from it')

@@ -13,6 +13,7 @@ import { runFirstCopy } from '../postgres/first-copy.ts'
 import { runGlobalWrites } from '../postgres/global-writes.ts'
 import { runManyMoves } from '../postgres/many-moves.ts'
 import { runManyTenants } from '../postgres/many-tenants.ts'
+import { runMigrationPause } from '../postgres/migration-pause.ts'
 import { findPgBouncer } from '../postgres/pgbouncer.ts'
 import { runProxyCost } from '../postgres/proxy-cost.ts'
 import { runSchemaChange } from '../postgres/schema-change.ts'
@@ -32,6 +33,8 @@ export interface PostgresBenchOptions extends OutageBenchOptions {
   readonly quick?: boolean
   readonly tenants?: string
   readonly moves?: string
+  readonly fewRows?: string
+  readonly manyRows?: string
 }
 
 const FULL = {
@@ -45,6 +48,8 @@ const FULL = {
   megabytes: 1000,
   tenants: 10_000,
   moves: 1000,
+  fewRows: 1000,
+  manyRows: 10_000_000,
 }
 const QUICK: typeof FULL = {
   seconds: 2,
@@ -57,6 +62,8 @@ const QUICK: typeof FULL = {
   megabytes: 10,
   tenants: 40,
   moves: 10,
+  fewRows: 1000,
+  manyRows: 50_000,
 }
 
 type PartOptions = ShopOptions & typeof FULL
@@ -68,6 +75,7 @@ type Part =
 const PARTS = new Map<string, Part>([
   ['proxy', { alone: runProxyCost }],
   ['schema', { alone: runSchemaChange }],
+  ['migration', { alone: runMigrationPause }],
   ['copy', { alone: runFirstCopy }],
   ['global', { alone: runGlobalWrites }],
   ['tax', { alone: runTaxCost }],
@@ -93,7 +101,10 @@ export async function benchPostgres(options: PostgresBenchOptions, context: Comm
   const run = { commit: await checkout(), load: loadavg()[0], postgres: findPostgres()[0].major }
   const usual = options.quick === true ? QUICK : FULL
   const tenants = wholeNumber('--tenants', options.tenants ?? String(usual.tenants), 20, 20_000)
-  const sizes = { ...usual, tenants, moves: wholeNumber('--moves', options.moves ?? String(usual.moves), 2, 10_000) }
+  const moves = wholeNumber('--moves', options.moves ?? String(usual.moves), 2, 10_000)
+  const fewRows = wholeNumber('--few-rows', options.fewRows ?? String(usual.fewRows), 1, 1_000_000)
+  const manyRows = wholeNumber('--many-rows', options.manyRows ?? String(usual.manyRows), fewRows, 100_000_000)
+  const sizes = { ...usual, tenants, moves, fewRows, manyRows }
   const out = options.out ?? (isDeepStrictEqual(sizes, FULL) ? RESULTS_DIR : join(HOME, '.meridian/bench/results'))
   const shared = await common({ ...options, out }, context.signal)
   const openKeyspace: ShopOptions['openKeyspace'] = (world, postgres) => openPostgresKeyspace(context, world, postgres)
