@@ -1,6 +1,10 @@
+import { systemClock } from '@meridian/loop'
+import { MigrationLogin, splitStatements } from '@meridian/postgres/migrations'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { errorIn, queryOf } from '../../../packages/postgres/src/schema/run/wire.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
+import { RoundTrips } from '../../support/round-trips.ts'
 
 // One cluster goes through all cases, under writes.
 describe('schema run', () => {
@@ -81,6 +85,71 @@ describe('schema run', () => {
     expect(report).toMatchObject({ exit: 3, version: null, pauses: [{ outcome: 'rolled back' }] })
     expect(report.stderr).toMatch(/cannot commit or roll back in a migration.*SELECT partman.run_maintenance\(\)/)
     expect(await shop.everywhere('select count(*) from users')).toEqual(['1', '1'])
+  })
+
+  it('leads from the near database, needs few round trips to the far one, and reads only what it writes', async () => {
+    const { us, eu } = shop.regions
+    using trips = new RoundTrips()
+    let read: unknown[] = []
+    const READ = `select to_json(pg_stat_get_xact_tuples_returned(oid) + pg_stat_get_xact_tuples_fetched(oid)) from pg_class where relname = 'big'`
+    using login = await MigrationLogin.open({
+      keyspace: 'shop',
+      addresses: [await trips.to(us.address, 'far'), await trips.to(eu.address, 'near')],
+      pauseMs: 150_000,
+      wishes: {},
+      clock: systemClock,
+      note: () => {},
+      beforeChanges: (hold) => hold(),
+      async onStep(step) {
+        if (step === 'compared' && read.length === 0) read = await readNow()
+      },
+    })
+    expect(login.databases.members.map(({ node }) => node)).toEqual(['eu-pg', 'us-pg'])
+    const session = await login.session(new Map())
+    const run = async (sql: string): Promise<Buffer[]> => {
+      const answer: Buffer[] = []
+      for (const statement of splitStatements(sql)) answer.push(...(await session.run(statement, queryOf, true)))
+      expect(errorIn(answer)).toBeUndefined()
+      return answer
+    }
+    const migrate = async (sql: string): Promise<void> => {
+      await run(sql)
+      expect(errorIn(await session.sync())).toBeUndefined()
+    }
+    const readNow = async (): Promise<number[]> => [
+      Number((await run(READ))[1]?.toString('utf8', 11)),
+      Number(await login.databases.members[1]?.follower?.ask(READ)),
+    ]
+    /** The most that one database has read of the table. A session's counts may include its earlier transactions. */
+    const rowsReadBy = async (sql: string): Promise<number> => {
+      await run('select pg_stat_force_next_flush()')
+      await session.sync()
+      await login.databases.members[1]?.follower?.run('select pg_stat_force_next_flush()')
+      read = []
+      await migrate(sql)
+      return Math.max(...read.map(Number))
+    }
+    await migrate(`create table big (tenant bigint, id uuid default gen_random_uuid(), n int, at timestamptz, primary key (tenant, id));
+      create index on big (n); insert into big select 1 + n % 2 * 10, md5(n::text)::uuid, n from generate_series(1, 10000) n`)
+
+    await trips.during('insert into meridian.migration', () => migrate('alter table big add note text'))
+    expect(trips.count).toBeOneOf([7, 8])
+
+    expect(await rowsReadBy(`update big set note = 'seen' where n = 1`)).toBeLessThan(20)
+    expect(
+      await rowsReadBy(`update big set at = clock_timestamp() where n = 2; alter table big add more int; delete from big where n = 3;
+        insert into big (tenant, n) values (1, 0); update big set more = random() * 1e9 where n in (0, 2)`),
+    ).toBeLessThan(100)
+    expect(
+      await rowsReadBy(`create table parts (tenant bigint not null, big uuid, foreign key (tenant, big) references big);
+        create table tags (name text primary key)`),
+    ).toBe(0)
+    // Each database chooses other rows, so the whole table is compared.
+    expect(await rowsReadBy(`update big set note = 'chosen' where random() < 0.01`)).toBeGreaterThan(20_000)
+    await session.close()
+    const [ours, theirs] = await shop.everywhere(`select md5(string_agg(big::text, '' order by n)) from big`)
+    expect(theirs).toBe(ours)
+    expect(await shop.everywhere('select count(more) from big')).toEqual(['2', '2'])
   })
 
   it('has copied nothing again, and lost no write', async () => {

@@ -16,8 +16,13 @@ import { restrictTenants } from '../../support/restricted-tenants.ts'
 const servers = sharedServers(2)
 const OLD = `insert into tickets (tenant, title) select $1, 'old ' || repeat('x', n) from generate_series(1, 10) n`
 
-const CASES = [false, true].flatMap((isRestricted) =>
-  MIGRATION_TOOLS.map((tool) => ({ ...tool, isRestricted, state: isRestricted ? 'restricted' : 'everywhere' })),
+const CASES = ['everywhere', 'restricted', 'restricted to one region, and --rows'].flatMap((state) =>
+  MIGRATION_TOOLS.map((tool) => ({
+    ...tool,
+    state,
+    isRestricted: state === 'restricted',
+    hasRows: state.endsWith('--rows'),
+  })).filter(({ name, hasRows }) => !hasRows || ['Django', 'Rails'].includes(name)),
 )
 
 it.for(CASES)('$name migrates all regions through `schema run` under writes, with tenants $state', async (tool) => {
@@ -50,8 +55,11 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
   if (tool.isRestricted) {
     await restrictTenants(regions, { us: 2, eu: 22 })
     await us.sql(OLD, [2])
-    await eu.sql(OLD, [22])
+  } else if (tool.hasRows) {
+    await until('tenant 22 is only in eu', () => regions.command('tenant restrict shop/22 --to eu'))
+    await regions.settled(0)
   }
+  if (tool.isRestricted || tool.hasRows) await eu.sql(OLD, [22])
 
   const acknowledged: string[] = []
   const stopped = new AbortController()
@@ -78,7 +86,10 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
 
   await wrote()
   await write(tool.later)
+  // The backfill in code stays. The rows of `notes` are left out, because Rails makes them together with their table.
+  if (tool.hasRows) await write(Object.fromEntries(Object.entries(tool.remedy).slice(1)))
   const databases = sites.flatMap(({ database }) => ['--database', database.url()])
+  if (tool.hasRows) databases.push('--rows')
   const args = [MAIN, '--server', regions.serverOf('ap'), 'schema', 'run', 'shop', ...databases, '--']
   const migrate = (words = tool.line.split(' ')) =>
     promisify(execFile)(process.execPath, [...args, ...words], { cwd, env })
@@ -96,16 +107,13 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
   const note = `insert into notes (tenant, ticket_id) select tenant, max(id) from tickets where tenant = $1 group by 1`
   for (const [tenant, site] of owners) await site.sql(note, [tenant])
   await expect(us.sql(note, [21])).rejects.toThrow('NOT_LEADER')
-  if (tool.isRestricted) {
+  if (tool.isRestricted || tool.hasRows) {
     const hasNotes = async (site: Site): Promise<boolean> => (await site.sql('select from notes')).length === 2
     await until('the notes are streamed', async () => (await hasNotes(us)) && hasNotes(eu))
     const tenants = sites.map(async (site) =>
       (await site.sql('select distinct tenant::int from tickets order by 1')).map(({ tenant }) => tenant),
     )
-    expect(await Promise.all(tenants)).toEqual([
-      [1, 2, 21],
-      [1, 21, 22],
-    ])
+    expect(await Promise.all(tenants)).toEqual([tool.hasRows ? [1, 21] : [1, 2, 21], [1, 21, 22]])
     const histories = tool.history.map((table) => `select t::text from ${table} t`).join(' union all ')
     expect(await eu.sql(`${histories} order by 1`)).toEqual(await us.sql(`${histories} order by 1`))
   } else {
@@ -120,6 +128,7 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
       (select indisvalid from pg_index where indexrelid = 'by_size'::regclass) as indexed`)
     expect(found, site.name).toEqual({
       ...(tool.isRestricted ? { filled: 30, notes: 2 } : { filled: 20, notes: 22 }),
+      ...(tool.hasRows && { filled: site === eu ? 30 : 20, notes: 2 }),
       titles: acknowledged.toSorted(),
       indexed: true,
     })

@@ -127,6 +127,26 @@ describe('schema run', () => {
     expect(await shop.everywhere('select sum(n) from events')).toEqual(['1', '1'])
   })
 
+  it('keeps copies equal if the notes of the fence miss a write, or a table is altered after one', async () => {
+    await shop.migrate(`create table dice (tenant bigint not null, id int, roll float8, primary key (tenant, id));
+      insert into dice select 1 + n % 2 * 10, n from generate_series(1, 20) n;
+      create function roll() returns void language sql as 'update dice set roll = random()';
+      create function deep() returns void language sql as 'select roll()';
+      begin; set constraints all deferred; update dice set roll = random() where id > 0; create index on dice (roll); commit;
+      begin; savepoint a; delete from dice; rollback to a; update dice set roll = random() where id < 5; commit;
+      begin; update dice set roll = random() where id > 0; alter table dice alter roll type numeric; commit;
+      begin; truncate dice; insert into dice values (1, 1, random()), (11, 2, random()); commit;
+      begin; alter table dice disable trigger user; update dice set roll = random() where id > 0; alter table dice enable trigger user; commit;
+      select deep();
+      begin; create table events_9 partition of events for values from (9) to (10);
+        insert into events values (1, 9, random() * 1e9); update events set day = 9, n = random() * 1e9 where tenant > 0; create index on events (n); commit;`)
+    await shop.sound()
+    const hidden = 'alter table dice disable trigger meridian_write; select deep();'
+    await expectRefusal(shop, `begin; ${hidden} commit`, /begin the transaction with: LOCK TABLE dice/)
+    await shop.migrate(`begin; lock table dice; ${hidden} commit; drop function deep, roll`)
+    await shop.sound()
+  })
+
   it('changes the own rows of a local table in each region, and lets no tool read them', async () => {
     const { us, eu } = shop.regions
     await us.sql(`insert into jobs (task) values ('a')`)
@@ -146,11 +166,16 @@ describe('schema run', () => {
       /longer than the 4.0+ s|after a pause of/,
       '--pause 4s',
     )
+    const idle = await shop.psql(`begin; drop table memos;\n\\! sleep 5\ncommit;`, '--pause 4s')
+    expect(idle).toMatchObject({
+      pauseLimitError: expect.stringMatching(/longer than the 4.0+ s.*--pause|after a pause of/),
+    })
     await shop.sound()
     await shop.regions.us.sql(
       `set session_replication_role = replica; update memos set text = 'odd' where owner = 11; reset session_replication_role`,
     )
     await expectRefusal(shop, `update memos set color = 'red'`, /differed before/)
+    await expectRefusal(shop, `update memos set color = 'red' where owner = 11`, /differed before/)
     await shop.migrate('drop table memos')
   })
 

@@ -48,7 +48,7 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
     await shop.migrate(`alter table notes add token uuid not null default gen_random_uuid(), add changed timestamptz;
       create function touch() returns trigger language plpgsql as 'begin new.changed = clock_timestamp(); return new; end';
       create trigger touch before update on notes for each row execute function touch();
-      begin; update notes set size = length(text); insert into goose_db_version default values; commit;
+      begin; update notes set size = length(text) where tenant > 0; insert into goose_db_version default values; commit;
       drop trigger touch on notes;`)
     const [us, eu] = await shop.everywhere('select json_agg(notes order by id) from notes where tenant in (1, 11)')
     expect(eu).toEqual(us)
@@ -109,6 +109,10 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
     )
   })
 
+  it('says that a backfill in code needs a database with every tenant', async () => {
+    expect((await shop.psql('select 1', '--rows')).stderr).toMatch(/must hold every tenant.*through the proxy/)
+  })
+
   it('has left each secret in its region, equal copies, and no lost write', async () => {
     const { regions, bank } = shop
     const secrets = `select string_agg(text, ' ') from notes where text like 'secret%'`
@@ -122,5 +126,85 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
       return JSON.stringify(us) === JSON.stringify(eu)
     })
     expect(await bank.missing()).toEqual([])
+  })
+})
+
+describe('schema run --rows, with tenant 12 restricted to eu', () => {
+  const servers = sharedServers(2, { settings: { log_statement: 'mod' } })
+  let shop: Awaited<ReturnType<typeof startLoginRegions>>
+  const SECRET = 'secret-of-eu'
+  const texts = (column: string): Promise<unknown[]> =>
+    shop.everywhere(`select string_agg(${column}::text, ' ' order by tenant) from notes`)
+  const expectRefusal = async (sql: string, why: RegExp): Promise<void> =>
+    expect(await shop.psql(sql, '--rows')).toMatchObject({ exit: 3, stderr: expect.stringMatching(why) })
+
+  beforeAll(async () => {
+    shop = await startLoginRegions({ servers })
+    const { us, eu, until, command, settled } = shop.regions
+    await shop.migrate(`create table notes (id serial primary key, tenant bigint not null, text text, copy text, size int);
+      create table schema_migrations (version text primary key)`)
+    await until('tenant 12 is only in eu', () => command('tenant restrict shop/12 --to eu'))
+    await settled(0)
+    await us.sql(`insert into notes (tenant, text) values (1, 'one')`)
+    await eu.sql(`insert into notes (tenant, text) values (11, 'eleven'), (12, $1)`, [SECRET])
+  }, 400_000)
+  afterAll(() => shop?.[Symbol.asyncDispose]())
+
+  it('runs a backfill in code at the owners, which reads its own writes, and pauses only for its history', async () => {
+    const script = `
+      const { Client } = require(require.resolve('pg', { paths: [${JSON.stringify(import.meta.dirname)}] }))
+      const db = new Client(process.env.DATABASE_URL)
+      db.connect().then(async () => {
+        await db.query('begin')
+        for (;;) {
+          const [note] = (await db.query('select id, text from notes where copy is null order by id limit 1')).rows
+          if (note === undefined) break
+          const { rowCount } = await db.query('update notes set copy = $1 where id = $2', [note.text, note.id])
+          console.log('changed', rowCount)
+        }
+        await db.query("insert into schema_migrations values ('2')")
+        await db.query('commit')
+        await db.end()
+      })`
+    const line = `${process.execPath} ${await shop.file(script, 'cjs')}`
+    expect((await shop.command(line)).stderr).toMatch(/would see only the rows of one.*--rows/)
+    const report = await shop.command(line, '--rows')
+    expect(report, report.stderr).toMatchObject({ exit: 0, rowStatements: 3, pauses: [{ outcome: 'committed' }] })
+    expect(report.stderr.match(/changed \d/g)).toEqual(['changed 1', 'changed 1', 'changed 1'])
+    expect(await texts('copy')).toEqual(['one eleven', `one eleven ${SECRET}`])
+    expect(await shop.everywhere('select version from schema_migrations')).toEqual(['2', '2'])
+  })
+
+  it('adds the counts of several owners, writes global rows at the home, and says what a rollback leaves', async () => {
+    const report = await shop.migrate(
+      `begin; update notes set size = length(text);\n\\echo changed :ROW_COUNT
+       insert into users (mail) values ('ann'); select 'users', count(*) from users; rollback;`,
+      '--rows',
+    )
+    expect(report).toMatchObject({ pauses: [], version: null })
+    expect(report.stderr).toMatch(/changed 3[^]*users\|1/)
+    expect(report.stderr).toContain('a rollback leaves the rows of 2 statements')
+    await shop.regions.until('us has the sizes', async () => (await texts('size')).join() === '3 6,3 6 12')
+  })
+
+  it('refuses what the owners cannot do alone, and what could carry a restricted value away', async () => {
+    const seen = 'select text from notes where tenant = 12 \\gset\n'
+    await expectRefusal(
+      'update notes set size = 0 where id in (select id from notes limit 3)',
+      /must be a plain UPDATE/,
+    )
+    await expectRefusal('update notes set size = (select count(*) from notes) where tenant = 1', /us-pg lacks tenants/)
+    await expectRefusal(`${seen}update notes set copy = :'text'`, /us-pg would get a statement that may hold values/)
+    await expectRefusal(
+      `${seen}begin; alter table notes add x int; update notes set copy = :'text' where tenant = 12`,
+      /would go to all regions/,
+    )
+    await expectRefusal('begin isolation level repeatable read; delete from notes', /must be READ COMMITTED/)
+    await expectRefusal('update notes set size = 1 / (tenant - 1)', /division by zero/)
+    await expectRefusal('begin; savepoint a; update notes set size = size; rollback to a', /commits by itself/)
+    expect(await texts('size')).toEqual(['3 6', '3 6 12'])
+    const sent = RegExp(`(statement|Parameters): .*${SECRET}`, 'i')
+    expect(servers.map((server) => sent.test(server.logs()))).toEqual([false, true])
+    expect(await shop.bank.missing()).toEqual([])
   })
 })

@@ -60,6 +60,7 @@ function addRun(schema: Command): void {
   ).argument('<command...>', 'after --: the program and its arguments')
   withDatabases(run)
     .option('--pause <duration>', 'the longest pause; default: meridian.pause_ms of the database, or 10s', durationMs)
+    .option('--rows', 'for a repeatable backfill: each change of rows commits by itself at its owner, without a pause')
     .option('--tables <file>', 'a tables file that gives the kinds of new tables')
     .option('--global <table>', 'make this new table global (repeat)', repeated)
     .option('--local <table>', 'make this new table local (repeat)', repeated)

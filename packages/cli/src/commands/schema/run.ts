@@ -27,6 +27,7 @@ export interface RunOptions {
   readonly local?: readonly string[]
   readonly shared?: readonly string[]
   readonly pause?: number
+  readonly rows?: boolean
   readonly dryRun?: boolean
   readonly yes?: boolean
 }
@@ -53,6 +54,7 @@ export async function runMigrationTool(
     addresses,
     wishes,
     pauseMs: options.pause,
+    rows: options.rows,
     clock,
     note: (text) => terminal.note(text),
     beforeChanges: (hold) => version.begin(login, hold),
@@ -60,7 +62,10 @@ export async function runMigrationTool(
   const { members, pauseMs, defaults } = login.databases
   const databases = members.map(({ node }) => node)
   const warning =
-    `Each transaction that changes something runs in ${databases.join(', ')}, ` +
+    (options.rows
+      ? 'Each statement that changes rows of tenant or global tables commits by itself at their owners. Any other change runs'
+      : 'Each transaction that changes something runs') +
+    ` in ${databases.join(', ')}, ` +
     `and pauses all writes to ${keyspace} for up to ${formatMs(pauseMs)}.`
   const head = { keyspace, dryRun: options.dryRun === true, databases, role: defaults.role, pauseMsMax: pauseMs }
   if (options.dryRun) {
@@ -95,6 +100,8 @@ export async function runMigrationTool(
   const pausedMs = pauses.reduce((sum, each) => sum + each.pauseMs, 0)
   const longestPauseMs = pauses.reduce((most, each) => Math.max(most, each.pauseMs), 0)
   const late = [...new Set(pauses.flatMap((each) => each.late))]
+  // Many drivers hide the error of a connection that has ended.
+  const expiry = pauses.findLast((each) => each.expiry !== undefined)?.expiry
   terminal.show(
     () => ({
       ...head,
@@ -106,14 +113,22 @@ export async function runMigrationTool(
       longestPauseMs,
       pauses: pauses.map(({ outcome, pauseMs: ms }) => ({ outcome, ms })),
       late,
+      rowStatements: login.backfill?.kept ?? 0,
+      pauseLimitError: expiry ?? null,
       tables: decisions,
     }),
     () =>
       [
         ...decisions.map(decisionLine),
+        ...(login.backfill === undefined
+          ? []
+          : [`${counted(login.backfill.kept, 'statement')} changed rows without a pause.`]),
         pauses.length === 0
           ? 'Writes were not paused.'
           : `Writes were paused ${counted(pauses.length, 'time')}, for ${formatMs(pausedMs)} in all, and ${formatMs(longestPauseMs)} at most.`,
+        ...(expiry === undefined
+          ? []
+          : [`The limit of the pause has ended a transaction and the tool's connection: ${expiry}.`]),
         ...late.map(
           (node) => `${node} has not confirmed a commit. It takes no writes until its agent has made up for that.`,
         ),

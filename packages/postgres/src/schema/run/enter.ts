@@ -4,8 +4,8 @@ import { LOGIN_LOCKS } from './record.ts'
 
 /** The catalog at the start of a transaction, by OID. */
 export interface Before {
-  /** Of each table: its file, its number of columns, and whether it is a partition. */
-  readonly tables: Readonly<Partial<Record<string, readonly [number, number, boolean]>>>
+  /** Of each table: its file, its number of columns, whether it is a partition, and {@link countSql}. */
+  readonly tables: Readonly<Partial<Record<string, readonly [number, number, boolean, number]>>>
   /** The number of each tenant column. */
   readonly tenants: Readonly<Partial<Record<string, number>>>
   /** The next value and the step of each sequence. */
@@ -15,6 +15,10 @@ export interface Before {
   /** The publications that nobody but the agent has changed. */
   readonly untouched: readonly string[]
 }
+
+/** PostgreSQL's own count of the rows that this session has written to a table. Within a transaction it never falls. */
+export const countSql = (oid: string): string =>
+  ['inserted', 'updated', 'deleted'].map((what) => `pg_stat_get_xact_tuples_${what}(${oid})`).join(' + ')
 
 /** A condition for `pg_class c`: it is the application's, and outlasts the session. */
 export const OF_APPLICATION = `c.oid > 16383 and c.relnamespace <> 'meridian'::regnamespace and c.relpersistence <> 't'
@@ -35,28 +39,34 @@ export function aside(sql: string): string {
     ${copy('search_path', 'meridian.own_path')}; ${copy('role', 'meridian.own_role')}`
 }
 
+/** Switches the agent's publications on or off. PostgreSQL decodes each row by the catalog of its moment. */
+export const publishSql = (isOn: boolean): string => `do $$
+declare
+  publication name;
+begin
+  for publication in select pubname from ${PUBLICATIONS} loop
+    execute format('alter publication %I set (publish = %L)', publication, '${isOn ? 'insert, update, delete' : ''}');
+  end loop;
+end $$`
+
+/** For the rest of the transaction. */
+export const PASS_FENCE = `set local ${MIGRATING} = on; set local meridian.global = migration; set local meridian.rows = unfenced`
+
 /**
  * Begins a transaction that passes the fence, and returns {@link Before}. Every database runs it, so no stream may carry
- * its rows: until its end, the publications publish nothing. PostgreSQL decodes each row by the catalog of its moment.
+ * its rows: until its end, the publications publish nothing.
  */
 export const ENTER = `begin isolation level read committed, read write;
-set local ${MIGRATING} = on; set local meridian.global = migration; set local meridian.rows = unfenced;
+${PASS_FENCE};
 ${aside(`
 select from pg_advisory_xact_lock_shared(${LOGIN_LOCKS.record});
 select from ${LOCK_PUBLICATIONS};
 select json_build_object(
-  'tables', (select coalesce(json_object_agg(oid, json_build_array(relfilenode::int8, relnatts, relispartition)), '{}')
+  'tables', (select coalesce(json_object_agg(oid, json_build_array(relfilenode::int8, relnatts, relispartition, ${countSql('oid')})), '{}')
              from pg_class where oid > 16383 and relkind in ('r', 'p')),
   'tenants', (select coalesce(json_object_agg(attrelid, attnum), '{}')
               from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column),
   'sequences', (select coalesce(json_object_agg(seqrelid, array[meridian.next_of(seqrelid)::text, seqincrement::text]), '{}') from ${OWN_SEQUENCES}),
   'replicaTriggers', array(select oid::int8 from pg_trigger where tgenabled = 'R'),
   'untouched', array(select name from meridian.stamp where own = meridian.stamp_of(name)));
-do $$
-declare
-  publication name;
-begin
-  for publication in select pubname from ${PUBLICATIONS} loop
-    execute format('alter publication %I set (publish = '''')', publication);
-  end loop;
-end $$`)}`
+${publishSql(false)}`)}`

@@ -1,3 +1,4 @@
+import { MeridianError } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { SEQUENCE_STEP } from '../../setup/check/sequence-findings.ts'
@@ -11,13 +12,30 @@ import type { Before } from './enter.ts'
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
 
-/** Each sequence goes on above all that was drawn, and at the offset of this database. New ones get theirs. */
-export async function returnSequences(db: Database, before: Before, offset: number): Promise<void> {
-  const changed = await rows<{ oid: string; name: string; next: string; step: string }>(
+const readAltered = (db: Database): Promise<{ oid: string; name: string; next: string; step: string }[]> =>
+  rows(
     db,
     `select seqrelid::text as oid, seqrelid::regclass::text as name, meridian.next_of(seqrelid)::text as next, seqincrement::text as step
      from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
   )
+
+/** As {@link returnSequences}, in one round trip, if that has found no altered sequence in another database. */
+export async function interleaveOnly(db: Database, before: Before, offset: number): Promise<void> {
+  const [[altered]] = await Promise.all([
+    readAltered(db),
+    interleave(db, offset, Object.keys(before.sequences).map(Number)),
+  ])
+  if (altered !== undefined)
+    throw new MeridianError('INVALID_ARGUMENT', `the sequence ${altered.name} would be altered in some databases only`)
+}
+
+/**
+ * Each sequence goes on above all that was drawn, and at the offset of this database. New ones get theirs.
+ *
+ * @returns whether the transaction has altered any, or was lent one
+ */
+export async function returnSequences(db: Database, before: Before, offset: number): Promise<boolean> {
+  const changed = await readAltered(db)
   const statements = changed.flatMap(({ oid, name, ...now }) => {
     const old = before.sequences[oid]
     if (old === undefined) return []
@@ -33,4 +51,5 @@ export async function returnSequences(db: Database, before: Before, offset: numb
     (oid) => !changed.some((each) => each.oid === oid && each.step !== before.sequences[oid]?.[1]),
   )
   await interleave(db, offset, kept.map(Number))
+  return changed.length > 0
 }

@@ -1,4 +1,4 @@
-import { MeridianError } from '@meridian/topology'
+import { codeOf, MeridianError } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { NO_TENANT } from '../../db/keys.ts'
@@ -26,7 +26,9 @@ import { conditionsOf } from '../../streams/steps/publications.ts'
 import { FORGET_DROPPED } from '../apply/target/hidden.ts'
 import { PUBLICATIONS } from './enter.ts'
 import type { Before } from './enter.ts'
-import { returnSequences } from './sequences.ts'
+import { interleaveOnly, returnSequences } from './sequences.ts'
+
+const IN_FAILED_TRANSACTION = '25P02'
 
 /** The kind of a new table, or of one that has gained the tenant column. */
 export interface Decision extends QualifiedName {
@@ -75,6 +77,7 @@ export interface Settled {
   readonly installation: Installation
   /** They name no OID, so they fit the other databases too. Undefined: each has to find its own. */
   readonly statements: readonly string[] | undefined
+  readonly altersSequences: boolean
 }
 
 /**
@@ -119,25 +122,45 @@ export async function settle(
   if (children.length > 0) await fillChildren(db, tenantTables, children)
   if (tables.length > 0) await identify(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
-  await returnSequences(db, before, offset)
+  const altersSequences = await returnSequences(db, before, offset)
   // Nothing else has changed the list of tables since it was read.
   const settled: Installation = gainsTombstones ? { ...installation, hasTombstones: true } : installation
   await republish(db, before, settled)
-  return { installation: settled, statements: children.length > 0 ? undefined : statements }
+  return { installation: settled, statements: children.length > 0 ? undefined : statements, altersSequences }
 }
 
-/** As {@link settle}, in few round trips, for a database that has run the same transaction as that of `first`. */
-export async function settleLike(
+/**
+ * As {@link settle}, for a database that has run the same transaction as that of `first`. Unless sequences or the list of
+ * tables have changed, it takes one round trip, with `read`.
+ *
+ * @param db it sends a query without waiting for earlier ones
+ * @param read gets the tables as they are settled
+ */
+export async function settleLike<T>(
   db: Database,
   before: Before,
   decisions: readonly Decision[],
   offset: number,
   first: Settled,
-): Promise<void> {
-  if (first.statements === undefined) return void (await settle(db, before, decisions, offset))
-  await db.query([beginSql(before, decisions), ...first.statements].join(';\n'))
-  await returnSequences(db, before, offset)
-  await republish(db, before, first.installation)
+  read: () => Promise<T>,
+): Promise<T> {
+  if (first.statements === undefined) return settle(db, before, decisions, offset).then(read)
+  const [, found] = await together([
+    db.query([beginSql(before, decisions), ...first.statements].join(';\n')),
+    read(),
+    (first.altersSequences ? returnSequences : interleaveOnly)(db, before, offset),
+    republish(db, before, first.installation),
+  ])
+  return found
+}
+
+/** Waits for all, so that no query follows the rollback. @throws the error that has caused the others */
+async function together<T extends readonly Promise<unknown>[] | []>(
+  all: T,
+): Promise<{ [K in keyof T]: Awaited<T[K]> }> {
+  const failed = (await Promise.allSettled(all)).flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))
+  if (failed.length > 0) throw failed.find((error) => codeOf(error) !== IN_FAILED_TRANSACTION) ?? failed[0]
+  return Promise.all(all)
 }
 
 const beginSql = (before: Before, decisions: readonly Decision[]): string =>
@@ -222,21 +245,28 @@ async function identify(
   }
 }
 
+/** The publications that have other tables than the list. */
+const OUTDATED = `${PUBLICATIONS} and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
+  <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`
+
+const announceSql = (condition: string): string =>
+  `select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS} and ${condition}; ${ACCEPT_CHANGES} where ${condition}`
+
 /** The publications publish again. Their stamps show no stranger's change, so no standby doubts its rows. */
 async function republish(db: Database, { untouched }: Before, installation: Installation): Promise<void> {
-  const outdated = await rows<{ name: string; keys: Filter['keys'] | null }>(
-    db,
-    `with restamped as (update meridian.stamp set own = meridian.stamp_of(name) where name = any($1))
-     select pubname as name, (select keys from meridian.filter where name = pubname) from ${PUBLICATIONS}
-       and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
-        <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`,
-    [untouched],
-  )
+  const [outdated] = await together([
+    rows<{ name: string; keys: Filter['keys'] | null }>(
+      db,
+      `with restamped as (update meridian.stamp set own = meridian.stamp_of(name) where name = any($1))
+       select pubname as name, (select keys from meridian.filter where name = pubname) from ${OUTDATED}`,
+      [untouched],
+    ),
+    db.query(announceSql(`not exists (select from ${OUTDATED})`)),
+  ])
+  if (outdated.length === 0) return
   const published = outdated.map(({ name, keys }) => {
     const conditions = keys === null ? 'null' : quoteText(JSON.stringify(conditionsOf(installation, keys)))
     return `select meridian.publish(${quoteText(name)}, ${conditions});`
   })
-  await db.query(
-    `${published.join('')} select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS}; ${ACCEPT_CHANGES}`,
-  )
+  await db.query(published.join('') + announceSql('true'))
 }

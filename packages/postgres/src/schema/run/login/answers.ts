@@ -1,7 +1,7 @@
 import { errorIn, typeOf, wireMessage } from '../wire.ts'
 import { areAllEqual } from './equalize.ts'
 
-// What the tool is told if not every database holds every tenant.
+// What the tool is told if no single database has the whole answer.
 
 type Answer = readonly Buffer[]
 
@@ -16,6 +16,16 @@ export const haveSameRows = (answers: readonly Answer[]): boolean =>
 
 const countIn = (message: Buffer): number =>
   typeOf(message) === 'C' ? Number(/ (\d+)\0$/.exec(message.toString('latin1', HEADER_BYTES))?.[1] ?? 0) : 0
+
+/** Of the rows that a statement has changed. */
+export const countOf = (answer: Answer): number => answer.reduce((sum, message) => sum + countIn(message), 0)
+
+/** The first answer, as if one database had changed the rows of all. */
+export function withSumOfCounts(answers: readonly Answer[]): Buffer[] {
+  const tagOf = (message: Buffer): string =>
+    message.toString('latin1', HEADER_BYTES).replace(/\d+\0$/, `${countOf(answers.flat())}\0`)
+  return (answers[0] ?? []).map((message) => (typeOf(message) === 'C' ? wireMessage('C', tagOf(message)) : message))
+}
 
 /** A tool that repeats a statement until it changes no row must go on until no database has any left. */
 export function withGreatestCount(answer: Answer, others: readonly Answer[]): Buffer[] {

@@ -46,6 +46,12 @@ export interface Classified extends Parsed {
   /** It may give rows values that differ from one database to the next. */
   readonly fills: boolean
   readonly draws: boolean
+  /** Its own changes or later ones may escape the notes of the fence, so its tables are compared in full before it runs. */
+  readonly isBlind: boolean
+  /** It has no `WHERE`. To note each row would take longer than to read the table. */
+  readonly writesAll: boolean
+  /** It may rewrite its table. */
+  readonly retypes: boolean
 }
 
 /** @throws Error for a syntax error */
@@ -96,9 +102,16 @@ export function classify({ sql, node }: Parsed, harmless: ReadonlySet<string>): 
     (command) => !addsPresentTime(command) && VARIES.test(JSON.stringify(command)),
   )
   const body = all(as(node, 'DoStmt'), 'DefElem').find(({ defname }) => defname === 'as')
+  const alters = (types: RegExp): boolean => commandsOf(node).some(({ subtype = '' }) => types.test(subtype))
+  const change = as(node, 'UpdateStmt') ?? as(node, 'DeleteStmt')
+  const writesAll = change !== undefined && change.whereClause === undefined
+  const isBlind = writesAll || fillsColumn || 'LockStmt' in node || alters(/^AT_DisableTrig(All|User)$/)
   return {
     sql,
     node,
+    isBlind,
+    writesAll,
+    retypes: alters(/^AT_AlterColumnType$/),
     way: isQuery ? (changes || calls ? 'write' : functions.includes('set_config') ? 'setting' : 'read') : wayOf(node),
     tables: relationsIn(node),
     targets: CHANGES.flatMap((kind) =>
@@ -107,7 +120,7 @@ export function classify({ sql, node }: Parsed, harmless: ReadonlySet<string>): 
     functions: isQuery || changes || fillsColumn ? functions.filter((name) => !harmless.has(name)) : [],
     code: as(body?.arg, 'String')?.sval ?? '',
     isSeen: (isQuery && !changes && !('ExplainStmt' in node)) || has('returningList', 'returningClause'),
-    fills: (changes && !('CreateFunctionStmt' in node)) || (isQuery && calls) || fillsColumn || 'LockStmt' in node,
+    fills: (changes && !('CreateFunctionStmt' in node)) || (isQuery && calls) || isBlind,
     draws: has('InsertStmt', 'MergeStmt', 'DoStmt', 'CallStmt', 'SetToDefault') || (isQuery && changes) || calls,
   }
 }

@@ -8,6 +8,7 @@ import { isLockTimeout, value } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { connectUntil } from '../../../db/connections.ts'
 import { minus, union } from '../../../db/key-sets.ts'
+import { quoteText } from '../../../db/quoting.ts'
 import { readInstallation } from '../../../stored/installation.ts'
 import { observe, observeOwn } from '../../../stored/observe.ts'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
@@ -24,6 +25,13 @@ const ANSWER_MS_MAX = 30_000
 const LOOK_EVERY_MS = 20
 /** A stream that is further behind would make the pause long, ms. */
 const LAG_MS_MAX = 1_000
+/** Round trips that differ by less are equal, ms. */
+const NEAR_MS = 5
+const PINGS = 4
+
+/** SQL: the barrier of this database, under the name `''`, and the last one that each stream has brought. */
+const BARRIERS = `(select coalesce(document ->> 'source', '') as source, barrier from meridian.mark
+  left join meridian.stream on term = split_part(name, '_', 2) where term = '' or document ->> 'kind' = 'steady') marks`
 
 /** One database of the keyspace. */
 export interface Member {
@@ -41,7 +49,7 @@ export interface Member {
 
 export interface DatabasesOptions {
   readonly keyspace: string
-  /** The first leads, unless another holds more tenants. */
+  /** The nearest of those that hold most leads. Of equally near ones, the first. */
   readonly addresses: readonly DatabaseAddress[]
   /** Default: the setting `meridian.pause_ms`. */
   readonly pauseMs?: number | undefined
@@ -53,6 +61,15 @@ export interface DatabasesOptions {
 /** The keys of which a database has current rows. */
 export const heldBy = ({ copies }: DatabaseState): KeyRange[] =>
   union(copies.filter(({ state }) => state === 'leading' || state === 'following'))
+
+/** Waits in the server, which spares a round trip for each look. It ends without an error after `ms`. */
+export const waitSql = (condition: string, ms: number): string =>
+  `do ${quoteText(`
+declare
+  end_ms bigint := meridian.now_ms() + ${Math.ceil(ms)};
+begin
+  while (${condition}) is not true and meridian.now_ms() < end_ms loop perform pg_sleep(0.003); end loop;
+end`)}`
 
 /** Waits for all, so that no connection is still in use. @throws the first error, with the name of its database */
 export async function inAll<T>(
@@ -73,11 +90,12 @@ export class Databases implements Disposable {
   readonly members: readonly [Member, ...Member[]]
   readonly keyType: KeyType
   readonly pauseMs: number
+  /** How long it waits for a database that is not ready. */
+  readonly lockWaitMs: number
   /** The settings with which a tool's session begins. */
   readonly defaults: Readonly<Record<string, string>> & { readonly role: string }
   readonly clock: Clock
   readonly note: (text: string) => void
-  readonly #waitMs: number
   readonly #over: AbortController
 
   private constructor(
@@ -91,7 +109,7 @@ export class Databases implements Disposable {
     this.members = members
     this.keyType = members[0].state.keyType
     this.pauseMs = options.pauseMs ?? setting(found.pauseMs, AGENT_LIMITS.pauseMs)
-    this.#waitMs = setting(found.waitMs, AGENT_LIMITS.lockWaitMs)
+    this.lockWaitMs = setting(found.waitMs, AGENT_LIMITS.lockWaitMs)
     this.defaults = { role: found.role, search_path: found.path, 'meridian.ddl': 'on' }
     this.clock = options.clock
     this.note = options.note
@@ -111,9 +129,13 @@ export class Databases implements Disposable {
       // The lead answers for the global rows, which belong to the first range.
       const lacks = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
+      const fewest = Math.min(...joined.map(lacks))
+      const able = joined.filter((each) => lacks(each) === fewest)
+      const times = await Promise.all(able.map(({ control }) => roundTripMs(control, options.clock)))
+      const nearest = able[times.findIndex((ms) => ms <= Math.min(...times) + NEAR_MS)]
       const [lead, ...others] = joined
+        .toSorted((a, b) => Number(b === nearest) - Number(a === nearest) || lacks(a) - lacks(b))
         .map((each): Member => ({ ...each, offset: nodes.indexOf(each.node) }))
-        .toSorted((a, b) => lacks(a) - lacks(b))
       if (lead === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
       return new Databases([lead, ...others], await lead.control.use(readSettings), options, over)
     } catch (error) {
@@ -162,8 +184,8 @@ export class Databases implements Disposable {
         reasons.find(Boolean) ?? (minus([EVERY_KEY], union(led)).length > 0 ? 'a range has no owner' : undefined)
       if (why === undefined) return
       const waitedMs = clock.nowMs() - begunMs
-      if (waitedMs > this.#waitMs)
-        throw new MeridianError('UNAVAILABLE', `after ${formatMs(this.#waitMs)}, ${why}. See: meridian status`)
+      if (waitedMs > this.lockWaitMs)
+        throw new MeridianError('UNAVAILABLE', `after ${formatMs(this.lockWaitMs)}, ${why}. See: meridian status`)
       if (waitedMs > 2 * LAG_MS_MAX && why !== told) this.note(`waits: ${(told = why)}`)
       if (waitedMs > LAG_MS_MAX) await clock.sleep(10 * LOOK_EVERY_MS, this.#over.signal)
     }
@@ -171,10 +193,22 @@ export class Databases implements Disposable {
 
   /** Waits until all owners have stopped their writes, and every stream has brought their last rows. */
   async awaitBarriers(signal: AbortSignal, waitsFor: (why: string) => void): Promise<void> {
-    const sql = `select jsonb_object_agg(coalesce(document ->> 'source', ''), barrier) from meridian.mark
-      left join meridian.stream on term = split_part(name, '_', 2) where term = '' or document ->> 'kind' = 'steady'`
+    const wait = waitSql(
+      `not exists (select from ${BARRIERS} where barrier is null) or (select until_ms < meridian.now_ms() from meridian.migration)`,
+      // A rollback waits behind it.
+      Math.min(this.pauseMs / 10, ANSWER_MS_MAX / 2),
+    )
+    const look = async (db: Database, member: Member): Promise<Record<string, string | null> | undefined> => {
+      const [, barriers, state] = await Promise.all([
+        db.query(wait),
+        value<Record<string, string | null>>(db, `select jsonb_object_agg(source, barrier) from ${BARRIERS}`),
+        observe(db),
+      ])
+      member.state = state
+      return barriers
+    }
     for (; ; await this.clock.sleep(5, signal)) {
-      const seen = await this.each((db) => value<Record<string, string | null>>(db, sql), signal)
+      const seen = await this.each(look, signal)
       const own = new Map<string, unknown>(this.members.map(({ node }, at) => [node, seen[at]?.['']]))
       const [why] = this.members.flatMap(({ node, state }, at) =>
         own.get(node)
@@ -183,10 +217,9 @@ export class Databases implements Disposable {
             )
           : `${node} has not stopped its writes`,
       )
-      if (why === undefined) break
+      if (why === undefined) return
       waitsFor(why)
     }
-    await this.each(async (db, member) => (member.state = await observe(db)), signal)
   }
 
   [Symbol.dispose](): void {
@@ -220,6 +253,17 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
       )
     })
   return { node: state.node, address, control: new Wire(db), state }
+}
+
+/** The shortest of some. */
+async function roundTripMs(wire: Wire, clock: Clock): Promise<number> {
+  let least = Infinity
+  for (let pings = 0; pings < PINGS && least > NEAR_MS; pings++) {
+    const begunMs = clock.nowMs()
+    await wire.run('')
+    least = Math.min(least, clock.nowMs() - begunMs)
+  }
+  return least
 }
 
 interface Found {

@@ -8,6 +8,7 @@ import { differing, tableDigests } from '../../apply/target/drift.ts'
 import type { Before } from '../enter.ts'
 import { LOGIN_LOCKS } from '../record.ts'
 import type { Decision } from '../settle.ts'
+import { Backfill } from './backfill.ts'
 import { Databases, inAll } from './databases.ts'
 import type { DatabasesOptions } from './databases.ts'
 import { decideKinds } from './kinds.ts'
@@ -17,6 +18,8 @@ import type { CommitStep, Ended } from './transaction.ts'
 
 export interface MigrationLoginOptions extends DatabasesOptions {
   readonly wishes: Wishes
+  /** Rows of tenant and global tables change at their owners, without a pause: see {@link Backfill}. */
+  readonly rows?: boolean | undefined
   /**
    * Called before the first change. If it fails, that change fails too.
    *
@@ -34,6 +37,8 @@ export interface Names {
   readonly tenant: ReadonlySet<string>
   /** Tables that may differ by region. */
   readonly regional: ReadonlySet<string>
+  /** Names that only tenant and global tables have, and their partitions. */
+  readonly streamed: ReadonlySet<string>
 }
 
 /** Unless every database has every tenant (`$1`), a stable function in SQL may read rows that only some have. */
@@ -42,7 +47,10 @@ select 'harmless' as kind, proname::text as name from pg_proc group by proname
   having bool_and(oid < 16384 or provolatile = 'i' or provolatile = 's' and ($1 or probin is not null)) and proname !~ '^(nextval|setval|lo_.*|lowrite)$'
 union select case when relkind = 'v' or tenant_column <> '' then 'tenant' when relation is null then 'regional' else 'other' end, relname
   from pg_class c left join meridian.listed_table on relation = coalesce(pg_partition_root(c.oid), c.oid)
-  where c.oid > 16383 and relkind in ('r', 'p', 'v', 'm', 'f') and relnamespace <> 'meridian'::regnamespace`
+  where c.oid > 16383 and relkind in ('r', 'p', 'v', 'm', 'f') and relnamespace <> 'meridian'::regnamespace
+union select 'streamed', relname from pg_class c left join meridian.listed_table on relation = coalesce(pg_partition_root(c.oid), c.oid)
+  where c.oid > 16383 and relkind in ('r', 'p', 'v', 'm', 'f') and relnamespace <> 'meridian'::regnamespace
+  group by relname having bool_and(tenant_column is not null)`
 
 async function readNames(db: Database, isWhole: boolean): Promise<Names> {
   const found = await rows<{ kind: string; name: string }>(db, NAMES, [isWhole])
@@ -52,6 +60,7 @@ async function readNames(db: Database, isWhole: boolean): Promise<Names> {
     harmless: named('harmless'),
     tenant: named('tenant'),
     regional: named('regional'),
+    streamed: named('streamed'),
   }
 }
 
@@ -60,7 +69,10 @@ export class MigrationLogin implements Disposable {
   readonly databases: Databases
   /** Each transaction that has paused the writes. */
   readonly pauses: Ended[] = []
+  /** Only with `rows`. */
+  readonly backfill: Backfill | undefined
   readonly #options: MigrationLoginOptions
+  #held: Promise<void> | undefined
   #names: Promise<Names> | undefined
   #begun: Promise<void> | undefined
   #turn: Promise<void> = Promise.resolve()
@@ -68,10 +80,14 @@ export class MigrationLogin implements Disposable {
   private constructor(databases: Databases, options: MigrationLoginOptions) {
     this.databases = databases
     this.#options = options
+    this.backfill = options.rows ? new Backfill(databases) : undefined
   }
 
   static async open(options: MigrationLoginOptions): Promise<MigrationLogin> {
-    return new MigrationLogin(await Databases.open(options), options)
+    using unused = new DisposableStack()
+    const login = new MigrationLogin(unused.use(await Databases.open(options)), options)
+    unused.move()
+    return login
   }
 
   /** The last for each table. */
@@ -110,6 +126,12 @@ export class MigrationLogin implements Disposable {
       this.#names = undefined
       resolve()
     }
+  }
+
+  /** Waits until no session pauses the writes. From the first call on, the owners stay as they were read. */
+  async holdOwners(): Promise<void> {
+    await (this.#held ??= this.takeTurn().then((end) => end()))
+    await this.#turn
   }
 
   onStep(step: CommitStep): Promise<void> {

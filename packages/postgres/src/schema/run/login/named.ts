@@ -2,6 +2,7 @@ import { quoteText } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { OF_APPLICATION, OWN_SEQUENCES } from '../enter.ts'
 import type { Classified } from './classify.ts'
+import { ALL_NOTES } from './noted.ts'
 
 /** What a statement may read or write, as far as names tell. */
 export interface Named {
@@ -13,13 +14,21 @@ export interface Named {
     readonly isEverywhere: boolean
     readonly isTemporary: boolean
     readonly columns: readonly string[]
+    /** The fence has noted a write of this transaction. */
+    readonly hasNotes: boolean
+    /** Its own file, and those of its partitions, by OID. */
+    readonly files: Readonly<Record<string, number>>
   })[]
+  /** Its code may run DDL, or switch triggers off. */
+  readonly mayDefine: boolean
   /** With their next values. */
   readonly sequences: readonly (readonly [string, string])[]
 }
 
 /** In code, the name of a table follows one of these words. */
 const TABLE_IN_CODE = String.raw`(?:into|update|from|join|using|alter\s+table)\s+(?:only\s+)?(?:"?\w+"?\.)?"?(\w+)`
+
+const DDL_IN_CODE = String.raw`\m(create|alter|truncate|execute|constraints|session_replication_role)\M`
 
 /** A partition stands for its root, and a view for its tables. It also looks into functions and triggers, one level deep. */
 export function namedSql({ tables, functions, code, draws }: Classified): string {
@@ -50,7 +59,11 @@ select json_build_object(
   'tables', array(select json_build_object('oid', oid::text, 'name', relname,
       'schema', case relpersistence when 't' then 'pg_temp' else nspname end,
       'column', tenant_column, 'isEverywhere', relation is not null and (tenant_column <> '') is not true, 'isTemporary', relpersistence = 't',
+      'hasNotes', exists (select from ${ALL_NOTES} and root = tables.oid),
+      'files', (select json_object_agg(p.oid, relfilenode::int8) from pg_class p
+                where p.oid = tables.oid or relispartition and pg_partition_root(p.oid) = tables.oid),
       'columns', array(select attname from pg_attribute where attrelid = tables.oid and attnum > 0 and not attisdropped order by 1)) from tables),
+  'mayDefine', exists (select from code where text ~* ${quoteText(DDL_IN_CODE)}),
   'sequences', array(select json_build_array(seqrelid::regclass, position::text) from (
     select seqrelid, seqmin, seqmax, meridian.next_of(seqrelid) as position from ${OWN_SEQUENCES}
     where ${draws} and (${drawsAny} or seqrelid in (select sequence from drawn where relation in (select oid from tables)))

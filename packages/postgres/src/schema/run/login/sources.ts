@@ -7,7 +7,9 @@ import { lockedSql } from '../settle.ts'
 import type { Classified } from './classify.ts'
 import type { Databases } from './databases.ts'
 import { areAllEqual, partsOf } from './equalize.ts'
+import type { Comparing } from './equalize.ts'
 import type { Named } from './named.ts'
+import { formerSql, hashesSql } from './noted.ts'
 import { digestOf } from './written.ts'
 import type { Written } from './written.ts'
 
@@ -37,21 +39,29 @@ export const USED: string = aside(`select coalesce(json_agg(json_build_object(
 
 export const SPLIT = 'Not every database holds every tenant'
 
+/** A local table with more rows counts as different, unless the tool reads it. */
+const LOCAL_ROWS_MAX = 10_000
+
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
 /** The tool would take them for all rows, and could send them to a region that must not have them. */
 export const unseen = (name: string): MeridianError =>
   refusal(
     `the regions have different rows in ${name}. ${SPLIT}, so the tool would see only the rows of one. ` +
-      'Change them with SQL that returns no rows, such as one UPDATE, or tenant by tenant through the proxy',
+      'Give the backfill a migration of its own, and run it with --rows. Or change them with SQL that returns no rows, such as one UPDATE, or tenant by tenant through the proxy',
   )
 
-/** Where the values of a transaction may come from: the tables that it names, as they were before their first change. */
+/**
+ * Where the values of a transaction may come from: the tables that it names, as they were before their first change.
+ * Streams keep copies equal, so a copied table is read in full only if the notes of the fence may miss a change.
+ */
 export class Sources {
   readonly #databases: Databases
   readonly #askAll: <T>(sql: string) => Promise<T[]>
   /** By the lead's OID. */
   readonly #noted = new Map<string, { readonly name: string; readonly likeness: Promise<Likeness> }>()
+  /** Those that were read in full. */
+  readonly #compared = new Set<string>()
   #split: string | undefined
 
   /** @param askAll asks in the transaction of each database */
@@ -73,6 +83,7 @@ export class Sources {
    */
   async note(statement: Classified, tables: readonly NamedTable[], before: Before): Promise<boolean> {
     const { isWhole, isLeadWhole } = this.#databases
+    const { fills, isBlind, retypes } = statement
     // What a function returns is compared instead.
     const isSeen = statement.isSeen && (isWhole || statement.tables.length > 0)
     let split: string | undefined
@@ -83,8 +94,17 @@ export class Sources {
       const isStreamed = table.column !== null && (isWhole || table.column === '')
       if (isSeen && this.#split !== undefined && !(isOld && isStreamed) && (await this.#compare(table)) !== 'equal')
         throw unseen(table.isTemporary ? table.name : name)
-      if (!isOld || table.isTemporary || (!statement.fills && isStreamed)) continue
-      const likeness = this.#noted.get(table.oid)?.likeness ?? this.#compare(table)
+      if (!isOld || table.isTemporary) continue
+      const isRewritten = Object.entries(table.files).some(([oid, file]) => (before.tables[oid]?.[0] ?? file) !== file)
+      const isUnnoted = table.column === null || isBlind || (fills && isRewritten) || (retypes && table.hasNotes)
+      if (!isUnnoted && (isStreamed || !(fills || statement.isSeen))) continue
+      let likeness = this.#noted.get(table.oid)?.likeness
+      if (isUnnoted && !this.#compared.has(table.oid)) {
+        this.#compared.add(table.oid)
+        const rows = table.hasNotes && !isRewritten ? 'former' : 'all'
+        likeness = this.#compare(table, table.column === null && !table.isEverywhere && !isSeen ? 'few' : rows)
+      }
+      likeness ??= this.#lookForSplit(table)
       this.#noted.set(table.oid, { name, likeness })
       likeness.catch(() => {})
       if (isWhole && !isSeen) continue
@@ -111,17 +131,12 @@ export class Sources {
     return used.filter((_, at) => found[at] !== 'equal')
   }
 
-  /**
-   * @param used what {@link USED} has found, if not every database holds every tenant
-   * @returns why one database's rows of a table must not replace those of the others
-   */
-  async doubts(before: Before, used: readonly Used[]): Promise<(table: Written) => string | undefined> {
+  /** @param used what {@link USED} has found, if not every database holds every tenant */
+  async doubts(before: Before, used: readonly Used[]): Promise<Pick<Comparing, 'doubtAbout' | 'wasEqual'>> {
     const different = new Map<string, string>()
     for (const [oid, { name, likeness }] of this.#noted) if ((await likeness) === 'different') different.set(oid, name)
     const partial = await this.unequal(used)
-    return (table) => {
-      if (!this.#noted.has(table.oid) && before.tables[table.oid] !== undefined)
-        return `Only a function or a foreign key has written it. Begin the transaction with: LOCK TABLE ${formatTable(table)}`
+    const doubtAbout = (table: Written): string | undefined => {
       if (different.has(table.oid)) return 'They differed before. See: meridian postgres verify'
       if (isHistory(table)) return undefined
       const [other] = different.values()
@@ -135,17 +150,42 @@ export class Sources {
             'transaction of its own that reads no tenant table, or tenant by tenant through the proxy'
         : `${SPLIT}, and they may come from ${source}, whose rows must stay in their regions. Use that table in a transaction of its own`
     }
+    const wasEqual = ({ oid }: Written): boolean =>
+      (oid !== '' && before.tables[oid] === undefined) || this.#compared.has(oid)
+    return { doubtAbout, wasEqual }
   }
 
-  async #compare(table: NamedTable): Promise<Likeness> {
+  /** It reads no more than one row of each database, if an index begins with the tenant. */
+  async #lookForSplit(table: NamedTable): Promise<Likeness> {
+    if (columnOf(table) === null) return this.#compare(table)
     const { members } = this.#databases
-    // The transaction may have renamed the tenant column.
-    const parts = partsOf(this.#databases, table.columns.find((name) => name === table.column) ?? null)
-    const digests = parts.map(({ condition }) => digestOf(table.columns, condition))
-    // The savepoint takes our lock back, which would count as a read.
-    const found = await this.#askAll<string[]>(`savepoint meridian_digest;
-      ${aside(`select to_json(array[${digests.join()}]) from ${quoteTable(table)}`)};
-      rollback to meridian_digest; release meridian_digest`)
+    const partial = partsOf(this.#databases, columnOf(table)).filter(({ holders }) => holders.length < members.length)
+    const tests = partial.map(({ condition }) => `exists (select from ${quoteTable(table)} where ${condition})`)
+    const found = await this.#askAside<boolean>(`select to_json(${['false', ...tests].join(' or ')})`)
+    return found.includes(true) ? 'split' : 'equal'
+  }
+
+  /** The savepoint takes our lock back, which would count as a read. */
+  #askAside<T>(sql: string): Promise<T[]> {
+    return this.#askAll<T>(
+      `savepoint meridian_digest; ${aside(sql)}; rollback to meridian_digest; release meridian_digest`,
+    )
+  }
+
+  /** @param rows `former` are those from before the transaction */
+  async #compare(table: NamedTable, rows: 'all' | 'former' | 'few' = 'all'): Promise<Likeness> {
+    const { members, keyType } = this.#databases
+    const parts = partsOf(this.#databases, columnOf(table))
+    const digests = parts.map(({ condition }) =>
+      rows === 'former' ? hashesSql(condition) : digestOf(table.columns, condition),
+    )
+    const from = {
+      all: quoteTable(table),
+      former: formerSql(table, columnOf(table), keyType),
+      few: `(select * from ${quoteTable(table)} limit ${LOCAL_ROWS_MAX + 1}) few`,
+    }[rows]
+    const found = await this.#askAside<string[]>(`select to_json(array[${digests.join()}]) from ${from}`)
+    if (rows === 'few' && found.some(([digest = '']) => Number.parseInt(digest) > LOCAL_ROWS_MAX)) return 'different'
     if (areAllEqual(found)) return 'equal'
     const agree = parts.every(({ holders }, at) =>
       areAllEqual(holders.map((each) => found[members.indexOf(each)]?.[at])),
@@ -153,3 +193,6 @@ export class Sources {
     return agree ? 'split' : 'different'
   }
 }
+
+/** Null also if the transaction has renamed the tenant column. */
+const columnOf = ({ columns, column }: NamedTable): string | null => columns.find((name) => name === column) ?? null

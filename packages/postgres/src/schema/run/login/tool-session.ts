@@ -1,4 +1,4 @@
-import { codeOf, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
+import { codeOf, counted, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { RangeVar } from 'libpg-query'
 import { quoteText } from '../../../db/quoting.ts'
 import { all, as } from '../../apply/statement.ts'
@@ -7,6 +7,7 @@ import type { TransactionJournal } from '../journal.ts'
 import { errorIn, wireMessage, queryOf } from '../wire.ts'
 import type { Wire } from '../wire.ts'
 import { withoutValues } from './answers.ts'
+import type { Backfill } from './backfill.ts'
 import { buildIndex, runEverywhere } from './build-index.ts'
 import type { Classified, Parsed } from './classify.ts'
 import type { MigrationLogin, Names } from './login.ts'
@@ -36,6 +37,10 @@ const ENDS_TRANSACTION = '2D000'
 const COMMITS_ITSELF =
   'a procedure or DO block cannot commit or roll back in a migration, because all databases commit together. Nothing of it is kept. ' +
   'Use a function, or one call for each batch. For pg_partman, run: SELECT partman.run_maintenance()'
+const IS_USUAL = `select pg_catalog.to_json(pg_catalog.current_setting('transaction_isolation') = 'read committed'
+  and pg_catalog.current_setting('transaction_read_only') = 'off')`
+const NOT_USUAL =
+  'with --rows, a transaction that changes rows must be READ COMMITTED and READ WRITE, or it would not see its own changes'
 const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
   INVALID_ARGUMENT: NOT_SUPPORTED,
   OUTCOME_UNKNOWN: '08007',
@@ -71,6 +76,8 @@ export class ToolSession {
   #isImplicit = false
   /** A statement that allows no transaction runs in all databases. */
   #isAlone = false
+  /** With `--rows`: the count of kept statements at the start of the transaction, under `''`, and at each savepoint. */
+  readonly #keptAt = new Map<string, number>()
 
   private constructor(login: MigrationLogin, lead: Wire, pid: number) {
     this.#login = login
@@ -188,6 +195,9 @@ export class ToolSession {
   async #run(statement: Classified, encode: Encode, names: Names): Promise<Buffer[]> {
     const { way, sql, node } = statement
     const lead = this.#lead
+    const { backfill } = this.#login
+    const unheard = backfill && this.#followRollbacks(backfill, statement)
+    if (unheard !== undefined) return this.refuse(unheard)
     if (way === 'commit' || way === 'rollback') {
       if (this.#transaction !== undefined) return this.#end(way === 'commit')
       this.#reset()
@@ -208,6 +218,9 @@ export class ToolSession {
       return this.status === 'I' ? this.#runAlone(statement, encode) : lead.send(encode(sql))
     if (way === 'setting') for (const [name] of sql.matchAll(/\b[a-z_]\w*(\.\w+)+/gi)) this.#custom.add(name)
 
+    const filled = backfill && (await this.#runAsRows(backfill, statement, encode, names))
+    if (filled !== undefined) return filled
+
     const wasIdle = this.status === 'I'
     const transaction =
       this.#transaction ?? ((await this.#needsPause(statement, names)) ? await this.#pause() : undefined)
@@ -225,6 +238,50 @@ export class ToolSession {
     const hindrances = question === undefined ? null : await lead.ask<Hindrances | null>(question)
     if (hindrances !== null && makeWaySql(hindrances) !== '') await transaction.run(makeWaySql(hindrances))
     return transaction.answer(encode(text), statement)
+  }
+
+  /** With `--rows`, a rollback takes no row back. @returns an error if the tool would go on as if it had */
+  #followRollbacks({ kept }: Backfill, { node, way }: Classified): MeridianError | undefined {
+    const { kind, savepoint_name: name = '' } = as(node, 'TransactionStmt') ?? {}
+    if (this.status === 'I' || !this.#keptAt.has('')) this.#keptAt.set('', kept)
+    if (kind === 'TRANS_STMT_SAVEPOINT') this.#keptAt.set(name, kept)
+    const count = kept - (this.#keptAt.get(name) ?? kept)
+    if (count === 0) return undefined
+    const text = `with --rows, each statement commits by itself, so a rollback leaves the rows of ${counted(count, 'statement')} as they are now`
+    if (way === 'rollback' || (way === 'commit' && this.status === 'E')) this.#login.databases.note(text)
+    return kind === 'TRANS_STMT_ROLLBACK_TO' ? new MeridianError('INVALID_ARGUMENT', text) : undefined
+  }
+
+  /** With `--rows`. @returns undefined if the statement goes the usual way */
+  async #runAsRows(
+    backfill: Backfill,
+    statement: Classified,
+    encode: Encode,
+    names: Names,
+  ): Promise<Buffer[] | undefined> {
+    const { way, node, sql, tables, targets, isSeen, fills, code } = statement
+    const isPlain = ['InsertStmt', 'UpdateStmt', 'DeleteStmt'].some((kind) => kind in node) && targets.length === 1
+    const writes = isPlain && targets.every((name) => names.streamed.has(name))
+    const reads = way === 'read' && isSeen && all(node, 'LockingClause').length === 0
+    if (this.#transaction !== undefined || !(writes || reads) || tables.some((name) => names.regional.has(name))) {
+      if (!backfill.hasSeenRestricted || !fills || (code === '' && !tables.some((name) => names.tenant.has(name))))
+        return undefined
+      const text =
+        'with --rows, the tool has read restricted tenants, and this statement would go to all regions. ' +
+        'Use a plain UPDATE, INSERT or DELETE in a transaction without DDL, or run the command again for the later migrations'
+      return this.refuse(new MeridianError('INVALID_ARGUMENT', text))
+    }
+    if (reads) {
+      await backfill.beforeRead(tables.some((name) => names.tenant.has(name)))
+      if (this.status !== 'I' && /advisory_xact/i.test(sql)) this.#prefix.push({ bytes: encode(sql), statement })
+      return this.#lead.send(encode(sql))
+    }
+    const [isUsual, settings] = await Promise.all([this.#lead.ask<boolean>(IS_USUAL), this.#settings()])
+    if (!isUsual) return this.refuse(new MeridianError('INVALID_ARGUMENT', NOT_USUAL))
+    await this.#login.holdOwners()
+    const answer = await backfill.write(statement, encode(sql), settings)
+    if (errorIn(answer) !== undefined && this.status === 'T') await this.#lead.send(queryOf('refused'))
+    return answer
   }
 
   /** A read in the lead is right if streams keep its tables equal. In a transaction, it must also be current. */
@@ -315,6 +372,7 @@ export class ToolSession {
   #reset(): void {
     this.#transaction = undefined
     this.#prefix = []
+    this.#keptAt.clear()
     this.#isImplicit = false
   }
 }

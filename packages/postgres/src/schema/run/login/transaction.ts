@@ -1,9 +1,9 @@
 import { formatMs, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { Database } from '../../../db/connection.ts'
 import { formatTable, quoteTable } from '../../../db/quoting.ts'
-import { readFenceRows } from '../../../stored/fence/fence.ts'
 import { newId } from '../../../stored/names.ts'
 import { differing, tableDigests } from '../../apply/target/drift.ts'
+import type { TableDigests } from '../../apply/target/drift.ts'
 import { aside, ENTER } from '../enter.ts'
 import type { Before } from '../enter.ts'
 import { finishSql, settingsSql } from '../journal.ts'
@@ -16,15 +16,18 @@ import { errorIn, queryOf } from '../wire.ts'
 import type { Wire } from '../wire.ts'
 import { haveSameRows, withGreatestCount } from './answers.ts'
 import type { Classified } from './classify.ts'
-import { inAll } from './databases.ts'
+import { inAll, waitSql } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
 import { assertOwnIds, readDrawn } from './drawn-ids.ts'
 import { areAllEqual, equalize } from './equalize.ts'
+import type { Compared, Comparing } from './equalize.ts'
 import { namedSql } from './named.ts'
 import type { Named } from './named.ts'
+import { FORGET_NOTES, noteSql } from './noted.ts'
+import type { Noting } from './noted.ts'
 import { Sources, SPLIT, unseen, USED } from './sources.ts'
 import type { Used } from './sources.ts'
-import { digestSql, readWritten } from './written.ts'
+import { readWritten } from './written.ts'
 import type { Written } from './written.ts'
 
 /** Of the statements and the copied rows of one transaction. */
@@ -62,6 +65,8 @@ export interface Ended {
   readonly decisions: readonly Decision[]
   /** The databases that have missed the commit. Their agents repeat it. */
   readonly late: readonly string[]
+  /** Set if the limit of the pause has ended it: what happened, and what to do. */
+  readonly expiry?: string
 }
 
 type Decide = (db: Database, before: Before) => Promise<Decision[]>
@@ -88,11 +93,15 @@ export class Transaction {
   readonly #checks: Promise<unknown>[] = []
   readonly #sources: Sources
   /** For each kind of statement so far: whether it names a split table. */
-  readonly #prepared = new Map<string, boolean>()
+  readonly #prepared = new Map<string, { readonly isSplit: boolean; readonly mayDefine: boolean }>()
   readonly #lent = new Set<string>()
   #before: Promise<Before>[] = []
   #bytes = 0
-  #waitsFor: string | undefined
+  #waitsFor: string | undefined = 'not every owner has stopped its writes and sent its last rows'
+  #expiry: string | undefined
+  /** Undefined if it must be set before the next write. */
+  #noting: Noting | undefined
+  #hasNoted = false
   #phase: keyof typeof NEXT_PHASE = 'pausing'
   #ended: Promise<void> | undefined
 
@@ -113,8 +122,10 @@ export class Transaction {
       () => this.#expire(),
       () => {},
     )
-    await databases.each((db) => openRecord(db, this.#id, pauseMs), signal)
-    await databases.awaitBarriers(signal, (why) => (this.#waitsFor = why))
+    await Promise.all([
+      databases.each((db) => openRecord(db, this.#id, pauseMs), signal),
+      databases.awaitBarriers(signal, (why) => (this.#waitsFor = why)),
+    ])
     this.#waitsFor = undefined
     for (const member of members.slice(1)) void this.#check(member, this.#wireOf(member).run(settingsSql(settings)))
     this.#before = members.map((member) => this.#check(member, this.#wireOf(member).ask<Before>(ENTER)))
@@ -133,7 +144,7 @@ export class Transaction {
     const { answer, others } = await this.#send(bytes, statement.sql)
     if (databases.isWhole || errorIn(answer) !== undefined) return answer
     const calls = statement.isSeen && statement.functions.length > 0
-    if (!calls && !this.#prepared.get(keyOf(statement))) return answer
+    if (!calls && !this.#prepared.get(keyOf(statement))?.isSplit) return answer
     const theirs = await Promise.all(others)
     if (calls && !haveSameRows([answer, ...theirs])) {
       const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
@@ -166,25 +177,42 @@ export class Transaction {
     if (error !== undefined) throw error
   }
 
-  /** Names may now mean other tables, or a rollback to a savepoint has taken the lead's ids back. */
+  /** Names may now mean other tables, triggers may be new or deferred, or a rollback to a savepoint has taken the lead's ids back. */
   forget(isRolledBack: boolean): void {
     this.#prepared.clear()
+    this.#noting = undefined
     if (isRolledBack) this.#lent.clear()
   }
 
-  /** Before a statement that reads or writes rows: notes whether its tables are equal, and lends their sequences. */
+  /** Before a statement that reads or writes rows: finds out whether its tables are equal, lends their sequences, and has its rows noted. */
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
-    const { tables, functions, code, isSeen, fills } = statement
-    if (!(isSeen || fills) || tables.length + functions.length + code.length === 0) return
+    const { tables, functions, code, isSeen, fills, retypes } = statement
+    if (!(isSeen || fills || (retypes && this.#hasNoted)) || tables.length + functions.length + code.length === 0)
+      return
     const key = keyOf(statement)
-    if (this.#prepared.has(key) && !(isSeen && this.#sources.split !== undefined)) return
-    const named = await lead.ask<Named>(aside(namedSql(statement)))
-    const before = (await this.#before[0]) ?? assertNever()
-    this.#prepared.set(key, databases.members.length > 1 && (await this.#sources.note(statement, named.tables, before)))
-    const due = named.sequences.filter(([name]) => !this.#lent.has(name))
-    for (const [name] of due) this.#lent.add(name)
-    if (due.length > 0) await this.run(lendSql(due))
+    let prepared = this.#prepared.get(key)
+    const sql = []
+    if (prepared === undefined || (isSeen && this.#sources.split !== undefined)) {
+      const { mayDefine, ...named } = await lead.ask<Named>(aside(namedSql(statement)))
+      const before = (await this.#before[0]) ?? assertNever()
+      const judged = { ...statement, isBlind: statement.isBlind || (fills && mayDefine) }
+      const isSplit = databases.members.length > 1 && (await this.#sources.note(judged, named.tables, before))
+      this.#prepared.set(key, (prepared = { isSplit, mayDefine }))
+      const due = named.sequences.filter(([name]) => !this.#lent.has(name))
+      for (const [name] of due) this.#lent.add(name)
+      if (due.length > 0) sql.push(lendSql(due))
+    }
+    const isUnnoted = prepared.mayDefine || statement.writesAll || databases.members.length === 1
+    const noting = isUnnoted ? 'off' : databases.isWhole ? 'rows' : 'tenants'
+    if (fills && noting !== this.#noting) {
+      sql.push(noteSql(noting))
+      this.#noting = noting
+      this.#hasNoted ||= noting !== 'off'
+    }
+    if (sql.length > 0) await this.run(sql.join(';'))
+    // The statement may bring new triggers.
+    if (prepared.mayDefine) this.#noting = undefined
   }
 
   /**
@@ -219,7 +247,7 @@ export class Transaction {
     if (phase !== 'committing') await this.#options.onStep(phase)
   }
 
-  async #settle(decide: Decide): Promise<{ decisions: Decision[]; compared: [Written, string[]][] }> {
+  async #settle(decide: Decide): Promise<{ decisions: Decision[]; compared: Compared[] }> {
     const { databases } = this.#options
     const { members } = databases
     const violation = errorIn(await this.send(queryOf('set constraints all immediate'), 'COMMIT'))
@@ -236,20 +264,23 @@ export class Transaction {
       return { decisions: decided, settled: await settle(db, beforeOf(lead), decided, lead.offset) }
     }).then(([done]) => done ?? assertNever())
     const found = await this.#inEach(members, async (db, member) => {
-      if (member !== lead) await settleLike(db, beforeOf(member), decisions, member.offset, settled)
-      const written = await readWritten(db, beforeOf(member))
+      const read = (): Promise<[Written[], TableDigests]> =>
+        Promise.all([readWritten(db, beforeOf(member)), tableDigests(db)])
+      const [written, tables] = await (member === lead
+        ? read()
+        : settleLike(db, beforeOf(member), decisions, member.offset, settled, read))
       assertOwnIds(drawn[members.indexOf(member)] ?? [], written)
-      return { written, tables: await tableDigests(db) }
+      return { written, tables }
     })
     return { decisions, compared: await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used)) }
   }
 
-  async #prepare(decisions: readonly Decision[], compared: readonly [Written, string[]][]): Promise<void> {
+  async #prepare(decisions: readonly Decision[], compared: readonly Compared[]): Promise<void> {
     const { databases, settings } = this.#options
     const { members, defaults } = databases
     await databases.each(async (db, member) => {
       const digests = compared.map(
-        ([table, all]) => [formatTable(table), digestSql(table), all[members.indexOf(member)] ?? ''] as const,
+        ({ table, sql, digests: all }) => [formatTable(table), sql, all[members.indexOf(member)] ?? ''] as const,
       )
       const patches = this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : []))
       const [steps, { hasWritten }, { offset }] = [this.#steps, this, member]
@@ -270,9 +301,9 @@ export class Transaction {
   }
 
   async #compare(
-    found: readonly { written: readonly Written[]; tables: Awaited<ReturnType<typeof tableDigests>> }[],
-    doubtAbout: (table: Written) => string | undefined,
-  ): Promise<[Written, string[]][]> {
+    found: readonly { written: readonly Written[]; tables: TableDigests }[],
+    doubts: Pick<Comparing, 'doubtAbout' | 'wasEqual'>,
+  ): Promise<Compared[]> {
     const { databases } = this.#options
     const [first, ...others] = found
     for (const [at, { tables }] of others.entries()) {
@@ -287,15 +318,18 @@ export class Transaction {
       this.#patches.push({ sql, holders })
     }
     const bytesLeft = (): number => JOURNAL_BYTES_MAX - this.#bytes
-    const comparing = { databases, inEach: this.#inEach, doubtAbout, bytesLeft, onPatch }
-    const compared: [Written, string[]][] = []
+    const comparing = { databases, inEach: this.#inEach, ...doubts, bytesLeft, onPatch }
+    const compared: Compared[] = []
     // A table that only a follower has written has the OID of none of the lead's.
     const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
       const views = [table, ...same]
-      if (views.some(({ hasRows }) => hasRows) || !areAllEqual(views.map(({ fallbacks }) => fallbacks)))
-        compared.push([table, await equalize(comparing, table)])
+      const hasSameFallbacks = areAllEqual(views.map(({ fallbacks }) => fallbacks))
+      if (hasSameFallbacks && views.every(({ hasRows, notes }) => !hasRows || notes === 0)) continue
+      const notes = hasSameFallbacks && views.every((each) => each.notes !== null) ? table.notes : null
+      const isRewritten = views.some((each) => each.isRewritten)
+      compared.push(await equalize(comparing, { ...table, notes, isRewritten }))
     }
     return compared
   }
@@ -339,6 +373,7 @@ export class Transaction {
         ? `the transaction takes longer than the ${limit} for which writes may be paused. It may wait for a lock. Split it, or allow more with --pause`
         : `after a pause of ${limit}, ${this.#waitsFor}`,
     )
+    this.#expiry = error.message
     this.#limit.abort(error)
     for (const member of databases.members)
       if (!this.isCommitting || this.#connectionOf(member).isBusy) this.#connectionOf(member).cut(error)
@@ -350,20 +385,24 @@ export class Transaction {
     const { members, clock } = databases
     this.#timer.abort()
     this.#limit.abort(new MeridianError('UNAVAILABLE', 'the transaction was rolled back'))
-    const endMs = clock.nowMs() + REOPEN_MS_MAX
+    const reopened = waitSql(
+      `not exists (select from meridian.shard where id is not null and state <> 'open')`,
+      REOPEN_MS_MAX,
+    )
     const release = async (member: Member): Promise<void> => {
       const wire = this.#connectionOf(member)
       if (wire !== lead && wire.isBusy) wire.cut(new Error('the transaction was rolled back'))
       if (wire.status !== 'I') await wire.run('rollback').catch(() => {})
       if (wire !== lead)
         wire.run('discard temp; reset all; reset role; select from pg_advisory_unlock_all()').catch(() => {})
-      await member.control.use(async (db) => {
-        if (ended.outcome === 'rolled back') await undoRecord(db, this.#id)
-        await leaveRecord(db)
-        if (ended.late.includes(member.node)) return
-        while (clock.nowMs() < endMs && !(await readFenceRows(db)).every(({ isOpen }) => isOpen))
-          await db.query('select pg_sleep(0.005)')
-      })
+      await member.control.use((db) =>
+        Promise.all([
+          ended.outcome === 'rolled back' && undoRecord(db, this.#id),
+          leaveRecord(db),
+          !ended.late.includes(member.node) && db.query(reopened),
+        ]),
+      )
+      if (this.#hasNoted) member.control.run(FORGET_NOTES).catch(() => {})
     }
     // The agent of a database that does not answer does the same.
     const patience = new AbortController()
@@ -372,12 +411,13 @@ export class Transaction {
       clock.sleep(REOPEN_MS_MAX, patience.signal).catch(() => {}),
     ])
     patience.abort()
-    onEnd({ ...ended, pauseMs: Math.round(clock.nowMs() - this.#begunMs) })
+    const expiry = ended.outcome === 'committed' ? undefined : this.#expiry
+    onEnd({ ...ended, ...(expiry !== undefined && { expiry }), pauseMs: Math.round(clock.nowMs() - this.#begunMs) })
   }
 }
 
-const keyOf = ({ tables, targets, functions, code, isSeen, fills, draws }: Classified): string =>
-  JSON.stringify([tables, targets, functions, code, isSeen, fills, draws])
+const keyOf = ({ tables, targets, functions, code, isSeen, fills, draws, isBlind }: Classified): string =>
+  JSON.stringify([tables, targets, functions, code, isSeen, fills, draws, isBlind])
 
 function assertNever(): never {
   throw new Error('assertion: a database has no part in the transaction')

@@ -1,0 +1,183 @@
+import { EVERY_KEY, formatMs, MeridianError } from '@meridian/topology'
+import type { KeyRange, NodeId } from '@meridian/topology'
+import { minus, union } from '../../../db/key-sets.ts'
+import { rangesCondition } from '../../../db/keys.ts'
+import { quoteText } from '../../../db/quoting.ts'
+import { all } from '../../apply/statement.ts'
+import { aside, PASS_FENCE } from '../enter.ts'
+import { settingsSql } from '../journal.ts'
+import type { TransactionJournal } from '../journal.ts'
+import { errorIn, queryOf } from '../wire.ts'
+import type { Wire } from '../wire.ts'
+import { countOf, withSumOfCounts } from './answers.ts'
+import type { Classified } from './classify.ts'
+import { heldBy, waitSql } from './databases.ts'
+import type { Databases, Member } from './databases.ts'
+import { ALL_NOTES, noteSql } from './noted.ts'
+
+/** A database whose streams are further behind answers nothing, ms. */
+const AGE_MS_MAX = 2_000
+
+const BY_KEY = 'Read the rows first, and change them one by one by their keys'
+
+const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', `with --rows, ${message}`)
+
+const ownedBy = ({ state }: Member): KeyRange[] => union(state.copies.filter((copy) => copy.state === 'leading'))
+const lackedBy = ({ state }: Member): KeyRange[] => minus([EVERY_KEY], heldBy(state))
+
+/** What a trial has found out about one database. */
+interface Reach {
+  /** It owns a row that the statement writes. */
+  readonly owns: boolean
+  /** It may not have a row that the statement writes. */
+  readonly lacks: boolean
+}
+
+/**
+ * With `--rows`, a statement that changes rows of tenant or global tables runs at their owners, as a write of the
+ * application does: behind the fence, without a pause, and in a transaction of its own. Streams carry the result.
+ */
+export class Backfill {
+  /** How many statements have changed rows. Nothing takes them back. */
+  kept = 0
+  /** The tool has got rows that not every database may have. Its statements may hold their values since. */
+  hasSeenRestricted = false
+  readonly #databases: Databases
+  readonly #wires = new Map<Member, Wire>()
+  /** Of each database, the number of the mark that follows our last write there. */
+  readonly #marks = new Map<NodeId, number>()
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** @throws MeridianError INVALID_ARGUMENT unless the lead has every tenant */
+  constructor(databases: Databases) {
+    this.#databases = databases
+    if (!databases.isLeadWhole)
+      throw refusal(
+        'one database must hold every tenant, and none does. Use one UPDATE without --rows, or a job that goes tenant by tenant through the proxy',
+      )
+  }
+
+  /** Before the tool reads: waits until the lead has all that it has written. */
+  beforeRead(readsTenants: boolean): Promise<void> {
+    this.hasSeenRestricted ||= readsTenants && !this.#databases.isWhole
+    return this.#inTurn(() => this.#catchUp(this.#databases.members[0]))
+  }
+
+  /** @returns the answer for the tool */
+  write(statement: Classified, bytes: Buffer, settings: TransactionJournal['settings']): Promise<Buffer[]> {
+    const begin = `begin isolation level read committed; reset all; reset role; ${settingsSql(settings)}; set local synchronous_commit to default`
+    return this.#inTurn(async () => {
+      const { answer, reaches } = await this.#try(begin, bytes)
+      if (reaches === undefined) return answer
+      const owners = this.#databases.members.filter((_, at) => reaches[at]?.owns)
+      if (owners.length === 0 && countOf(answer) > 0)
+        throw refusal('the fence must see each changed row. Do not switch triggers off')
+      if (owners.length === 0) return answer
+      this.#assertRightAt(statement, owners, reaches)
+      this.hasSeenRestricted ||= statement.isSeen && !this.#databases.isWhole
+      const rows = `set local meridian.rows = ${quoteText(owners.length > 1 ? 'owned' : 'all')}`
+      const answers: Buffer[][] = []
+      for (const owner of owners) {
+        answers.push(await this.#runAt(owner, `${begin}; ${rows}`, bytes))
+        if (errorIn(answers.at(-1) ?? []) !== undefined) return answers.at(-1) ?? []
+        if (answers.length === 1) this.kept += 1
+      }
+      return withSumOfCounts(answers)
+    })
+  }
+
+  /** The lead holds every row, so a run there that is rolled back finds the owners. No other database sees the statement. */
+  async #try(begin: string, bytes: Buffer): Promise<{ answer: Buffer[]; reaches: Reach[] | undefined }> {
+    const { members, keyType } = this.#databases
+    const reaching = (keys: KeyRange[]): string => `bool_or(${rangesCondition(keyType, 'tenant', keys)}) is true`
+    const each = members.map(
+      (member) => `json_build_object('owns', ${reaching(ownedBy(member))}, 'lacks', ${reaching(lackedBy(member))})`,
+    )
+    const question = `select json_build_array(${each.join()}) from (select tenant::${keyType} from ${ALL_NOTES}) notes`
+    await this.#catchUp(members[0])
+    const wire = await this.#wireOf(members[0])
+    const [, answer, reaches] = await Promise.all([
+      wire.run(`${begin}; ${PASS_FENCE}; ${aside(noteSql('tenants'))}`),
+      wire.send(bytes),
+      wire.ask<Reach[]>(aside(question)).catch((error: Error) => error),
+      wire.run('rollback'),
+    ])
+    if (errorIn(answer) !== undefined) return { answer, reaches: undefined }
+    if (reaches instanceof Error) throw reaches
+    return { answer, reaches }
+  }
+
+  /** @throws unless these owners together do what one database would */
+  #assertRightAt({ node, functions, tables, isSeen }: Classified, owners: Member[], reaches: Reach[]): void {
+    const { members } = this.#databases
+    const names = owners.map((owner) => owner.node).join(' and ')
+    // The table that it changes is a bare field of the statement.
+    const readsMore = all(node, 'RangeVar').length > 0 || functions.length > 0
+    const partial = owners.find((owner) => lackedBy(owner).length > 0)
+    if (owners.length > 1 && (readsMore || isSeen || 'InsertStmt' in node))
+      throw refusal(
+        `a statement that changes rows of ${names} must be a plain UPDATE or DELETE, without subqueries, joins, your functions and RETURNING. ${BY_KEY}`,
+      )
+    if (partial !== undefined && readsMore)
+      throw refusal(
+        `${partial.node} lacks tenants, so a statement that runs there cannot read ${tables.join(', ')} or call your functions. ${BY_KEY}`,
+      )
+    const outsider = owners.find((owner) => reaches[members.indexOf(owner)]?.lacks)
+    if (outsider !== undefined && this.hasSeenRestricted)
+      throw refusal(
+        `${outsider.node} would get a statement that may hold values of a tenant that it must not have. ${BY_KEY}`,
+      )
+  }
+
+  async #runAt(owner: Member, begin: string, bytes: Buffer): Promise<Buffer[]> {
+    if (owner !== this.#databases.members[0]) await this.#catchUp(owner)
+    const wire = await this.#wireOf(owner)
+    const [, answer, commit, mark] = await Promise.all([
+      wire.run(begin),
+      wire.send(bytes),
+      wire.send(queryOf('commit')),
+      wire.ask<number>(
+        aside(
+          `set local synchronous_commit = local; select to_json(n) from meridian.next_mark('{}'); select from meridian.send_mark(null)`,
+        ),
+      ),
+    ])
+    this.#marks.set(owner.node, mark)
+    return errorIn(answer) === undefined && errorIn(commit) !== undefined ? commit : answer
+  }
+
+  /** @throws MeridianError UNAVAILABLE unless its streams are current, and have brought our writes */
+  async #catchUp({ node, control, state }: Member): Promise<void> {
+    const { lockWaitMs, clock } = this.#databases
+    const wanted = Object.fromEntries(state.streams.map(({ source }) => [source, this.#marks.get(source) ?? 0]))
+    const behind = `select key from jsonb_each_text(${quoteText(JSON.stringify(wanted))}) where not exists (
+        select from meridian.stream join meridian.mark on term = split_part(name, '_', 2)
+        where document ->> 'kind' = 'steady' and document ->> 'source' = key and n >= value::int8 and wall_ms > meridian.now_ms() - ${AGE_MS_MAX})
+      union all select 'a tenant that it has set aside' from meridian.copy where document -> 'refusal' is not null`
+    const sql = `${waitSql(`not exists (${behind})`, AGE_MS_MAX)}; select to_json(key) from (${behind}) behind`
+    for (const endMs = clock.nowMs() + lockWaitMs; ;) {
+      const source = await control.ask<string | null>(sql)
+      if (source === null) return
+      if (clock.nowMs() > endMs)
+        throw new MeridianError(
+          'UNAVAILABLE',
+          `after ${formatMs(lockWaitMs)}, ${node} still lacks rows of ${source}. See: meridian status`,
+        )
+    }
+  }
+
+  async #wireOf(member: Member): Promise<Wire> {
+    const known = this.#wires.get(member)
+    if (known !== undefined && known.lost === undefined) return known
+    const wire = await this.#databases.connect(member)
+    this.#wires.set(member, wire)
+    return wire
+  }
+
+  /** The sessions of a tool share the connections. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work)
+    this.#last = result.catch(() => {})
+    return result
+  }
+}
