@@ -4,14 +4,12 @@ import type { FenceRow } from '../stored/fence/fence.ts'
 import { assignmentsByShard } from './assignments.ts'
 import type { Assignment } from './plan/step.ts'
 
-const fits = (assignment: Assignment | null | undefined, fenceRow: FenceRow): assignment is Assignment =>
-  assignment?.role === 'leader' &&
-  fenceRow.token.startsWith(`g${assignment.generation}.`) &&
-  covers(assignment, fenceRow)
+const fits = (assignment: Assignment | null | undefined, row: FenceRow): assignment is Assignment =>
+  assignment?.role === 'leader' && row.token.startsWith(`g${assignment.generation}.`) && covers(assignment, row)
 
 /**
- * Knows for each fence row the assignment whose lease it gets. While its shard is cut or merged, a fence row keeps the one that it had. So
- * do all until the region has told a new life its assignments.
+ * Knows for each fence row the assignment whose lease it gets. A row keeps its last assignment while its shard is cut or
+ * merged, and until the region has told a new life its assignments.
  */
 export class FenceAssignments {
   #last = new Map<ShardId, Assignment | null>()
@@ -24,22 +22,19 @@ export class FenceAssignments {
 
   /** Null: the fence row gets no lease. */
   of(
-    fenceRows: readonly FenceRow[],
+    rows: readonly FenceRow[],
     assignments: readonly Assignment[] | undefined,
   ): ReadonlyMap<ShardId, Assignment | null> {
-    const assignmentOf = (fenceRow: FenceRow): Assignment | null => {
+    const assignmentOf = (row: FenceRow): Assignment | null => {
       const [present, opening] = [
-        assignments && assignmentsByShard(assignments).get(fenceRow.shard),
-        this.#opening.get(fenceRow.shard),
+        assignments && assignmentsByShard(assignments).get(row.shard),
+        this.#opening.get(row.shard),
       ]
-      if (fits(opening, fenceRow)) this.#opening.delete(fenceRow.shard)
-      if (fits(present, fenceRow)) return present
-      const isLed =
-        assignments === undefined || overlapping(assignments, fenceRow).some(({ role }) => role === 'leader')
-      return (
-        (isLed && [opening, this.#last.get(fenceRow.shard)].find((assignment) => fits(assignment, fenceRow))) || null
-      )
+      if (fits(opening, row)) this.#opening.delete(row.shard)
+      if (fits(present, row)) return present
+      const isLed = assignments === undefined || overlapping(assignments, row).some(({ role }) => role === 'leader')
+      return (isLed && [opening, this.#last.get(row.shard)].find((assignment) => fits(assignment, row))) || null
     }
-    return (this.#last = new Map(fenceRows.map((fenceRow) => [fenceRow.shard, assignmentOf(fenceRow)])))
+    return (this.#last = new Map(rows.map((row) => [row.shard, assignmentOf(row)])))
   }
 }

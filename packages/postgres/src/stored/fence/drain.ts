@@ -30,7 +30,7 @@ const LOOK_EVERY_MS_MAX = 25
 
 /** Waits until the proxies have drained the shards, but not for long. */
 export async function giveNotice(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
-  if (shards.length > 0) await awaitOldTransactions(db, readersOf(shards), NOTICE_MS, signal)
+  if (shards.length > 0) await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)
 }
 
 /** Waits for the writers of shards that admit no new ones, and ends the read leases. @returns how many sessions it had to end */
@@ -52,12 +52,7 @@ export async function drain(
 type Choice = (locks: readonly HeldLock[]) => HeldLock[]
 
 /** Asking for the locks would hold up other tenants, so it looks. @returns those that are still held */
-async function awaitOldTransactions(
-  db: Database,
-  choose: Choice,
-  waitMs: number,
-  signal?: AbortSignal,
-): Promise<HeldLock[]> {
+async function awaitLocks(db: Database, choose: Choice, waitMs: number, signal?: AbortSignal): Promise<HeldLock[]> {
   for (const startMs = performance.now(); ;) {
     const waitedMs = performance.now() - startMs
     const held = choose(await heldLocks(db))
@@ -77,12 +72,7 @@ async function endWriters(
   const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
   const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
   const after = async (waitMs: number): Promise<(number | null)[]> => {
-    const held = await awaitOldTransactions(
-      db,
-      (locks) => locks.filter((lock) => names.has(nameOf(lock))),
-      waitMs,
-      signal,
-    )
+    const held = await awaitLocks(db, (locks) => locks.filter((lock) => names.has(nameOf(lock))), waitMs, signal)
     return [...new Set(held.map(({ pid }) => pid))]
   }
   let pids = await after(graceMs)
@@ -147,7 +137,7 @@ async function recall(db: Database, shards: readonly ShardRow[], { signal }: Dra
   )
   const isAwaited = ({ key, pid }: HeldLock): boolean =>
     readers.some((reader) => reader.pid === pid) && key < (number ?? Infinity)
-  await awaitOldTransactions(db, (locks) => choose(locks).filter(isAwaited), waitMsOf(READ_LEASE.ms), signal)
+  await awaitLocks(db, (locks) => choose(locks).filter(isAwaited), waitMsOf(READ_LEASE.ms), signal)
 }
 
 async function notify(db: Database, order: string, numbers: readonly number[]): Promise<void> {

@@ -26,19 +26,15 @@ export function plan(facts: Facts): Planned[] {
   return [
     ...planBoot(facts),
     ...planPause(local),
-    ...owned.flatMap((assignment) =>
-      assignment.role === 'leader' ? planLead(facts, assignment) : planClosed(facts, assignment),
-    ),
-    ...followed.flatMap((assignment) =>
-      within(local.copies, assignment).flatMap((copy) => planFormer(facts, copy) ?? []),
-    ),
+    ...owned.flatMap((each) => (each.role === 'leader' ? planLead(facts, each) : planClosed(facts, each))),
+    ...followed.flatMap((each) => within(local.copies, each).flatMap((copy) => planFormer(facts, copy) ?? [])),
     ...leftovers(facts.assignments, local.copies).flatMap(
       (copy) => planFormer(facts, copy) ?? planLeftover(facts, copy),
     ),
-    ...strayFenceRows(local.fenceRows, local.copies).map((fenceRow): Step => ({
+    ...strayFenceRows(local.fenceRows, local.copies).map((row): Step => ({
       kind: 'remove-fence-row',
-      on: fenceRow,
-      shard: fenceRow.shard,
+      on: row,
+      shard: row.shard,
     })),
     ...planSynchronous(facts),
     // An installation that runs may have only a part of its tables.
@@ -47,7 +43,7 @@ export function plan(facts: Facts): Planned[] {
           ...planFilters(facts),
           ...planStreams(facts),
           ...planHandovers(facts),
-          ...followed.flatMap((assignment) => planFollow(facts, assignment)),
+          ...followed.flatMap((each) => planFollow(facts, each)),
         ]
       : []),
     ...planSaved(facts),
@@ -77,10 +73,8 @@ const leftovers = memo((assignments: readonly Assignment[], copies: readonly Cop
 )
 
 /** A stream can end a frozen ownership before the agent does. */
-const strayFenceRows = memo((fenceRows: readonly FenceRow[], copies: readonly Copy[]): FenceRow[] =>
-  fenceRows.filter(
-    (fenceRow) => !fenceRow.isOpen && !overlapping(copies, fenceRow).some(({ state }) => state === 'leading'),
-  ),
+const strayFenceRows = memo((rows: readonly FenceRow[], copies: readonly Copy[]): FenceRow[] =>
+  rows.filter((row) => !row.isOpen && !overlapping(copies, row).some(({ state }) => state === 'leading')),
 )
 
 function planPause(local: DatabaseState): Step[] {
@@ -91,8 +85,8 @@ function planPause(local: DatabaseState): Step[] {
 
 /** The region owns the shard, but this life of the node does not lead it. */
 const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
-  overlapping(local.fenceRows, assignment).flatMap((fenceRow) =>
-    fenceRow.isOpen ? [{ kind: 'close-fence', on: fenceRow, shard: fenceRow.shard }] : [],
+  overlapping(local.fenceRows, assignment).flatMap((row) =>
+    row.isOpen ? [{ kind: 'close-fence', on: row, shard: row.shard }] : [],
   )
 
 /** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */
