@@ -133,6 +133,8 @@ it('the help desk keeps its users and its writes through a move, a migration and
     await until(`${region} can be lost`, () => command(`region what-if ${region}`))
     await sh(`meridian lab kill ${region}`)
     await until(`${region} is taken over`, async () => (await lab.ownerOf(tenant)) !== region)
+    // Commands ask the first region by default, which is lost in the second round.
+    expect(await command('outage show', [0, 6])).toContain(`${region} did not renew its lease`)
     await wrote()
     await signUp(new Visitor(ann.port), `after-${region}`)
     await sh(`meridian lab start ${region}`)

@@ -4,14 +4,14 @@ import type { ClientObserver } from '@meridian/client'
 import { silentLogger } from '@meridian/loop'
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import { rememberServers } from './known-servers.ts'
-import { debugLog } from '../program/debug-log.ts'
 import { persistently } from '../change/following.ts'
+import { debugLog } from '../program/debug-log.ts'
 import type { GlobalOptions } from '../program/global-options.ts'
+import type { CommandContext } from '../program/program.ts'
+import { rememberServers } from './known-servers.ts'
 import { placeFor } from './place.ts'
 import type { Place } from './place.ts'
-import type { CommandContext } from '../program/program.ts'
-import { isNoAnswer, reachablePlaces, unreached } from './reachable-places.ts'
+import { isNoAnswer, livingPlace, reachablePlaces, unreached } from './reachable-places.ts'
 
 /** How long a command that can work without the map of other regions waits for it, ms. */
 const PATIENCE_MS = 2000
@@ -56,6 +56,11 @@ export class Connection implements AsyncDisposable {
 /** Connects a client as the options of the command say. */
 export async function connect(context: CommandContext, options: ConnectOptions): Promise<Connection> {
   return connectAt(context, placeFor(await reachablePlaces(context), context.options, options.awayFrom), options)
+}
+
+/** As {@link connect}, for a command that is needed in an outage, and that every region answers alike. */
+export async function connectAnywhere(context: CommandContext, options: ConnectOptions): Promise<Connection> {
+  return connectAt(context, await livingPlace(context, await reachablePlaces(context)), options)
 }
 
 /** @throws MeridianError UNAVAILABLE when a required map did not arrive in time; as `checkedPlace` */

@@ -1,10 +1,10 @@
 import { ChannelPool, isRunning } from '@meridian/rpc'
 import { MeridianError } from '@meridian/topology'
-import { knownServers } from './known-servers.ts'
 import type { GlobalOptions } from '../program/global-options.ts'
+import type { CommandContext } from '../program/program.ts'
+import { knownServers } from './known-servers.ts'
 import { findPlaces } from './place.ts'
 import type { Place } from './place.ts'
-import type { CommandContext } from '../program/program.ts'
 
 /** A server that needs longer is passed over, ms. */
 const ANSWER_MS_MAX = 3000
@@ -41,6 +41,25 @@ export async function reachablePlaces(context: CommandContext): Promise<readonly
   const servers = [...new Set([other.server, ...other.servers])]
   // The NATS servers of the context are those of the silent region.
   return [{ ...home, label: options.region ?? other.region, servers, nats: [] }]
+}
+
+/** In a local cluster, the first region that answers, unless the user has chosen one. Otherwise the first place. */
+export async function livingPlace(
+  { options, terminal }: CommandContext,
+  places: readonly [Place, ...Place[]],
+): Promise<Place> {
+  const [home] = places
+  if (places.length === 1 || options.region !== undefined) return home
+  for (const place of places) {
+    await using pool = new ChannelPool(place.dialling)
+    const answers = place.servers.map((server) =>
+      isRunning(pool.channel(server), Math.min(options.timeoutMs, ANSWER_MS_MAX)),
+    )
+    if (!(await Promise.all(answers)).includes(true)) continue
+    if (place !== home) terminal.note(`no answer from ${home.label}; asking ${place.label} instead`)
+    return place
+  }
+  return home
 }
 
 const namedText = ({ context, servers }: GlobalOptions): string =>

@@ -3,16 +3,16 @@ import type { Command } from 'commander'
 import { EXIT_CODES, OutageServiceDefinition } from '@meridian/protocol'
 import { keyspaceName, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
-import { withExamples } from '../../program/command-help.ts'
-import { connect } from '../../connection/connection.ts'
 import { persistently } from '../../change/following.ts'
-import { isFinal, readOutage } from './report.ts'
-import type { OutageReport } from './report.ts'
-import { outageLines, outageReportLines, STALE } from './print.ts'
+import { callOptions } from '../../change/range-results.ts'
+import { connectAnywhere } from '../../connection/connection.ts'
+import { wholeNumber } from '../../input/whole-number.ts'
+import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { wholeNumber } from '../../input/whole-number.ts'
-import { callOptions } from '../../change/range-results.ts'
+import { outageLines, outageReportLines, STALE } from './print.ts'
+import { isFinal, readOutage } from './report.ts'
+import type { OutageReport } from './report.ts'
 
 const LIMIT = { default: 100, max: 100_000 }
 
@@ -68,7 +68,7 @@ export function addOutage(program: Command): void {
 }
 
 async function listOutages(context: CommandContext): Promise<void> {
-  await using connection = await connect(context, { need: 'nothing' })
+  await using connection = await connectAnywhere(context, { need: 'nothing' })
   const { outages, stale } = await persistently(context, () =>
     connection.client.calls.of(OutageServiceDefinition, callOptions(context)).listOutages({ ongoingOnly: false }),
   )
@@ -81,7 +81,7 @@ async function listOutages(context: CommandContext): Promise<void> {
 
 async function showOutage(context: CommandContext, region: RegionId | undefined, options: ShowOptions): Promise<void> {
   const { terminal } = context
-  await using connection = await connect(context, { need: 'nothing' })
+  await using connection = await connectAnywhere(context, { need: 'nothing' })
   const service = () => connection.client.calls.of(OutageServiceDefinition, callOptions(context))
   const { outages, stale } = await persistently(context, () => service().listOutages({ ongoingOnly: false }))
   const fitting = outages.filter(

@@ -5,24 +5,24 @@ import type { QuarantinedEntry } from '@meridian/protocol'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, MeridianError, parseShardId, regionId } from '@meridian/topology'
 import type { RegionId, ShardId } from '@meridian/topology'
-import { withExamples } from '../../program/command-help.ts'
-import { confirm } from '../../input/confirm.ts'
-import { connect } from '../../connection/connection.ts'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
-import { transactionScript } from './print-lost.ts'
-import { keptJson, keptLines, mergeKept, owedLines, quarantineJson, quarantineLines, transactionsOf } from './print.ts'
-import type { QuarantinedShard } from './print.ts'
+import { connectAnywhere } from '../../connection/connection.ts'
+import { confirm } from '../../input/confirm.ts'
+import { wholeNumber } from '../../input/whole-number.ts'
+import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { addressOf, keyspacesWith, nodeCall, quarantineIn, regionsOf } from './view.ts'
+import { parseTenantPath } from '../tenant/tenant-path.ts'
+import type { TenantPath } from '../tenant/tenant-path.ts'
 import { dropLost } from './drop-lost.ts'
 import type { DropOptions } from './drop-lost.ts'
 import { findLost } from './find-lost.ts'
 import type { OutageOptions } from './find-lost.ts'
 import { listLost } from './list-lost.ts'
-import { wholeNumber } from '../../input/whole-number.ts'
-import { parseTenantPath } from '../tenant/tenant-path.ts'
-import type { TenantPath } from '../tenant/tenant-path.ts'
+import { transactionScript } from './print-lost.ts'
+import { keptJson, keptLines, mergeKept, owedLines, quarantineJson, quarantineLines, transactionsOf } from './print.ts'
+import type { QuarantinedShard } from './print.ts'
+import { addressOf, keyspacesWith, nodeCall, quarantineIn, regionsOf } from './view.ts'
 
 const LIMIT_DEFAULT = 100
 const LIMIT_MAX = 100_000
@@ -82,7 +82,7 @@ function addList(group: Command): void {
         refuse(`${owner === undefined ? '--sql' : '--owner'} needs a tenant such as shop/42, a keyspace or --outage`)
       // A script is to have everything.
       const isAll = sql && self.getOptionValueSource('limit') === 'default'
-      await using connection = await connect(context, { need: 'map' })
+      await using connection = await connectAnywhere(context, { need: 'map' })
       const { client } = connection
       noteRegion(context)
       if (!isChoice) return await listEntries(context, client, shard, sql, isAll ? LIMIT_MAX : options.limit)
@@ -162,7 +162,7 @@ function addDrop(group: Command): void {
         refuse('a tenant is missing after "/"; for a whole keyspace, leave out the "/"')
       if (!chooses(paths, options, shard) && shard === undefined)
         refuse('name what to drop: a tenant such as shop/42, a keyspace or --outage')
-      await using connection = await connect(context, { need: 'map' })
+      await using connection = await connectAnywhere(context, { need: 'map' })
       const { client } = connection
       noteRegion(context)
       if (shard !== undefined) await dropShard(context, client, shard, options)

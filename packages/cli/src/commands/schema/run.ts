@@ -7,9 +7,9 @@ import type { Decision, Wishes } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, formatMs, MeridianError, messageOf, tableNameOf, versionText } from '@meridian/topology'
 import type { KeyspaceName, Version } from '@meridian/topology'
-import { confirm } from '../../input/confirm.ts'
-import { connect } from '../../connection/connection.ts'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
+import { connect } from '../../connection/connection.ts'
+import { confirm } from '../../input/confirm.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext, Program } from '../../program/program.ts'
 import { loadTables, withDatabases } from '../postgres/databases.ts'
@@ -135,7 +135,7 @@ export async function runMigrationTool(
         ...(made === undefined ? [] : [`${keyspace} has ${versionText(made)} now`]),
         ...(trouble === undefined
           ? []
-          : [`What was committed has no version yet: ${trouble}. Run this command again.`]),
+          : [`No version was made: ${trouble}. If the tool has committed a change, run this command again.`]),
       ].map(printable),
   )
   context.signal.throwIfAborted()

@@ -4,14 +4,14 @@ import { AdviceServiceDefinition, EXIT_CODES, TenantServiceDefinition } from '@m
 import type { Tenant, UnaskedOwner } from '@meridian/protocol'
 import { counted, formatTenant, keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
-import { withExamples } from '../../program/command-help.ts'
-import { connect } from '../../connection/connection.ts'
 import { persistently } from '../../change/following.ts'
-import { tenantJson, tenantLines, tenantPage, unaskedLine } from './print.ts'
+import { callOptions } from '../../change/range-results.ts'
+import { connectAnywhere } from '../../connection/connection.ts'
+import { wholeNumber } from '../../input/whole-number.ts'
+import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { wholeNumber } from '../../input/whole-number.ts'
-import { callOptions } from '../../change/range-results.ts'
+import { tenantJson, tenantLines, tenantPage, unaskedLine } from './print.ts'
 import { parseTenant, parseTenantPath, tenantIn } from './tenant-path.ts'
 import type { TenantPath } from './tenant-path.ts'
 
@@ -67,7 +67,7 @@ async function list(context: CommandContext, keyspace: KeyspaceName, options: Li
   const { owner = '', followedBy: standby = '', restricted: restrictedOnly = false, sort, limit, after } = options
   if (sort === 'size' && limit > LIMIT.bySize)
     throw new MeridianError('INVALID_ARGUMENT', `--sort size finds the ${LIMIT.bySize} largest at most: lower --limit`)
-  await using connection = await connect(context, { need: 'nothing' })
+  await using connection = await connectAnywhere(context, { need: 'nothing' })
   const tenants: Tenant[] = []
   const silent = new Map<string, UnaskedOwner>()
   let pageToken = ''
@@ -105,7 +105,7 @@ async function list(context: CommandContext, keyspace: KeyspaceName, options: Li
 }
 
 async function show(context: CommandContext, keyspace: KeyspaceName, name: string): Promise<void> {
-  await using connection = await connect(context, { need: 'nothing' })
+  await using connection = await connectAnywhere(context, { need: 'nothing' })
   const { calls } = connection.client
   const request = { keyspace, tenant: name }
   const [{ tenant, unasked }, saving] = await persistently(context, () =>
