@@ -50,7 +50,7 @@ export type Judged = Pick<Verdict, 'reach' | 'writes' | 'locks' | 'regional' | '
 const RUN: Decision = { kind: 'run' }
 const WAIT: Decision = { kind: 'wait' }
 const NAME_IT = `Name one tenant, in WHERE or by SET LOCAL meridian.key`
-const IN_EACH = `Or run it in each region, after SET meridian.rows = 'owned'.`
+const IN_EACH = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
 const SPLIT = 'Use two transactions, or keep the tenants in one region.'
 
 const refuse = (code: string, message: string, hint: string): Decision => ({
@@ -130,7 +130,7 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
   if (at.copy === 'absent' && at.hasLooked)
     return never(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${NAME_IT}. Or use the proxy of a region with a copy of every tenant: see meridian tenant list.`,
+      `${NAME_IT}. Or use the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
     )
   if (!at.isOverdue) return WAIT
   return refuse(
