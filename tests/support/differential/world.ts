@@ -1,0 +1,234 @@
+import { once } from 'node:events'
+import type { AddressInfo } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
+import { MeridianClient } from '@meridian/client'
+import { silentLogger } from '@meridian/loop'
+import { install, tablesFile, withDatabase } from '@meridian/postgres'
+import { TEST_PASSWORD } from '@meridian/postgres/testing'
+import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
+import { waitFor } from '@meridian/testkit'
+import { keyspaceName, regionId } from '@meridian/topology'
+import type { Client } from 'pg'
+import { PostgresProxy, routesOf, Users } from '../../../packages/postgres-proxy/src/index.ts'
+import { startPostgresRegions } from '../postgres-regions.ts'
+import type { PostgresRegions, Site } from '../postgres-regions.ts'
+import type { Mover, Region } from './story.ts'
+
+/** The first is at the home, the second begins there, and the third stays in `eu`. */
+export const TENANTS: readonly number[] = [1, 11, 21]
+/** It runs until it is canceled. */
+export const SLEEP = 'select pg_sleep(600)'
+export const ORACLE = 'oracle'
+
+const TABLES = `
+  create type mood as enum ('sad', 'glad');
+  create table accounts (tenant bigint not null, id int, balance bigint not null, feeling mood, primary key (tenant, id));
+  create table payments (tenant bigint not null, id bigserial, amount int not null, primary key (tenant, id));
+  create table users (id int primary key, name text, logins bigint not null);
+  create table jobs (n int);
+  create function set_tenant(id bigint) returns text language sql return set_config('meridian.key', id::text, true);
+  create function sign_in(name text) returns text language sql return set_config('app.person', name, false);
+  grant execute on function set_tenant, sign_in to app;`
+/** Ids are left out: each database has its own. */
+const ROWS = `select concat_ws(' ', 'account', tenant, id, balance, feeling) as line from accounts
+  union all select concat_ws(' ', 'payment', tenant, amount) from payments
+  union all select concat_ws(' ', 'user', id, name, logins) from users`
+const JOBS = `select 'job ' || n as line from jobs`
+const AGREE_MS = 20_000
+
+/** Two regions with agents, streams and a proxy each, and one plain database with the same tables. */
+export class World implements AsyncDisposable {
+  readonly #regions: PostgresRegions
+  readonly #oracle: Client
+  readonly #admins: Readonly<Record<Region, Client>>
+  readonly #started: AsyncDisposableStack
+  readonly ports: Readonly<Record<Region | typeof ORACLE, number>>
+  readonly #places: Record<Mover, Region> = { home: 'us', tenant: 'us' }
+  #moves: Promise<unknown> = Promise.resolve()
+  #moving = 0
+  /** Each ends one. */
+  readonly #lags = new Set<() => void>()
+
+  private constructor(
+    regions: PostgresRegions,
+    oracle: Client,
+    admins: Record<Region, Client>,
+    ports: World['ports'],
+    started: AsyncDisposableStack,
+  ) {
+    this.#regions = regions
+    this.#oracle = oracle
+    this.#admins = admins
+    this.ports = ports
+    this.#started = started
+  }
+
+  static async start(servers: readonly PostgresServer[]): Promise<World> {
+    await using started = new AsyncDisposableStack()
+    const [first] = servers
+    if (first === undefined) throw new Error('two servers are needed')
+    const owns = `create schema meridian; grant usage on schema meridian to app;
+      create function meridian.owns(bigint) returns boolean language sql return true;`
+    const plain = await first.createDatabase(ORACLE, TABLES + owns)
+    const kinds = { tables: ['accounts', 'payments'], global: ['users'], local: ['jobs'] }
+    const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', ...kinds })
+    const fence = async (database: TestDatabase, at: number): Promise<void> => {
+      await (
+        await database.session('meridian')
+      ).query(`alter sequence payments_id_seq increment by 16 restart ${at + 1}`)
+      await withDatabase(database.address(), (db) => install(db, file, { keyType: 'bigint', adopt: false }))
+    }
+    const prepare = async (databases: readonly TestDatabase[]): Promise<void> =>
+      void (await Promise.all(databases.map(fence)))
+    const regions = started.use(await startPostgresRegions({ servers, database: 'shop', schema: TABLES, prepare }))
+    const admins = {
+      us: await regions.us.database.session('postgres'),
+      eu: await regions.eu.database.session('postgres'),
+    }
+    // Otherwise a move takes a transaction that waits for this test as busy.
+    for (const admin of Object.values(admins)) await admin.query('grant pg_read_all_stats to meridian')
+    await regions.open()
+    await regions.settled()
+    // These boundaries never merge away, so each region keeps a range.
+    for (const tenant of [11, 12, 21])
+      await regions.until('a split', () => regions.command(`shard split shop/${tenant}`))
+    await regions.until('the transfer', () => regions.command('range transfer shop/21 --to eu'))
+    await regions.settled()
+    const proxy = async (name: Region): Promise<number> => {
+      const region = regionId(name)
+      const options = { servers: [regions.serverOf(name)], region, bus: regions.bus, name: 'proxy' }
+      const routes = routesOf(started.use(new MeridianClient(options)).router, region)
+      const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
+      const keyspace = { name: keyspaceName('shop'), database: 'shop', keyType: 'bigint' } as const
+      const limits = { holdMs: 60_000, loginMs: 60_000, drainMs: 0 }
+      const { server } = started.use(
+        new PostgresProxy({ routes, keyspace, users: () => users, limits, log: silentLogger }),
+      )
+      await once(server.listen(0, '127.0.0.1'), 'listening')
+      return (server.address() as AddressInfo).port
+    }
+    const ports = { us: await proxy('us'), eu: await proxy('eu'), oracle: first.port }
+    return new World(regions, await plain.session('meridian'), admins, ports, started.move())
+  }
+
+  get isMoving(): boolean {
+    return this.#moving > 0
+  }
+
+  /** Of the type `mood` in each region. They differ, since the oracle has used some OIDs of its server. */
+  oids(): Promise<number[]> {
+    const sql = `select 'mood'::regtype::oid`
+    return Promise.all(this.#regions.sites.map(async (site) => Number((await site.sql(sql))[0]?.['oid'])))
+  }
+
+  /** Puts all rows and ranges where each story begins. */
+  async reset(): Promise<void> {
+    await this.calm()
+    for (const what of ['home', 'tenant'] as const) if (this.#places[what] !== 'us') await this.move(what)
+    const { us, eu, until } = this.#regions
+    const write = async (site: Site, sql: string): Promise<void> => {
+      await until('the rows are reset', () => site.sql(sql))
+      await this.#oracle.query(sql)
+    }
+    for (const tenant of TENANTS)
+      await write(
+        tenant === 21 ? eu : us,
+        `delete from payments where tenant = ${tenant}; delete from accounts where tenant = ${tenant};
+          insert into accounts select ${tenant}, id, 1000, 'sad' from generate_series(1, 3) id`,
+      )
+    await write(us, `delete from users; insert into users select id, 'user ' || id, 0 from generate_series(1, 3) id`)
+    for (const site of [us, eu]) await write(site, 'delete from jobs')
+    const left = await this.differences('us')
+    if (left.length > 0) throw new Error(`the rows were not reset: ${left.join('; ')}`)
+  }
+
+  /** To the other region, after the moves before it. */
+  move(what: Mover): Promise<unknown> {
+    const { command, until } = this.#regions
+    const to = (this.#places[what] = this.#places[what] === 'us' ? 'eu' : 'us')
+    const line = `range transfer shop/${what === 'home' ? 1 : 11} --to ${to}`
+    this.#moving++
+    this.#moves = this.#moves
+      .then(() => until(line, () => command(line)))
+      .then(() => this.#regions.settled())
+      .finally(() => this.#moving--)
+    // `calm` reports it.
+    this.#moves.catch(() => {})
+    return this.#moves
+  }
+
+  /** Stops the processes that apply the stream there. */
+  async lag(region: Region, ms: number): Promise<void> {
+    const { rows } = await this.#admins[region].query<{ pid: number }>(
+      'select pid from pg_stat_subscription where pid is not null',
+    )
+    const signal = (name: NodeJS.Signals): void => {
+      for (const { pid } of rows)
+        try {
+          process.kill(pid, name)
+        } catch {
+          // It has ended by itself.
+        }
+    }
+    const end = (): void => {
+      clearTimeout(timer)
+      this.#lags.delete(end)
+      signal('SIGCONT')
+    }
+    const timer = setTimeout(end, ms)
+    this.#lags.add(end)
+    signal('SIGSTOP')
+  }
+
+  /** Until nothing lags or moves. */
+  async calm(): Promise<void> {
+    for (const end of this.#lags) end()
+    await this.#moves
+  }
+
+  /** Until all regions have the global rows of the home. */
+  async spread(): Promise<void> {
+    await this.calm()
+    const { us, eu, until } = this.#regions
+    const sql = 'select * from users order by id'
+    await until('the global rows are everywhere', async () => isDeepStrictEqual(await us.sql(sql), await eu.sql(sql)))
+  }
+
+  /** The process and the start of a `SLEEP` that runs in a region. */
+  async sleeper(): Promise<string | undefined> {
+    const sql = `select concat_ws(' ', pid, query_start) as who from pg_stat_activity
+      where wait_event = 'PgSleep' and strpos(query, $1) > 0`
+    const found = await Promise.all(
+      Object.values(this.#admins).map((admin) => admin.query<{ who: string }>(sql, [SLEEP])),
+    )
+    return found.flatMap(({ rows }) => rows)[0]?.who
+  }
+
+  /** The rows in which a region still differs from the oracle when the streams have had time. @param worker has the jobs */
+  async differences(worker: Region): Promise<string[]> {
+    await this.calm()
+    const compare = async (site: Site): Promise<string[]> => {
+      const wanted = await this.#oracle.query<{ line: string }>(
+        site.name === worker ? `${ROWS} union all ${JOBS}` : ROWS,
+      )
+      const lacking = wanted.rows.map(({ line }) => line)
+      const extra = (await site.sql<{ line: string }>(`${ROWS} union all ${JOBS}`)).filter(
+        ({ line }) => !lacking.includes(line) || lacking.splice(lacking.indexOf(line), 1).length === 0,
+      )
+      return [
+        ...lacking.map((line) => `${site.name} lacks ${line}`),
+        ...extra.map(({ line }) => `${site.name} has ${line}`),
+      ]
+    }
+    const all = async (): Promise<string[]> => (await Promise.all(this.#regions.sites.map(compare))).flat()
+    const agree = waitFor('the rows agree', async () => (await all()).length === 0, {
+      timeoutMs: AGREE_MS,
+      everyMs: 20,
+    })
+    return agree.then(() => [], all)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.calm().finally(() => this.#started.disposeAsync())
+  }
+}
