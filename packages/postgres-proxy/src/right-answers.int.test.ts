@@ -211,6 +211,14 @@ describe('0A000, and no 40001, tells of a transaction that would always fail', (
       () => [`insert into notes values (case here() when 'east' then 100 else 1 end)`],
     ],
     ['a text that goes on after its COMMIT', 'shop/100', () => [`${write()}; commit; select 1`]],
+    [
+      'DO, prepared before its batch',
+      'shop/100',
+      () => [
+        [parseStatement('', `do $$ begin ${write()}; end $$`), SYNC],
+        [bind(''), execute(), SYNC],
+      ],
+    ],
     ['two owners', 'shop', () => ['begin', 'insert into notes values (1)', 'insert into notes values (100)', 'commit']],
   ])('%s', async (_, database, steps) => {
     ids++

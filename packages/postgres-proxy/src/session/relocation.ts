@@ -2,7 +2,7 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { closeStatement, statement } from '../server-connection.ts'
-import { errorResponse, FAILED, IDLE } from '../wire/messages.ts'
+import { CLIENT, errorResponse, FAILED, IDLE } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
@@ -107,7 +107,11 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const taken = line.client.reader.isInMessage ? undefined : recorder.take()
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
-  if (!mayReplay(taken, watch.statementOf)) return cannotReplay('CALL or DO may have committed a part of it')
+  // A driver that waits for a description has prepared its first statement before the recording began.
+  const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
+  const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
+  if (!mayReplay({ ...taken, sent }, watch.statementOf))
+    return cannotReplay('CALL or DO may have committed a part of it')
   const provisional = Replay.of(taken)
   if (
     provisional === undefined ||
