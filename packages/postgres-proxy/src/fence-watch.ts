@@ -286,6 +286,8 @@ export class FenceWatch {
       return this.#leases.forEach(doubt)
     }
     const [order, number] = fields.string().split(' ')
+    // A freeze recalls nothing from a proxy that has drained, and a look since then may have found the fence still open.
+    if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'release') this.#recall(Number(number))
     else if (order === 'changed') this.#look('change')
