@@ -146,7 +146,7 @@ test.each([
 })
 
 test('the launcher knows every option of the program that takes a value', () => {
-  const options = readFileSync(join(ROOT, 'packages', 'cli', 'src', 'global-options.ts'), 'utf8')
+  const options = readFileSync(join(ROOT, 'packages', 'cli', 'src', 'program', 'global-options.ts'), 'utf8')
   const valued = [...options.matchAll(/new Option\('(--[a-z-]+) </g)].map(([, name = '']) => name)
   expect(valued).toContain('--data')
   for (const name of valued) {

@@ -229,6 +229,10 @@ export class World implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.calm().finally(() => this.#started.disposeAsync())
+    try {
+      await this.calm()
+    } finally {
+      await this.#started.disposeAsync()
+    }
   }
 }
