@@ -11,6 +11,7 @@ const MAIN_JOB = 'tests/world/postgres/cluster.test.ts'
 /** They leave timers running, or need a module as it is at its start. All other unit tests share their process. */
 const ALONE = [`${FOLDERS}/**/*.alone.test.ts`, 'tests/unit/**/*.alone.test.ts']
 const WORLDS = ['{packages/lab/src,tools/released}/**/*.int.test.ts', 'tests/world/**/*.test.ts']
+const WITH_POSTGRES = ['packages/postgres{,-proxy}/src/**/*.int.test.ts', 'tests/int/postgres/*.test.ts']
 const LONG = [`${FOLDERS}/**/*.long{,.int}.test.ts`, 'tests/long/**/*.test.ts']
 /** The parts of the stage `long`. `cluster` has the rest. */
 const LONG_PARTS = {
@@ -34,6 +35,10 @@ const pure = (name: string, include: string[]) => ({
     // Simulations make much short-lived garbage.
     execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64'],
   },
+})
+const int = (name: string, include: string[], others: string[]) => ({
+  extends: true as const,
+  test: { name, include, exclude: [...others, ...WORLDS, ...LONG], ...WITH_SERVERS },
 })
 const compiled = (name: string, test: object) => ({
   extends: true as const,
@@ -67,15 +72,8 @@ export default defineConfig({
       },
       pure('unit-pure', [PURE]),
       pure('unit-sim', SIMULATIONS),
-      {
-        extends: true,
-        test: {
-          name: 'int',
-          include: [`${FOLDERS}/**/*.int.test.ts`, 'tests/int/**/*.test.ts'],
-          exclude: [...WORLDS, ...LONG],
-          ...WITH_SERVERS,
-        },
-      },
+      int('int', WITH_POSTGRES, []),
+      int('int-other', [`${FOLDERS}/**/*.int.test.ts`, 'tests/int/**/*.test.ts'], WITH_POSTGRES),
       compiled('main', { include: [MAIN_JOB] }),
       compiled('world', { include: WORLDS, exclude: [MAIN_JOB, ...LONG] }),
       long('unit', { include: LONG_PARTS.unit, globalSetup: [] }),

@@ -32,7 +32,7 @@ it('keeps stages apart, however long each of them takes', async () => {
   expect(of('long timed')).toEqual(['long int', 'oldest'])
   expect(of('long postgres')).toEqual(['long cluster'])
   expect(of('main')).not.toContain('world')
-  expect(of('int')).toEqual(expect.arrayContaining(['unit', 'main', 'world']))
+  expect(of('int postgres')).toEqual(expect.arrayContaining(['unit', 'main', 'world']))
 })
 
 it('awaits only earlier stages', () => {

@@ -28,7 +28,7 @@ export interface StageOutcome extends Tally {
 export interface Stage {
   readonly name: string
   readonly purpose: string
-  /** Of the stage `long`. */
+  /** Of a stage that runs in several lanes. */
   readonly part?: string
   /** The stages of a lane run one after another. Those with real servers wait much of their time, so they have their own. */
   readonly lane?: 'servers' | 'clusters'
@@ -43,7 +43,7 @@ export const titleOf = ({ name, part }: Pick<Stage, 'name' | 'part'>): string =>
   part === undefined ? name : `${name} ${part}`
 
 /** The last stage of each lane in `--full`. */
-const FULL = ['sim', 'int', 'world']
+const FULL = ['sim', 'int postgres', 'int other']
 
 /** In the order in which they run: the fast and simple ones first. */
 export const STAGES: readonly Stage[] = [
@@ -80,13 +80,28 @@ export const STAGES: readonly Stage[] = [
     run: checkModels,
   },
   { name: 'sim', purpose: 'clusters and agents in virtual time', needs: '--full', run: projects('unit-sim') },
-  { name: 'int', purpose: 'against real servers', lane: 'servers', needs: '--full', run: projects('int') },
+  {
+    name: 'int',
+    part: 'postgres',
+    purpose: 'against real PostgreSQL',
+    lane: 'servers',
+    needs: '--full',
+    run: projects('int'),
+  },
   {
     name: 'world',
     purpose: 'whole regions on real processes',
     lane: 'clusters',
     needs: '--full',
     run: projects('world'),
+  },
+  {
+    name: 'int',
+    part: 'other',
+    purpose: 'against other real servers',
+    lane: 'clusters',
+    needs: '--full',
+    run: projects('int-other'),
   },
   {
     name: 'oldest',
