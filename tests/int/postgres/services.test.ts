@@ -103,7 +103,7 @@ describe('servers as operators set them up', () => {
       grant alter system on parameter synchronous_standby_names to meridian`)
     await regions.open()
     await regions.until('the mode was tried and given up', () =>
-      regions.log.some((line) => /step failed.*synchronize/.test(line)),
+      regions.log.some((line) => /step failed.*set-synchronous/.test(line)),
     )
     await regions.noted(us, /may not set synchronous_standby_names/)
     await regions.noted(us, /commits of 1 shard do not wait/)
