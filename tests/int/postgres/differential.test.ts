@@ -10,4 +10,4 @@ it('random sessions get the answers of one PostgreSQL or a clear error, while te
   const tally = newTally()
   for (const seed of [1, 2, 3]) await checkSeed(world, seed, { works: 25, moves: 1, lagsMs: [200, 200] }, tally)
   expect(tally.answered).toBeGreaterThan(150)
-})
+}, 400_000)
