@@ -152,6 +152,11 @@ describe('schema run', () => {
     expect(await shop.everywhere('select count(more) from big')).toEqual(['2', '2'])
   })
 
+  it('has left the sequences of the fence alone', async () => {
+    const altered = `select count(*) from pg_sequences where schemaname = 'meridian' and increment_by <> 1`
+    expect(await shop.everywhere(altered)).toEqual(['0', '0'])
+  })
+
   it('has copied nothing again, and lost no write', async () => {
     await shop.sound()
     expect(copiesNow()).toEqual(copies)

@@ -15,12 +15,13 @@ export async function sequenceOids(db: Database): Promise<number[]> {
   return (await value<number[]>(db, 'select array_agg(seqrelid) from pg_sequence')) ?? []
 }
 
-/** Those that this transaction has created, and those of the sharded tables that it has touched. */
+/** Those that this transaction has created, and those of the sharded tables that it has touched. Reading one of the fence's own locks it too. */
 const DUE = `
 with locked as (select relation from pg_locks where pid = pg_backend_pid()),
   sharded as (select relation::oid from meridian.listed_table where tenant_column is not null intersect table locked)
 select seqrelid::regclass::text as name, seqincrement::text as step from pg_sequence
-where seqrelid <> all($1) and seqrelid in (table locked) or seqincrement % ${SEQUENCE_STEP} <> 0 and seqrelid in (
+where seqrelid <> all($1) and seqrelid in (table locked)
+  and (select relnamespace from pg_class where oid = seqrelid) <> 'meridian'::regnamespace or seqincrement % ${SEQUENCE_STEP} <> 0 and seqrelid in (
   select refobjid from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid
     where refclassid = 'pg_class'::regclass and adrelid in (table sharded)
   union all select refobjid from pg_attribute join pg_depend on classid = 'pg_type'::regclass and objid = atttypid
