@@ -67,42 +67,12 @@ export const STAGES: readonly Stage[] = [
     lane: 'clusters',
     run: projects('main'),
   },
-  {
-    name: 'audit',
-    purpose: 'no package of the program has a severe known weakness',
-    needs: '--full',
-    run: auditPackages,
-  },
-  {
-    name: 'model',
-    purpose: 'the models hold, and each of their mutants is refuted',
-    needs: '--full',
-    run: checkModels,
-  },
-  { name: 'sim', purpose: 'clusters and agents in virtual time', needs: '--full', run: projects('unit-sim') },
-  {
-    name: 'int',
-    part: 'postgres',
-    purpose: 'against real PostgreSQL',
-    lane: 'servers',
-    needs: '--full',
-    run: projects('int'),
-  },
-  {
-    name: 'world',
-    purpose: 'whole regions on real processes',
-    lane: 'clusters',
-    needs: '--full',
-    run: projects('world'),
-  },
-  {
-    name: 'int',
-    part: 'other',
-    purpose: 'against other real servers',
-    lane: 'clusters',
-    needs: '--full',
-    run: projects('int-other'),
-  },
+  full('audit', 'no package of the program has a severe known weakness', auditPackages),
+  full('model', 'the models hold, and each of their mutants is refuted', checkModels),
+  full('sim', 'clusters and agents in virtual time', projects('unit-sim')),
+  full('int', 'against real PostgreSQL', projects('int'), { part: 'postgres', lane: 'servers' }),
+  full('world', 'whole regions on real processes', projects('world'), { lane: 'clusters' }),
+  full('int', 'against other real servers', projects('int-other'), { part: 'other', lane: 'clusters' }),
   {
     name: 'oldest',
     purpose: `the agent on PostgreSQL ${MAJOR_MIN}`,
@@ -120,6 +90,10 @@ export const STAGES: readonly Stage[] = [
   // It compares two measured times, so it runs alone.
   long('quiet', 'the RTO of a drill beside that of an application', 'clusters', ['long postgres']),
 ]
+
+function full(name: string, purpose: string, run: Stage['run'], place: Pick<Stage, 'part' | 'lane'> = {}): Stage {
+  return { name, purpose, needs: '--full', run, ...place }
+}
 
 function long(part: string, purpose: string, lane: NonNullable<Stage['lane']>, after: readonly string[] = []): Stage {
   return { name: 'long', part, purpose, lane, after, needs: '--all', run: projects(`long-${part}`) }
