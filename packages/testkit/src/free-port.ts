@@ -22,6 +22,11 @@ export function freePort(): Promise<number> {
   return drawPort(SINGLE.min, SINGLE.max)
 }
 
+/** As {@link freePort}, for a region server. Its HTTP API listens 3,000 ports higher, and that too must be nobody else's. */
+export function freeServerPort(): Promise<number> {
+  return drawPort(7_100, 9_000)
+}
+
 /** `count` different free ports. */
 export async function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, () => freePort()))
