@@ -1,5 +1,5 @@
 /**
- * `meridian bundle [--out DIR]`: makes the archive that installs Meridian on machines without git, npm, Go or the
+ * `meridian bundle [--out DIR] [--archive-only]`: makes the archive that installs Meridian on machines without git, npm, Go or the
  * internet. Where dpkg-deb exists, it also makes the Debian package.
  *
  * Exit code 0 when all is written, 1 when something failed, 2 for wrong usage.
@@ -18,16 +18,18 @@ import { makeTree } from './tree.ts'
 import { writeBillOfMaterials } from './bill-of-materials.ts'
 
 const ROOT = join(import.meta.dirname, '..', '..')
-const USAGE = `usage: meridian bundle [--out DIR]
+const USAGE = `usage: meridian bundle [--out DIR] [--archive-only]
 
 Writes to DIR (default: .meridian/bundle):
   meridian-VERSION-PLATFORM.tar.gz   unpack it anywhere and run bin/meridian
   meridian_VERSION_ARCH.deb          for Debian and Ubuntu, if dpkg-deb is there
   meridian-VERSION-oci.tar           the image of a container, for Docker, Podman and Kubernetes
   SHA256SUMS                         their checksums
+
+--archive-only makes neither the package nor the image, which take most of the time.
 `
 
-async function bundle(out: string): Promise<void> {
+async function bundle(out: string, isArchiveOnly: boolean): Promise<void> {
   const beganMs = performance.now()
   const say = (text: string) =>
     process.stdout.write(`${((performance.now() - beganMs) / 1000).toFixed(1).padStart(6)} s  ${text}\n`)
@@ -50,18 +52,22 @@ async function bundle(out: string): Promise<void> {
     const tarOptions = ['--sort=name', '--owner=0', '--group=0', '--numeric-owner', `--mtime=@${time}`]
     await output('tar', [...tarOptions, '-I', 'gzip -6n', '-C', scratch, '-cf', join(scratch, archive), name])
     const made = [archive]
-    if (process.platform === 'linux') {
-      say('making the image')
-      made.push(await writeImage(tree, scratch, version, time))
-    } else say('no image: it needs a Linux machine')
-    const hasDpkg = await output('dpkg-deb', ['--version']).then(
-      () => true,
-      () => false,
-    )
-    if (hasDpkg) {
-      say('making the Debian package')
-      made.push(await debianPackage(ROOT, tree, scratch, { version, installedKiB: Math.ceil(installed / 1024), time }))
-    } else say('no Debian package: there is no dpkg-deb here')
+    if (!isArchiveOnly) {
+      if (process.platform === 'linux') {
+        say('making the image')
+        made.push(await writeImage(tree, scratch, version, time))
+      } else say('no image: it needs a Linux machine')
+      const hasDpkg = await output('dpkg-deb', ['--version']).then(
+        () => true,
+        () => false,
+      )
+      if (hasDpkg) {
+        say('making the Debian package')
+        made.push(
+          await debianPackage(ROOT, tree, scratch, { version, installedKiB: Math.ceil(installed / 1024), time }),
+        )
+      } else say('no Debian package: there is no dpkg-deb here')
+    }
     await writeChecksums(scratch, made)
     for (const file of [...made, 'SHA256SUMS']) await rename(join(scratch, file), join(out, file))
     for (const file of made) say(`${join(out, file)}  ${megabytes(await sizeOf(join(out, file)))}`)
@@ -71,22 +77,24 @@ async function bundle(out: string): Promise<void> {
 }
 
 let out = join(ROOT, '.meridian/bundle')
+let isArchiveOnly = false
 try {
   const { values } = parseArgs({
     args: process.argv.slice(2),
-    options: { out: { type: 'string' }, help: { type: 'boolean', short: 'h' } },
+    options: { out: { type: 'string' }, 'archive-only': { type: 'boolean' }, help: { type: 'boolean', short: 'h' } },
   })
   if (values.help === true) {
     process.stdout.write(USAGE)
     process.exit(0)
   }
   if (values.out !== undefined) out = resolve(values.out)
+  isArchiveOnly = values['archive-only'] === true
 } catch (error) {
   process.stderr.write(`meridian bundle: ${messageOf(error)}\n${USAGE}`)
   process.exit(2)
 }
 try {
-  await bundle(out)
+  await bundle(out, isArchiveOnly)
 } catch (error) {
   process.stderr.write(`meridian bundle: ${messageOf(error)}\n`)
   process.exitCode = 1
