@@ -11,7 +11,7 @@ import type { MetricSources, RegionServerPorts } from '@meridian/region-server'
 import { grpcTransport, openChannel } from '@meridian/rpc'
 import type { Channel, Transport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
-import { freeServerPort, tempDir, waitFor } from '@meridian/testkit'
+import { freePort, tempDir, waitFor } from '@meridian/testkit'
 import { MeridianError, messageOf, nodeId, regionId, zoneId } from '@meridian/topology'
 import { fetchIssuerKeys } from '../../packages/server/src/issuer-keys.ts'
 import { postWebhook } from '../../packages/server/src/post-webhook.ts'
@@ -48,7 +48,7 @@ export async function startMemoryRegion(
 ): Promise<MemoryRegion> {
   await using started = new AsyncDisposableStack()
   const { path } = started.use(await tempDir('memory-region-'))
-  const listen = `127.0.0.1:${await freeServerPort()}`
+  const listen = `127.0.0.1:${await freePort()}`
   const place = { id: nodeId('eu-s1'), listen, advertise: listen }
   const zone = zoneId('a')
   const config: ProcessConfig = {

@@ -12,7 +12,8 @@ import { waitFor } from './wait-for.ts'
 /** A world uses up to 4,600 ports above its base: the highest are those of the monitoring of nodes. */
 const WORLD_PORTS = 4_600
 const BLOCKS = { first: 15_000, size: 5_100, count: 3 }
-const SINGLE = { min: BLOCKS.first + BLOCKS.count * BLOCKS.size, max: 32_768 }
+/** A region server has its HTTP API 3,000 ports higher. Those stay free too, above 10080, which `fetch` refuses. */
+const SINGLE = { min: 7_100, max: 10_000 }
 const ATTEMPTS_MAX = 500
 const BLOCK_WAIT_MS = 600_000
 const STARTS_MAX = 5
@@ -20,11 +21,6 @@ const STARTS_MAX = 5
 /** A TCP port of 127.0.0.1 that nobody listens on now, and that no running process of the tests has been given. */
 export function freePort(): Promise<number> {
   return drawPort(SINGLE.min, SINGLE.max)
-}
-
-/** As {@link freePort}, for a region server. Its HTTP API listens 3,000 ports higher, and that too must be nobody else's. */
-export function freeServerPort(): Promise<number> {
-  return drawPort(7_100, 9_000)
 }
 
 /** `count` different free ports. */
