@@ -14,7 +14,7 @@ const ANSWER_MS_MAX = 3000
  * stand in for them.
  */
 export async function reachablePlaces(context: CommandContext): Promise<readonly [Place, ...Place[]]> {
-  const { options, terminal, signal } = context
+  const { options, terminal } = context
   const places = await findPlaces(options)
   const [home] = places
   const { servers: named } = options
@@ -24,17 +24,13 @@ export async function reachablePlaces(context: CommandContext): Promise<readonly
       servers.flatMap((server) => (named.includes(server) ? [] : { region, server, servers })),
     )
   if (named.length + others.length <= 1) return places
-  await using pool = new ChannelPool(home.dialling)
-  const firstRunning = async (servers: readonly string[]): Promise<string | undefined> => {
-    const timeoutMs = Math.min(options.timeoutMs, ANSWER_MS_MAX)
-    const answers = servers.map((server) => isRunning(pool.channel(server), timeoutMs))
-    for (const [at, answer] of answers.entries()) if (await answer) return servers[at]
-    signal.throwIfAborted()
-    return undefined
-  }
-  const first = await firstRunning(named)
+  const first = await firstRunning(context, home, named)
   if (first !== undefined) return [{ ...home, servers: [...new Set([first, ...named])] }]
-  const running = await firstRunning(others.map(({ server }) => server))
+  const running = await firstRunning(
+    context,
+    home,
+    others.map(({ server }) => server),
+  )
   const other = others.find(({ server }) => server === running)
   if (other === undefined) return places
   terminal.note(`no answer from ${namedText(options)}; asking ${other.region} instead`)
@@ -44,22 +40,28 @@ export async function reachablePlaces(context: CommandContext): Promise<readonly
 }
 
 /** In a local cluster, the first region that answers, unless the user has chosen one. Otherwise the first place. */
-export async function livingPlace(
-  { options, terminal }: CommandContext,
-  places: readonly [Place, ...Place[]],
-): Promise<Place> {
+export async function livingPlace(context: CommandContext, places: readonly [Place, ...Place[]]): Promise<Place> {
+  const { options, terminal } = context
   const [home] = places
   if (places.length === 1 || options.region !== undefined) return home
   for (const place of places) {
-    await using pool = new ChannelPool(place.dialling)
-    const answers = place.servers.map((server) =>
-      isRunning(pool.channel(server), Math.min(options.timeoutMs, ANSWER_MS_MAX)),
-    )
-    if (!(await Promise.all(answers)).includes(true)) continue
+    if ((await firstRunning(context, place, place.servers)) === undefined) continue
     if (place !== home) terminal.note(`no answer from ${home.label}; asking ${place.label} instead`)
     return place
   }
   return home
+}
+
+async function firstRunning(
+  { options, signal }: CommandContext,
+  { dialling }: Place,
+  servers: readonly string[],
+): Promise<string | undefined> {
+  await using pool = new ChannelPool(dialling)
+  const answers = servers.map((server) => isRunning(pool.channel(server), Math.min(options.timeoutMs, ANSWER_MS_MAX)))
+  for (const [at, answer] of answers.entries()) if (await answer) return servers[at]
+  signal.throwIfAborted()
+  return undefined
 }
 
 const namedText = ({ context, servers }: GlobalOptions): string =>
