@@ -1,15 +1,17 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { pollUntil, systemClock } from '@meridian/loop'
 import type { Holding } from '@meridian/protocol'
 import { EVERY_KEY, getOrInsert, isMeridianError, keyBytes, MeridianError } from '@meridian/topology'
-import type { Key, KeyRange } from '@meridian/topology'
+import type { Key, KeyRange, NodeId } from '@meridian/topology'
 import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { minus, overlapping, union } from '../db/key-sets.ts'
+import { common, minus, overlapping, union } from '../db/key-sets.ts'
 import { keyOfTenant, rangesCondition, tenantSql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { quoteTable } from '../db/quoting.ts'
 import { tablesWith } from '../stored/home-keys.ts'
 import { readInstallation } from '../stored/installation.ts'
+import { filterFor, isOwnership } from '../stored/state-queries.ts'
 import type { AgentRun } from './agent-run.ts'
 
 /** A quarantine with more tenants counts for all keys. */
@@ -17,12 +19,15 @@ const TENANTS_MAX = 10_000
 /** A report waits so long for the search of the tables. A longer one goes on, and serves the next report, ms. */
 const SEARCH_MS = { awaited: 3_000, kept: 60_000 }
 
+/** A report waits so long for a new reading of the other databases, ms. */
+const PEERS_MS = 1_000
+
 const searches = new WeakMap<AgentRun, Promise<KeyRange[]>>()
 
-/** The keys of which this database has rows or lost transactions. Adopted rows count before their range is opened. */
-export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
+/** The keys of which this database has or receives rows, or has lost transactions. Adopted rows count before their range is opened. */
+export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Holding[]> {
   const found = await searched(run)
-  const { local, assignments } = await run.read(false)
+  const { self, local, assignments } = await run.read(false)
   const holding = (kind: string, { start, end }: KeyRange): Holding => ({
     keyspace: local.keyspace,
     start: Buffer.from(keyBytes(start)),
@@ -32,15 +37,35 @@ export async function holdingsOf(run: AgentRun): Promise<Holding[]> {
   const kept = [...local.copies, ...local.unclaimed].map((keys) =>
     holding(overlapping(assignments, keys).length > 0 ? 'replica' : 'leftover', keys),
   )
+  const arriving = minus(await sentTo(self, run, signal), union([...local.copies, ...assignments]))
   const lost = await run.session.forSteps.use(quarantinedKeys)
   // A copy may have begun during the search.
   const stray = found.filter((keys) => overlapping(local.copies, keys).length === 0)
   return [
     ...kept,
+    ...arriving.map((keys) => holding('leftover', keys)),
     ...lost.map((keys) => holding('quarantine', keys)),
     ...stray.map((keys) => holding('stray', keys)),
     ...(found.length > TENANTS_MAX ? [{ ...holding('stray', EVERY_KEY), keyspace: '' }] : []),
   ]
+}
+
+/** Owners narrow their filters some seconds after a reader has left. It stores no such row, but PostgreSQL may log the values. */
+async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSignal): Promise<KeyRange[]> {
+  const states = await pollUntil(
+    () => [...reconciler.peers.values()].map(({ state }) => state),
+    (all) => !all.includes(undefined),
+    { clock: systemClock, signal, everyMs: 50, limitMs: PEERS_MS },
+  )
+  if (states.includes(undefined))
+    throw new MeridianError('UNAVAILABLE', 'it has not yet read what the other databases send')
+  return union(
+    states.flatMap((state) =>
+      typeof state === 'object'
+        ? common(filterFor(state, self)?.keys ?? [], union(state.copies.filter(isOwnership)))
+        : [],
+    ),
+  )
 }
 
 /** Without an index that begins with the tenant, the search reads whole tables. @throws MeridianError UNAVAILABLE while it runs */

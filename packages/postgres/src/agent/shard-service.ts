@@ -57,7 +57,8 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
   return implement(ShardServiceDefinition, {
     getPositions: ({ shardIds, holdings, awaited, compareFor }, { signal }) =>
       answer(async (run) => {
-        if (holdings === true) return { positions: [], withheld: [], holdings: { items: await holdingsOf(run) } }
+        if (holdings === true)
+          return { positions: [], withheld: [], holdings: { items: await holdingsOf(run, signal) } }
         const asked = among(shardIds)
         const state = await run.read(asked === undefined)
         // The quarantine was counted after this state, so it has every list that the state calls stored.

@@ -45,7 +45,7 @@ export async function findLeftover(
     const old = forbidden.find(({ kind }) => kind === 'leftover')
     if (old !== undefined)
       return {
-        text: `${old.region} still has rows of ${name}`,
+        text: `${old.region} still has or receives rows of ${name}`,
         needsPerson: false,
       }
     const [kept] = forbidden
