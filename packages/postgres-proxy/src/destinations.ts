@@ -13,6 +13,7 @@ import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
+import { Shared } from './session/shared.ts'
 import { TypeLists } from './session/type-lists.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
@@ -52,6 +53,7 @@ export class Destinations implements Disposable {
   keyNames: KeyNames
   readonly typeLists = new TypeLists()
   readonly catalog: SharedCatalog
+  readonly shared = new Shared()
   /** That of the global rows. */
   readonly homeKey: Key
   readonly running = new Set<Running>()
