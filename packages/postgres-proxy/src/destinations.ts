@@ -24,6 +24,8 @@ const WHY: Readonly<Record<NoRouteReason, string>> = {
   leaderless: 'its shard has no leader',
 }
 
+const NO_MAP = 'the proxy has no map, and the database of its region does not serve the tenant'
+
 /** A running transaction. */
 export interface Running {
   readonly server: ServerConnection
@@ -32,7 +34,9 @@ export interface Running {
   lose(why: string): void
 }
 
-export type Destination = Route & { readonly clientAddress: string }
+/** Only the map tells `region` and `leader`. */
+export type Destination = Pick<Route, 'start' | 'end' | 'token' | 'frozen'> &
+  Partial<Pick<Route, 'region' | 'leader'>> & { readonly clientAddress: string }
 
 /** The database of sessions without a tenant. */
 export interface Reading {
@@ -45,7 +49,7 @@ export interface Reading {
 /** Where the tenants of one keyspace are, and the read leases there. Shared by its sessions. */
 export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
-  /** Rises whenever the map changes. */
+  /** Rises whenever the routes change. */
   version = 0
   /** Statements that wait in a database for its fence. */
   ahead = 0
@@ -102,13 +106,23 @@ export class Destinations implements Disposable {
 
   /** @param key undefined: the session has no tenant @returns a string says why there is none */
   find(key: Key | undefined): Destination | string {
+    if (this.#isUnmapped) return this.#inOwnFence(this.routedKey(key)) ?? NO_MAP
     const found = this.#routes.route(this.keyspace.name, this.routedKey(key))
     if (!found.ok) return WHY[found.reason]
     return hasDatabase(found.route) ? found.route : 'its leader is no agent of a PostgreSQL database'
   }
 
   routedKey(key: Key | undefined): Key {
-    return key ?? this.#routes.homeKey(this.keyspace.name)
+    if (key !== undefined) return key
+    const own = this.#isUnmapped ? this.#allStarts().find((start) => this.#inOwnFence(start) !== undefined) : undefined
+    return own ?? this.#routes.homeKey(this.keyspace.name)
+  }
+
+  /** Without a map, begins to read the fence in the proxy's region. @returns whether that may bring routes */
+  watchOwn(login: ServerLogin): boolean {
+    const members = this.#isUnmapped ? (this.keyspace.ownMembers ?? []) : []
+    for (const address of members) this.watch(address, login)
+    return members.length > 0
   }
 
   get reading(): Reading {
@@ -159,7 +173,10 @@ export class Destinations implements Disposable {
     link.restart()
     const watch = new FenceWatch(address, login, this.keyspace, {
       onPing: this.#measuredFrom === undefined ? undefined : (...ping) => link.note(...ping),
-      onChange: () => this.#wake(),
+      onChange: () => {
+        if (this.#isUnmapped) this.version++
+        this.#wake()
+      },
       onSetting: (name) => void (this.keyNames = keyNamesOf(name)),
       onAbort: (processId) =>
         this.running
@@ -208,6 +225,19 @@ export class Destinations implements Disposable {
     this.closeWatches()
   }
 
+  get #isUnmapped(): boolean {
+    return this.#routes.hasMap?.(this.keyspace.name) === false
+  }
+
+  /** A read lease proves that the database owns the key. Any other key has no route, so nothing takes a copy for the owner. */
+  #inOwnFence(key: Key): Destination | undefined {
+    for (const clientAddress of this.keyspace.ownMembers ?? []) {
+      const lease = this.#watches.get(clientAddress)?.leaseOf(key)
+      if (lease?.state === 'held') return { start: lease.start, end: lease.end, token: lease.token, clientAddress }
+    }
+    return undefined
+  }
+
   #allStarts(): Key[] {
     return [...this.#watches.values()].flatMap(({ starts }) => starts)
   }
@@ -238,4 +268,4 @@ export class Destinations implements Disposable {
   }
 }
 
-const hasDatabase = (route: Route): route is Destination => route.clientAddress !== undefined
+const hasDatabase = (route: Route): route is Route & Destination => route.clientAddress !== undefined

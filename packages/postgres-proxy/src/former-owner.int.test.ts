@@ -3,9 +3,10 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { freezeShard, keyOfTenant, openShard, value } from '@meridian/postgres'
 import { seededRandom, seedOf, waitFor } from '@meridian/testkit'
-import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
+import { EMPTY_KEY, keyspaceName, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type { Routes } from './routes.ts'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, copyData, execute, isReady, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
@@ -273,6 +274,32 @@ it('tells the truth about every transaction while moves race them', async () => 
   expect(known.toSorted(), `seed ${seed}`).toEqual(acknowledged.toSorted())
   // Only a machine that stands still for a read lease causes one.
   expect(unknown.size).toBeLessThanOrEqual(4)
+})
+
+it('without a map, serves just the tenants that the fence of its own region has open', async () => {
+  let hasMap = false
+  const routes: Routes = {
+    hasMap: () => hasMap,
+    route: (...asked) =>
+      hasMap ? regions.route(...asked) : { ok: false, reason: 'keyspace-unknown', region: undefined },
+    replicas: () => [],
+    subscribe: (listener) => regions.subscribe(listener),
+    homeKey: () => EMPTY_KEY,
+  }
+  const ownMembers = [regions.address('west')]
+  const keyspace = { name: keyspaceName('shop'), database: 'store', keyType: 'bigint', ownMembers } as const
+  await using unmapped = await regions.startProxy({ routes, keyspace, limits: { holdMs: 2000 } })
+  const own = await unmapped.connect({ database: 'shop/100' })
+  await own.query('begin; insert into notes values (100)')
+  expect(await here(await unmapped.connect({ database: 'shop' }))).toBe('west')
+  await expect(unmapped.connect()).rejects.toMatchObject({
+    code: '57P03',
+    message: expect.stringContaining('the proxy has no map'),
+  })
+  hasMap = true
+  await regions.moveTo('east')
+  expect(await here(await unmapped.connect())).toBe('east')
+  expect((await own.query('commit')).command).toBe('COMMIT')
 })
 
 it('answers nothing from a database that has crashed, until its agent opens it', async () => {

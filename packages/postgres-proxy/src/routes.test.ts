@@ -53,6 +53,16 @@ it('leads to the new owner before its page has arrived', () => {
   expect(routes.homeKey(keyspace)).toBe(start)
 })
 
+it('leads to the last address of an owner whose agent is down', () => {
+  const { map, routes } = world()
+  const page = pageSample(2, [{ replicas: [nodeId(US)], leader: undefined }])
+  map.region(US).put(pageKey(page.rangeId), encodePage(page))
+  const node = map.region(US).nodes.get(nodeId(US))
+  if (node !== undefined) map.region(US).put(nodeKey(node.nodeId), encodeNode({ ...node, status: 'down' }))
+  expect(map.route(keyspace, start)).toMatchObject({ reason: 'leaderless' })
+  expect(routes.route(keyspace, start)).toMatchObject({ route: { clientAddress: 'us:5432' } })
+})
+
 it('names only the shards whose pages have changed', () => {
   const { map, routes, changed } = world()
   const heard: unknown[] = []

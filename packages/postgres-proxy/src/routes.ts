@@ -10,6 +10,8 @@ export interface ServedKeyspace {
   readonly keyType: KeyType
   /** The application's own name for `meridian.key`, until a fence tells another. */
   readonly setting?: string | undefined
+  /** `host:port` of the members of its database in the proxy's region. Until the map arrives, their fences tell the routes. */
+  readonly ownMembers?: readonly string[]
 }
 
 /** What the proxy needs of the map. */
@@ -18,6 +20,8 @@ export interface Routes extends Pick<Router, 'route' | 'replicas'> {
   subscribe(listener: (starts?: readonly Key[]) => void): () => void
   /** Sessions without a tenant go where this key is. */
   homeKey(keyspace: KeyspaceName): Key
+  /** False until the map has arrived. Absent: it has. */
+  hasMap?(keyspace: KeyspaceName): boolean
   /** Whether a transfer of the key has begun. */
   isMoving?(keyspace: KeyspaceName, key: Key): boolean
   /** From this generation on, the key has seen no takeover. */
@@ -35,7 +39,8 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
   return {
     route: (keyspace, key) => {
       const found = router.route(keyspace, key)
-      const range = !found.ok && found.reason === 'in-transition' ? global.ranges.find(keyspace, key) : undefined
+      const isOwned = !found.ok && (found.reason === 'in-transition' || found.reason === 'leaderless')
+      const range = isOwned ? global.ranges.find(keyspace, key) : undefined
       const route = range && expectedRoute(router, range)
       return route === undefined ? found : { ok: true, route }
     },
@@ -47,6 +52,7 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
         home = { key: among.find(isHome)?.start ?? EMPTY_KEY, among }
       return home.key
     },
+    hasMap: (keyspace) => router.doubtAbout(keyspace) !== 'no-map',
     isMoving: (keyspace, key) => ['moving', 'frozen'].includes(global.ranges.find(keyspace, key)?.status ?? ''),
     losslessSince: (keyspace, key) => {
       const range = global.ranges.find(keyspace, key)
@@ -57,14 +63,14 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
 
 /**
  * After a move, a cut or a merge, the new page may still cross the WAN. It can only name the one agent that the pool has in
- * the owner region. The read lease checks this route like every other.
+ * the owner region. While that agent is down, its database may go on. The read lease checks this route like every other.
  */
 function expectedRoute({ map }: Router, range: RangeDescriptor): Route | undefined {
   const { keyspace, rangeId, start, end, owner: region, pool } = range
-  const [node, other] = map
-    .region(region)
-    .nodes.values()
-    .filter((each) => each.pool === pool && each.status === 'up')
+  const nodes = map.region(region).nodes.values()
+  const agents = nodes.filter((each) => each.pool === pool && each.duty !== 'decommissioned')
+  const up = agents.filter(({ status }) => status === 'up')
+  const [node, other] = up.length > 0 ? up : agents
   if (node?.clientAddress === undefined || other !== undefined) return undefined
   const { nodeId: leader, address, clientAddress } = node
   const shard = { shardId: shardId(rangeId, 0), start, end, token: token(range.generation, 1) }

@@ -37,16 +37,17 @@ export async function hold(
   signal: AbortSignal,
   attempt: (destination: Destination, step: Step) => Promise<NotYet | ServerConnection>,
 ): Promise<ServerConnection> {
-  const { destinations, holdMs } = options
+  const { destinations, login, holdMs } = options
   const endMs = systemClock.nowMs() + holdMs
   const step = stepsOf(options, signal)
   for (;;) {
     const { version } = destinations
     const found = destinations.find(key)
-    if (typeof found !== 'string') destinations.link(found.clientAddress).region = found.region
+    if (typeof found !== 'string' && found.region !== undefined)
+      destinations.link(found.clientAddress).region = found.region
     const notYet =
       typeof found === 'string'
-        ? { why: found, pauseMs: holdMs }
+        ? { why: found, pauseMs: destinations.watchOwn(login) ? CONNECT_EVERY_MS : holdMs }
         : await attempt(found, step).catch((error: unknown) => {
             if (error instanceof SqlError && error.code !== SQLSTATE.notNow) throw error
             return { why: `${found.clientAddress}: ${messageOf(error)}`, pauseMs: CONNECT_EVERY_MS }

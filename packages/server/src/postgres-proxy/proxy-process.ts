@@ -1,5 +1,5 @@
 import { MeridianClient } from '@meridian/client'
-import { serversOfRegion, splitHostPort } from '@meridian/deploy'
+import { hostPort, serversOfRegion, splitHostPort } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
@@ -98,7 +98,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     last.defer(() => meter?.report())
     await using serving = new PostgresProxy({
       routes: routesOf(router, region),
-      keyspace,
+      keyspace: { ...keyspace, ownMembers: address.hosts.map(({ host, port }) => hostPort(host, port)) },
       users: await users.ready(signal),
       clientTls: certificate && { context: await certificate.ready(signal), isRequired },
       wayTo: async (to) => ({ via: via[to], tls: (await tlsOf(address, splitHostPort(to).host)) || undefined }),
