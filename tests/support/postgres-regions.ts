@@ -65,6 +65,8 @@ export interface Site {
   /** As the agent's role, with the search path of an application. It connects again after a failure. */
   sql<Row = Record<string, string>>(text: string, values?: unknown[]): Promise<Row[]>
   readonly connectApp: Branch['connectApp']
+  /** Of its agent. */
+  readonly config: PostgresAgentConfig
   startAgent(): Promise<void>
   /** Its connections are cut at once, in the middle of whatever they do. */
   stopAgent(): Promise<void>
@@ -99,6 +101,8 @@ export interface PostgresRegions extends AsyncDisposable {
   cutStreams(name: Name, isCut: boolean): void
   /** Also cuts the region off from the global tier. */
   cutOff(name: Name, isCut: boolean): void
+  /** Cuts a region's server off from the region's own store, or lets it through again. */
+  cutStore(name: Name, isCut: boolean): void
   /** Until a note of the agent's health matches. */
   noted(site: Site, note: RegExp): Promise<void>
   /** Until the quarantine is complete. @returns the transactions of all shards */
@@ -217,6 +221,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       name,
       database,
       address: own,
+      config,
       agent: await (options.firstAgent ?? PostgresAgent).start(config),
       sql: sessions.sql,
       connectApp: () => connectDirectly({ ...own, user: 'app' }),
@@ -312,6 +317,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     until,
     settled,
     cutStreams,
+    cutStore: control.cutStore,
     async open(standbys = sites.slice(1).map(({ name }) => name)) {
       const create = `keyspace create shop --owner us --standbys ${standbys.join(',') || 'none'} --pool shop`
       await until('the keyspace is created', () => command(create))
@@ -362,6 +368,7 @@ async function startControlPlane(
   const global = stack.use(new MemoryCluster({ members: NAMES }))
   const bus = stack.use(new MemoryBus())
   const stores = new Map(NAMES.map((name) => [name, new MemoryStore(global)]))
+  const regionalStores = new Map(NAMES.map((name) => [name, new MemoryStore(stack.use(new MemoryCluster()))]))
   const start = async (name: Name): Promise<void> => {
     const place = { id: nodeId(`${name}-s1`), listen: addressOf(name), advertise: addressOf(name) }
     const config: ProcessConfig = {
@@ -384,7 +391,6 @@ async function startControlPlane(
     await mkdir(dataDir)
     const log = logger(place.id)
     const onFailure = (loop: string, error: unknown): void => void broken.push(`${loop}: ${messageOf(error)}`)
-    const regional = stack.use(new MemoryCluster())
     const dials = new Map<string, string>()
     for (const to of NAMES.filter((other) => other !== name)) {
       for (const address of [addressOf(to), agentOf(to)]) {
@@ -396,7 +402,7 @@ async function startControlPlane(
     const ports: RegionServerPorts = {
       ...systemPorts({ config, place, dataDir, protoDir: '', log, onFailure }),
       transport: { ...grpcTransport(), connect: (to, via) => grpcTransport().connect(dials.get(to) ?? to, via) },
-      openStore: (tier) => Promise.resolve((tier === 'global' && stores.get(name)) || new MemoryStore(regional)),
+      openStore: (tier) => Promise.resolve((tier === 'global' ? stores : regionalStores).get(name) as MemoryStore),
       openBus: () =>
         Promise.resolve({
           connected: true,
@@ -410,7 +416,8 @@ async function startControlPlane(
   // The first one becomes the authority, and no test cuts it off.
   for (const name of NAMES.toReversed()) await start(name)
   const isolate = (name: Name, isCut: boolean): void => stores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
-  return { addressOf, agentOf, isolate, bus }
+  const cutStore = (name: Name, isCut: boolean): void => regionalStores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
+  return { addressOf, agentOf, isolate, cutStore, bus }
 }
 
 function stepOf(fields: object): string {

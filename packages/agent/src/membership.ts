@@ -77,6 +77,11 @@ export interface MembershipOptions {
    */
   readonly leasesOnDemand?: boolean
   readonly regionLeases: RegionLeases
+  /**
+   * No other node can lead its shards, so its region leases do not end with a life. They are confirmed also while it has none,
+   * until another disk registers under its id.
+   */
+  readonly keepsRegionLeases?: boolean
   /** A confirmation that was asked for earlier does not count: see `FaultGate.leasesFromMs`. */
   readonly leasesFromMs?: () => number
   readonly guard: Pick<ClockGuardLoop, 'jumps' | 'cleared'>
@@ -169,15 +174,30 @@ export class Membership {
   }
 
   /** @throws MeridianError VERSION_MISMATCH when this release may not take part */
-  async run(signal: AbortSignal): Promise<void> {
-    const { log, onLife, onLifeLost, nodeLease, regionLeases } = this.#options
+  run(signal: AbortSignal): Promise<void> {
+    return this.#options.keepsRegionLeases === true ? this.#liveAndConfirm(signal) : this.#live(signal)
+  }
+
+  async #liveAndConfirm(signal: AbortSignal): Promise<void> {
+    using over = new LinkedAbort(signal)
+    const loops = [this.#confirm(over.signal), this.#live(over.signal)]
+    try {
+      await Promise.race(loops)
+    } finally {
+      over.abort(new Error('the node has left its region'))
+      await Promise.allSettled(loops)
+    }
+  }
+
+  async #live(signal: AbortSignal): Promise<void> {
+    const { log, onLife, onLifeLost, nodeLease, regionLeases, keepsRegionLeases = false } = this.#options
     for (;;) {
       const epoch = await this.#register(signal)
       log.info({ nodeEpoch: epoch }, 'node registered')
       // The region may have a new store, which counts its revisions from the beginning.
       this.#appliedRevision = 0n
       this.#digest = 0n
-      this.#demands = []
+      if (!keepsRegionLeases) this.#demands = []
       this.#awaitedRevision = undefined
       onLife(epoch)
       const over = Promise.withResolvers<void>()
@@ -188,7 +208,7 @@ export class Membership {
       const servers = new ServerChoice({ ...this.#options, api: () => this.#api() })
       try {
         life.start('renew', (inner) => this.#renew(servers, epoch, inner, () => over.resolve()))
-        life.start('confirm', (inner) => this.#confirm(inner))
+        if (!keepsRegionLeases) life.start('confirm', (inner) => this.#confirm(inner))
         life.start('watch', (inner) => this.#watch(servers, inner))
         life.start('home', (inner) => servers.returnHome(inner))
         await over.promise
@@ -196,11 +216,11 @@ export class Membership {
         signal.removeEventListener('abort', stop)
         nodeLease.drop()
         this.#readLease.drop()
-        regionLeases.drop()
+        if (!keepsRegionLeases) regionLeases.drop()
         onLifeLost()
         await life[Symbol.asyncDispose]()
       }
-      if (signal.aborted) return await this.#endLife(epoch)
+      if (signal.aborted) return keepsRegionLeases ? undefined : await this.#endLife(epoch)
       log.warn({ nodeEpoch: epoch }, 'the node epoch is no longer valid; registering again')
     }
   }
@@ -379,7 +399,7 @@ export class Membership {
 
   /** Asks for what renewals do not bring in time. They need the controller and its store, but any server can confirm. */
   async #confirm(signal: AbortSignal): Promise<void> {
-    const { nodeId, clock, log, regionLeases, ledPairs, guard } = this.#options
+    const { nodeId, clock, log, regionLeases, ledPairs, guard, keepsRegionLeases, identity } = this.#options
     const { confirmEveryMs, confirmRetryMs, confirmReserveMs, regionCallMs: timeoutMs } = MEMBERSHIP_LIMITS
     const api = this.#api()
     for (let failures = 0, refusals = 0; ;) {
@@ -400,7 +420,12 @@ export class Membership {
             const { jumps } = guard
             const question = this.#question(ends.some((endMs) => endMs <= sentMs))
             isPartial = question.isPartial
-            const answer = await client.confirmRanges({ nodeId, ranges: question.ranges }, { timeoutMs, signal })
+            const request = {
+              nodeId,
+              ranges: question.ranges,
+              ...(keepsRegionLeases && { nodeEpoch: identity().nodeEpoch }),
+            }
+            const answer = await client.confirmRanges(request, { timeoutMs, signal })
             signal.throwIfAborted()
             if (jumps === guard.jumps) this.#takeConfirmation(sentMs, question, answer)
           })

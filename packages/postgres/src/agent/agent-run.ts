@@ -3,7 +3,7 @@ import { Membership, MEMBERSHIP_LIMITS, RegionApi } from '@meridian/agent'
 import type { Assignments, LagMeter } from '@meridian/agent'
 import { LeaseClock } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
-import { unlessAborted } from '@meridian/loop'
+import { aborted, unlessAborted } from '@meridian/loop'
 import type { ChannelPool, FaultGate } from '@meridian/rpc'
 import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topology'
 import type { NodeEpoch } from '@meridian/topology'
@@ -11,6 +11,7 @@ import { shared } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
 import { newId } from '../stored/names.ts'
 import type { Copy, DatabaseState } from '../stored/state.ts'
+import { hasWaitingAgent } from '../streams/agent-lock.ts'
 import { ApplyLoad } from '../streams/apply-load.ts'
 import { AssignmentSet, ledPairs } from '../streams/assignments.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
@@ -28,6 +29,7 @@ import type { PostgresAgentConfig } from './agent-config.ts'
 import { FEATURES } from './features.ts'
 import type { Feature } from './features.ts'
 import { stopWrites } from './heartbeat.ts'
+import { askInheritance } from './inheritance.ts'
 import { FenceLeases } from './leases.ts'
 
 /** The agent is the only node of its pool in its region, so this number decides nothing. */
@@ -75,6 +77,8 @@ export class AgentRun {
   readonly #copied = new Map<string, Map<string, number>>()
   #lost: Reported['lost'] = new Map()
   #assignments: AssignmentSet | undefined
+  /** They keep the fence's leases going until the region has told the present life its own. Nothing is planned by them. */
+  #inherited: readonly Assignment[] | undefined
   #toldSchema: string | undefined
 
   constructor(parts: RunParts, session: Session, signal: AbortSignal) {
@@ -91,7 +95,7 @@ export class AgentRun {
       session,
       guard: parts.guard,
       clock,
-      assignments,
+      assignments: () => this.#leased,
       onChange: () => this.reconciler.wake(),
     })
     this.reconciler = new Reconciler({
@@ -134,6 +138,10 @@ export class AgentRun {
     return this.#assignments?.all
   }
 
+  get #leased(): readonly Assignment[] | undefined {
+    return this.assignments ?? this.#inherited
+  }
+
   get foreignKeyspaces(): string[] {
     return this.#assignments?.foreign ?? []
   }
@@ -154,6 +162,7 @@ export class AgentRun {
       (signal) => this.session.watch(this.#parts.config.clock, signal),
       (signal) => this.#membership.run(signal),
       (signal) => this.#leases.run(signal),
+      (signal) => this.#inherit(signal).then(() => aborted(signal)),
       ...this.#features.flatMap(({ loops }) => loops),
     ]
   }
@@ -214,6 +223,15 @@ export class AgentRun {
     return new RegionApi(this.#parts.pool, this.#parts.config.regionServers)
   }
 
+  async #inherit(signal: AbortSignal): Promise<void> {
+    const { nodeId: self, clock, log } = this.#parts.config
+    const { keyspace, fenceRows } = this.session.state
+    const isWanted = (): boolean => fenceRows.length > 0 && this.#leased === undefined
+    const found = await askInheritance({ self, keyspace, api: this.#api(), clock, log }, isWanted, signal)
+    this.#inherited ??= found
+    this.#membership.confirmRegionLease()
+  }
+
   #join(): Membership {
     const { config, address, lag, guard, gate, process } = this.#parts
     const { session } = this
@@ -253,14 +271,17 @@ export class AgentRun {
       probe: (signal) => unlessAborted(session.probe(), signal),
       nodeLease: this.nodeLease,
       regionLeases: this.#leases,
+      keepsRegionLeases: true,
       leasesFromMs: () => gate.leasesFromMs,
       guard,
-      ledPairs: () => ledPairs(this.assignments ?? []),
+      ledPairs: () => ledPairs(this.#leased ?? []),
       schemas: () => new Map([[keyspaceName(session.state.keyspace), session.state.schema]]),
       onLife: (epoch) => {
         // A repeated registration keeps its first address. The next session makes a new one.
         if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))
           throw new MeridianError('UNAVAILABLE', 'its registration may name a former primary')
+        if (attempt !== '' && !attempt.startsWith(process))
+          throw new MeridianError('UNAVAILABLE', 'its registration may name the host of another agent')
         this.#assignments = new AssignmentSet({
           self: config.nodeId,
           life: epoch,
@@ -268,12 +289,23 @@ export class AgentRun {
           isLeased: (pair) => this.#leases.check(pair, config.clock.nowMs()),
         })
       },
-      onLifeLost: () => void (this.#assignments = undefined),
+      onLifeLost: () => {
+        this.#inherited = this.#leased
+        this.#assignments = undefined
+      },
       onOldDisk: async (nodeEpoch) => {
+        const wasRefused = this.isRefused
         this.isRefused = true
-        if (!(await session.connections.use(takeRejoin))) return
-        await session.storeIdentity({ nodeEpoch, attempt: '' })
-        throw new MeridianError('UNAVAILABLE', 'it registers again as a restored database')
+        // Another database has registered since, so this one may be a deposed primary.
+        this.#inherited = []
+        this.#leases.drop()
+        if (await session.connections.use(takeRejoin)) {
+          await session.storeIdentity({ nodeEpoch, attempt: '' })
+          throw new MeridianError('UNAVAILABLE', 'it registers again as a restored database')
+        }
+        // That agent may have made the registration that a promotion has lost.
+        if (wasRefused && (await session.connections.use(hasWaitingAgent)))
+          throw new MeridianError('UNAVAILABLE', 'the region refuses it, so the waiting agent gets its turn')
       },
       onAssignments: (message) => this.#assign(message),
     })

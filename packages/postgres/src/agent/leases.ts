@@ -6,7 +6,7 @@ import type { KeyRange } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
 import { renewLeases } from '../stored/fence/fence.ts'
-import { pairOf } from '../streams/assignments.ts'
+import { pairOf, takesLease } from '../streams/assignments.ts'
 import { FenceAssignments } from '../streams/fence-assignments.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
@@ -18,6 +18,7 @@ interface LeaseParts {
   readonly session: Session
   readonly guard: ClockGuardLoop
   readonly clock: Clock
+  /** Those of an earlier life, until the region has told the present one. */
   readonly assignments: () => readonly Assignment[] | undefined
   /** A lease was granted or dropped. */
   readonly onChange: () => void
@@ -30,8 +31,8 @@ export class FenceLeases extends RegionLeases {
   readonly #ofRows = new FenceAssignments()
   /** One after the other, so that none overwrites a later one. */
   readonly #renew = shared(() => this.#renewNow())
-  /** Until a lease is granted or dropped, the fence keeps that of an earlier run. */
-  #isKnown = false
+  /** Until a lease is given up, a fence row whose range has not been confirmed keeps the lease of an earlier run. */
+  #keepsEarlier = true
 
   constructor(parts: LeaseParts) {
     super()
@@ -46,7 +47,13 @@ export class FenceLeases extends RegionLeases {
 
   override drop(): void {
     super.drop()
+    this.#keepsEarlier = false
     this.#changed()
+  }
+
+  override revoke(...pair: Parameters<RegionLeases['revoke']>): void {
+    super.revoke(...pair)
+    this.#keepsEarlier = false
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -58,24 +65,22 @@ export class FenceLeases extends RegionLeases {
 
   /** Resolves when the fence has the leases as they are now, and none for keys that the agent does not lead. */
   passOn(): Promise<void> {
-    this.#isKnown = true
     return this.#renew()
   }
 
   /** The lease with which the fence of an assignment opens, ms. */
   forOpening(assignment: Assignment): number {
     this.#ofRows.opens(assignment)
-    return this.#leftMs(assignment)
+    return this.#leftMs(assignment) ?? 0
   }
 
   /** Until the region has told a new life its assignments, the fence stays as it is. */
   leads(keys: KeyRange): boolean {
     const assignments = this.#parts.assignments()
-    return assignments === undefined || overlapping(assignments, keys).some(({ role }) => role === 'leader')
+    return assignments === undefined || overlapping(assignments, keys).some(takesLease)
   }
 
   #changed(): void {
-    this.#isKnown = true
     this.#sleep.interrupt()
     this.#parts.onChange()
   }
@@ -83,19 +88,20 @@ export class FenceLeases extends RegionLeases {
   async #renewNow(): Promise<void> {
     const { session, assignments } = this.#parts
     const byShard = this.#ofRows.of((await session.observe()).fenceRows, assignments())
-    if (!this.#isKnown) return
     await session.connections.use((db) =>
       renewLeases(db, (shard) => {
         const assignment = byShard.get(shard)
-        return assignment === null ? 0 : assignment && this.#leftMs(assignment)
+        return assignment === null ? 0 : this.#leftMs(assignment)
       }),
     )
   }
 
-  #leftMs(assignment: Assignment): number {
+  /** Undefined leaves the lease in the fence as it is. */
+  #leftMs(assignment: Assignment | undefined): number | undefined {
     const { session, guard, clock } = this.#parts
     guard.look()
-    if (!this.leads(assignment) || session.state.standing !== 'resumed') return 0
-    return Math.max(0, this.validUntil(pairOf(assignment)) - clock.nowMs())
+    if (session.state.standing !== 'resumed' || (assignment !== undefined && !this.leads(assignment))) return 0
+    const untilMs = assignment === undefined ? -Infinity : this.validUntil(pairOf(assignment))
+    return untilMs === -Infinity && this.#keepsEarlier ? undefined : Math.max(0, untilMs - clock.nowMs())
   }
 }

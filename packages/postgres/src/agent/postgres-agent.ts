@@ -21,13 +21,16 @@ import { tenantService } from './tenant-service.ts'
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
 const LAG_SAMPLE_MS = 100
 const DRAIN_MS = 2_000
+/** A waiting agent whose database has not answered for so long could not take over. */
+const WAITING_MS = 3_000
+const WAITS = 'another agent runs for this database. This one waits, and takes over when that one stops'
 
 /**
  * The node that speaks for one PostgreSQL database. All its state is in that database, so it may be killed at any time.
  * It follows the primary: whenever the connection breaks, it connects and registers again.
  */
 export class PostgresAgent implements AsyncDisposable {
-  readonly #config: PostgresAgentConfig
+  #config: PostgresAgentConfig
   readonly #hlc: HybridClock
   readonly #gate: FaultGate
   readonly #transport: Transport
@@ -41,6 +44,10 @@ export class PostgresAgent implements AsyncDisposable {
   /** The session before. */
   #last: Session | undefined
   #trouble = 'the agent has not reached its database yet'
+  /** When it last found that another agent has the database. */
+  #waitedMs = -Infinity
+  /** Ends the session that runs, or the wait for one. */
+  #endSession: ((why: unknown) => void) | undefined
   #closed: Promise<void> | undefined
 
   private constructor(config: PostgresAgentConfig) {
@@ -86,12 +93,26 @@ export class PostgresAgent implements AsyncDisposable {
     return this.#server?.address ?? ''
   }
 
+  /** Another agent has the database, and this one would take over. */
+  get isWaiting(): boolean {
+    return this.#config.clock.nowMs() - this.#waitedMs < WAITING_MS
+  }
+
   status(): AgentStatus {
     const { clock, limits } = this.#config
     if (this.#run === undefined)
-      return disconnectedStatus(this.#trouble, limits?.slotBytesMax ?? AGENT_LIMITS.slotBytesMax)
+      return disconnectedStatus(
+        this.isWaiting ? WAITS : this.#trouble,
+        limits?.slotBytesMax ?? AGENT_LIMITS.slotBytesMax,
+      )
     const status = statusOf(this.#run, clock.nowMs())
     return { ...status, notes: [...status.notes, ...this.#gate.notes()] }
+  }
+
+  /** Goes on with these values, in a new session. That fails no write. */
+  reconfigure(changes: Pick<PostgresAgentConfig, 'peers' | 'regionServers' | 'synchronousStandby' | 'isStrict'>): void {
+    this.#config = { ...this.#config, ...changes }
+    this.#endSession?.(new MeridianError('UNAVAILABLE', 'its configuration has changed'))
   }
 
   /** Streams go on, and the fence stays open until its lease ends. So a quick restart stops no writes. Idempotent. */
@@ -113,9 +134,9 @@ export class PostgresAgent implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { listen, clock, log, protoDir, authorize, services = [], synchronousStandby = '' } = this.#config
+    const { listen, clock, log, protoDir, authorize, services = [] } = this.#config
     const commitMode = implement(CommitModeServiceDefinition, {
-      getCommitMode: () => Promise.resolve({ synchronousStandby }),
+      getCommitMode: () => Promise.resolve({ synchronousStandby: this.#config.synchronousStandby ?? '' }),
     })
     this.#server = await this.#transport.serve({
       listen,
@@ -154,18 +175,28 @@ export class PostgresAgent implements AsyncDisposable {
     }
   }
 
+  #waits(): void {
+    const { clock, log } = this.#config
+    if (this.#waitedMs === -Infinity) log.info({}, 'waiting: another agent runs for this database')
+    this.#waitedMs = clock.nowMs()
+    this.#trouble = 'the agent waits for another agent, and its database does not answer'
+  }
+
   /** Returns why it ended. */
   async #runSession(signal: AbortSignal): Promise<unknown> {
     const config = this.#config
     using over = new LinkedAbort(signal)
     setMaxListeners(0, over.signal)
     const end = (error: unknown): void => over.abort(error)
+    this.#endSession = end
     try {
-      const session = await Session.open(config.database, config.nodeId, over.signal)
-      // A promoted standby may lack the last registration.
+      const session = await Session.open(config.database, config.nodeId, over.signal, () => this.#waits()).finally(
+        () => void (this.#waitedMs = -Infinity),
+      )
+      // A promoted standby may lack the last registration. A deposed primary, with its earlier timeline, must not get it.
       const last = this.#last
-      if (last?.state.system === session.state.system && last.identity.nodeEpoch > session.identity.nodeEpoch)
-        await session.storeIdentity(last.identity)
+      const follows = last?.state.system === session.state.system && last.state.timeline <= session.state.timeline
+      if (follows && last.identity.nodeEpoch > session.identity.nodeEpoch) await session.storeIdentity(last.identity)
       this.#last = session
       const { major, timeline } = session.state
       config.log.info({ database: formatAddress(config.database), major, timeline }, 'session with the database begun')

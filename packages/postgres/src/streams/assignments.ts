@@ -13,7 +13,7 @@ import {
   rangesOverlap,
 } from '@meridian/topology'
 import type { NodeEpoch, NodeId, ShardId } from '@meridian/topology'
-import { byStart } from '../db/key-sets.ts'
+import { byStart, overlapping } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
 import type { Assignment } from './plan/step.ts'
 
@@ -22,8 +22,12 @@ const pairs = new WeakMap<Assignment, RangeGeneration>()
 export const pairOf = (assignment: Assignment): RangeGeneration =>
   getOrInsert(pairs, assignment, () => ({ rangeId: assignment.rangeId, generation: generation(assignment.generation) }))
 
+/** Whether its fence may have a lease. */
+export const takesLease = ({ role, isInherited }: Assignment): boolean => role === 'leader' || isInherited === true
+
+/** Those whose region lease the agent needs. */
 export const ledPairs = memo((assignments: readonly Assignment[]): RangeGeneration[] => {
-  const led = assignments.filter(({ role }) => role === 'leader')
+  const led = assignments.filter(takesLease)
   // The shards of a range are neighbours.
   return led
     .filter(
@@ -106,14 +110,17 @@ export class AssignmentSet {
     const { self, life, isLeased } = this.#options
     const token = fromWireToken(record.token)
     const leads = record.leader === self && record.leaderNodeEpoch === life
+    const role = record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none'
+    const keys = { start: keyOfBytes(record.start), end: keyOfBytes(record.end) }
     const assignment: Omit<Assignment, 'leased'> & Pick<AssignmentOptions, 'isLeased'> = {
       shard: parseShardId(record.shardId),
       rangeId: rangeId(record.rangeId),
-      start: keyOfBytes(record.start),
-      end: keyOfBytes(record.end),
+      start: keys.start,
+      end: keys.end,
       generation: Number(token.generation),
       epoch: Number(token.epoch),
-      role: record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none',
+      role,
+      isInherited: role === 'none' && overlapping(this.all ?? [], keys).every(({ isInherited }) => isInherited),
       freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
       learners: record.learners.map((learner) => nodeId(learner.nodeId)),
       isLeased,

@@ -8,7 +8,6 @@ import { rows, value } from '../db/connection.ts'
 import { Connections, connectUntil, shared } from '../db/connections.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { durably } from '../stored/durably.ts'
-import { BASE_LOCKS } from '../stored/fence/fence-sql.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { digestOf } from '../stored/names.ts'
 import { observeOwn } from '../stored/observe.ts'
@@ -16,16 +15,14 @@ import { resumePauseSql } from '../stored/pause.ts'
 import { OWN_MARK } from '../stored/sql/mark-sql.ts'
 import { COPIES_CHANNEL } from '../stored/sql/receiver-sql.ts'
 import type { DatabaseState } from '../stored/state.ts'
+import { AGENT_LOCK, PING_EVERY_MS, takeAgentLock, WAITING } from './agent-lock.ts'
 import { recordBoot } from './proof/boots.ts'
 import { convert } from './upgrade/convert.ts'
 
-/** The advisory lock that a running agent holds. */
-export const AGENT_LOCK = BASE_LOCKS + 2
 const APPLICATION = 'meridian agent'
 const ANSWER_MS_MAX = 5_000
 const RESUMED_PAUSE_MS = 5_000
-const PING_EVERY_MS = 500
-/** An agent that is paused or cut off loses its lock after this time. */
+/** An agent that is paused or cut off loses its lock after this time, even if no other agent waits for it. */
 const SILENCE_MAX = '15s'
 
 type Stored = Readonly<Record<'node' | 'node_epoch' | 'attempt' | 'boot', string>> & { readonly pid: number }
@@ -66,16 +63,33 @@ export class Session {
     this.observe = shared(async () => (this.state = await reader.use(observeOwn)))
   }
 
-  /** @param signal ends all its connections. @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID */
-  static async open(address: DatabaseAddress, node: NodeId, signal: AbortSignal): Promise<Session> {
+  /**
+   * @param signal ends all its connections
+   * @param onWait is called again and again while another agent has the database
+   * @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID
+   */
+  static async open(
+    address: DatabaseAddress,
+    node: NodeId,
+    signal: AbortSignal,
+    onWait = (): void => {},
+  ): Promise<Session> {
     const options = { applicationName: APPLICATION, connectTimeoutMs: ANSWER_MS_MAX }
-    const control = await connectUntil(address, { ...options, statementTimeoutMs: ANSWER_MS_MAX }, signal)
+    const control = await connectUntil(
+      address,
+      { ...options, applicationName: WAITING, statementTimeoutMs: ANSWER_MS_MAX },
+      signal,
+    )
     if (await value<boolean>(control, 'select pg_is_in_recovery()'))
       throw new MeridianError('UNAVAILABLE', 'the database is a standby. Name all members of its cluster in the URL')
-    await readInstallation(control)
     await control.query(`set idle_session_timeout = '${SILENCE_MAX}'`)
-    if (!(await value<boolean>(control, `select pg_try_advisory_lock(${AGENT_LOCK}, 0)`)))
-      throw new MeridianError('UNAVAILABLE', 'another agent runs for this database')
+    await takeAgentLock(control, onWait)
+    await control.query(`set application_name = '${APPLICATION}'`)
+    await readInstallation(control)
+    // Statements of an earlier agent may still run, and hold locks.
+    const earlier = `select count(pg_terminate_backend(pid))::int from pg_stat_activity
+      where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
+    while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     const [stored] = await rows<Stored>(
       control,
       `update meridian.agent set node = coalesce(node, $1) returning node, node_epoch, attempt, pg_backend_pid() as pid,
@@ -84,10 +98,6 @@ export class Session {
     )
     if (stored?.node !== node)
       throw new MeridianError('CONFIG_INVALID', `this database belongs to the agent ${stored?.node}, not to ${node}`)
-    // Statements of an earlier agent may still run.
-    const earlier = `select count(pg_terminate_backend(pid))::int from pg_stat_activity
-      where application_name = $1 and datname = current_database() and pid <> pg_backend_pid()`
-    while ((await value(control, earlier, [APPLICATION])) !== 0) await control.query('select pg_sleep(0.01)')
     await control.query(REPAIR_SEQUENCES)
     await control.query(OWN_MARK)
     await convert(control, node)

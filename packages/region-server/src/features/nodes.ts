@@ -14,7 +14,7 @@ import { feature } from './feature.ts'
 export const nodes = feature({
   services: (parts, { global, regional }) => [
     implement(LeadershipServiceDefinition, regional.leadership),
-    implement(NodeServiceDefinition, { ...regional.node, ...global.node }),
+    implement(NodeServiceDefinition, regional.node),
     implement(SynchronousServiceDefinition, global.synchronous),
     implement(RelayServiceDefinition, regional.relay),
     implement(NodeOperationServiceDefinition, {

@@ -21,6 +21,7 @@ import { RegionLimits } from '../region-timing.ts'
 import type { RegionView } from '../region-view.ts'
 import type { PastKeys, Successor } from '../replica-move/successors.ts'
 import { fromWireSchemas, sameSchemas } from './held-schemas.ts'
+import { lastHandedOut } from './node-registry.ts'
 import type { NodeRegistry } from './node-registry.ts'
 import { fromWireRenewal } from './relay.ts'
 import type { Relay } from './relay.ts'
@@ -42,7 +43,7 @@ export function nodeHandlers(
   confirmRanges: ConfirmRanges,
 ): Pick<
   HandlersOf<typeof NodeServiceDefinition>,
-  'registerNode' | 'renewNode' | 'endNodeLife' | 'releaseShards' | 'findSuccessors'
+  'registerNode' | 'renewNode' | 'confirmRanges' | 'endNodeLife' | 'releaseShards' | 'findSuccessors'
 > {
   return {
     registerNode: async (request, call) => {
@@ -98,6 +99,19 @@ export function nodeHandlers(
         await registry.noteSchemas(renewal.nodeId, renewal.nodeEpoch, schemas, call.signal)
       const confirmation = request.ranges.length === 0 ? undefined : await confirmRanges(request, call)
       return { leaseMs: answer.leaseMs, revision: answer.revision, confirmation }
+    },
+
+    // It reads memory only, so it goes on without the region's store.
+    confirmRanges: async (request, call) => {
+      if (request.nodeEpoch !== undefined) {
+        const node = parts().regionView.nodes.get(nodeId(request.nodeId))?.node
+        if (node?.duty === 'decommissioned' || request.nodeEpoch < lastHandedOut(node))
+          throw new MeridianError(
+            'NODE_EPOCH_STALE',
+            `Node ${request.nodeId} has registered again since its node epoch ${request.nodeEpoch}, or was decommissioned.`,
+          )
+      }
+      return await confirmRanges(request, call)
     },
 
     endNodeLife: async (request, call) => {

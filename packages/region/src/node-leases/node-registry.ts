@@ -332,7 +332,7 @@ function isRepeated(
 }
 
 /** When a life ends, the epoch rises by one, and this new epoch is not handed out. */
-function lastHandedOut(known: NodeRecord | undefined): bigint {
+export function lastHandedOut(known: NodeRecord | undefined): bigint {
   if (known === undefined) return 0n
   return known.status === 'up' ? known.nodeEpoch : known.nodeEpoch - 1n
 }

@@ -86,7 +86,7 @@ function planPause(local: DatabaseState): Step[] {
 /** The region owns the shard, but this life of the node does not lead it. */
 const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
   overlapping(local.fenceRows, assignment).flatMap((row) =>
-    row.isOpen ? [{ kind: 'close-fence', on: row, shard: row.shard }] : [],
+    row.isOpen && assignment.isInherited !== true ? [{ kind: 'close-fence', on: row, shard: row.shard }] : [],
   )
 
 /** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */

@@ -20,6 +20,8 @@ export interface Assignment extends KeyRange {
   readonly epoch: number
   /** `none`: the region owns the shard, but this life of the node does not lead it. */
   readonly role: 'leader' | 'standby' | 'none'
+  /** With `none`: this life has not led it yet. A fence that an earlier life has opened stays open, under the region lease. */
+  readonly isInherited?: boolean
   readonly freeze: OperationId | undefined
   /** The nodes of its standby regions, as far as the region knows them. */
   readonly learners: readonly NodeId[]

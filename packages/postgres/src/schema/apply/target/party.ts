@@ -5,7 +5,7 @@ import type { Database } from '../../../db/connection.ts'
 import { BASE_LOCKS } from '../../../stored/fence/fence-sql.ts'
 import { errorCountSql } from '../../../stored/sql/error-count.ts'
 import type { Mark, Stream } from '../../../stored/state.ts'
-import { AGENT_LOCK } from '../../../streams/session.ts'
+import { AGENT_LOCK } from '../../../streams/agent-lock.ts'
 import type { SchemaContext } from './context.ts'
 
 /** The transaction of a freeze takes this advisory lock when only its commit is left. */

@@ -125,6 +125,8 @@ export interface RangeGeneration {
 export interface ConfirmRangesRequest {
   nodeId: string;
   ranges: RangeGeneration[];
+  /** The epoch on the disk of a node that asks between two lives too. Refused once a later one has been handed out. */
+  nodeEpoch?: bigint | undefined;
 }
 
 export interface ConfirmRangesResponse {
@@ -1059,7 +1061,7 @@ export const RangeGeneration: MessageFns<RangeGeneration> = {
 };
 
 function createBaseConfirmRangesRequest(): ConfirmRangesRequest {
-  return { nodeId: "", ranges: [] };
+  return { nodeId: "", ranges: [], nodeEpoch: undefined };
 }
 
 export const ConfirmRangesRequest: MessageFns<ConfirmRangesRequest> = {
@@ -1069,6 +1071,12 @@ export const ConfirmRangesRequest: MessageFns<ConfirmRangesRequest> = {
     }
     for (const v of message.ranges) {
       RangeGeneration.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.nodeEpoch !== undefined) {
+      if (BigInt.asUintN(64, message.nodeEpoch) !== message.nodeEpoch) {
+        throw new globalThis.Error("value provided for field message.nodeEpoch of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.nodeEpoch);
     }
     return writer;
   },
@@ -1100,6 +1108,14 @@ export const ConfirmRangesRequest: MessageFns<ConfirmRangesRequest> = {
             }
 
             message.ranges.push(RangeGeneration.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.nodeEpoch = reader.uint64() as bigint;
             continue;
           }
         }
