@@ -2,6 +2,7 @@ import { serversOfRegion } from '@meridian/deploy'
 import type { AgentPlace } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import { parseAddress, PostgresAgent } from '@meridian/postgres'
+import type { AgentStatus } from '@meridian/postgres'
 import { withLimits } from '@meridian/rpc'
 import { nodeId } from '@meridian/topology'
 import { AskedRoles } from './asked-roles.ts'
@@ -48,6 +49,8 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
     onBroken: (error) => onFailure('agent', error),
   })
   started.use(agent)
-  started.use(await openAgentMetrics(config.region, place, agent, tls))
+  // A waiting agent does its job. Otherwise a start of its machine, or a rolling update, would wait for it.
+  const status = (): AgentStatus => ({ ...agent.status(), ...(agent.isWaiting && { isReady: true }) })
+  started.use(await openAgentMetrics(config.region, place, { status }, tls))
   return started.move()
 }
