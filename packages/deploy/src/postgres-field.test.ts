@@ -83,6 +83,32 @@ describe('databases in the topology', () => {
     expect(pod.metadata.labels).toMatchObject(budget.spec.selector.matchLabels)
   })
 
+  it('may have a waiting agent, and hosts that run only an agent or a proxy', () => {
+    const hosts = ['[voter, etcd, server]', '[]', '[]']
+    const text = file(database('agent: [h1, h2], proxies: [h3]')).replace(
+      /zone: a }/g,
+      () => `zone: a, runs: ${hosts.shift()} }`,
+    )
+    const spread = parseTopology(text, 't.yaml')
+    const files = render(spread)
+    const configs = ['h1', 'h2', 'h3'].map((host) =>
+      parseProcessConfig(files.get(`us/${host}/meridian.yaml`) ?? '', host),
+    )
+    expect(configs.map(({ agents = [] }) => agents.map(({ id, advertise }) => `${id} ${advertise}`))).toEqual([
+      ['us-shop-agent 10.0.0.1:24036'],
+      ['us-shop-agent 10.0.0.2:24036'],
+      [],
+    ])
+    const units = [...renderDeployment(spread, 'systemd').keys()].filter((path) => /^us\/h[23]\/.*service$/.test(path))
+    expect(units).toEqual(['us/h2/meridian-us-shop-agent.service', 'us/h3/meridian-us-h3-shop-proxy.service'])
+    const certificates = wantedCertificates(spread).filter(({ name }) => name === 'us-shop-agent')
+    expect(certificates.map(({ machine, hosts: [host] }) => `${machine} ${host}`)).toEqual([
+      'us/h1 10.0.0.1',
+      'us/h2 10.0.0.2',
+    ])
+    expect(() => renderDeployment(spread, 'kustomize')).toThrow('cannot run two agents of one database')
+  })
+
   it('may name the files of CloudNativePG, and any file for streams', () => {
     const url = 'postgres://m@db/shop?sslrootcert=/projected/shop/ca.crt&stream_sslrootcert=/srv/x'
     const projected = parseTopology(file(database('', url)), 't.yaml')
@@ -103,6 +129,9 @@ describe('databases in the topology', () => {
   it.each([
     ['nodes: 0', 'must be at least 1 in a region without "postgres"'],
     [database('agent: h9'), 'postgres[0].agent: h9 is not in the hosts of us'],
+    [database('agent: [h1, h9]'), 'postgres[0].agent: h9 is not in the hosts of us'],
+    [database('agent: [h1, h1]'), 'h1 is listed twice'],
+    [database('agent: [h1, h2, h3]'), 'postgres[0].agent'],
     [database('proxies: [h1, h9]'), 'postgres[0].proxies: h9 is not in the hosts of us'],
     [database('synchronousStandby: us'), 'us is not another region with a database of node pool shop'],
     [database('}, { pool: shop, url: "postgres://m@h/d"'), 'shop is listed twice'],

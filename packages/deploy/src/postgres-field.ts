@@ -20,7 +20,9 @@ export const postgresField = z
     z.strictObject({
       pool: poolField,
       url: postgresUrlField,
-      agent: hostNameField.optional(),
+      agent: z
+        .union([hostNameField, z.array(hostNameField).min(1).max(2)], { error: 'must be a host, or a list of two' })
+        .optional(),
       proxies: z.array(hostNameField).optional(),
       proxy: proxyField.optional(),
       synchronousStandby: regionIdField.optional(),
@@ -35,7 +37,8 @@ export const postgresField = z
 export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] {
   return regions.flatMap((region, at) =>
     (region.postgres ?? []).flatMap((database, index) => {
-      const { pool, agent, proxies = [], synchronousStandby: standby } = database
+      const { pool, proxies = [], synchronousStandby: standby } = database
+      const agent = [database.agent ?? []].flat()
       const found: Problem[] = []
       const refuse = (key: string, message: string): void =>
         void found.push({ path: ['regions', at, 'postgres', index, key], message })
@@ -43,10 +46,12 @@ export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] 
       if (region.witness) refuse('pool', 'a witness has no databases')
       if (region.postgres?.findIndex((each) => each.pool === pool) !== index)
         refuse('pool', `${pool} is listed twice: a node pool has one database in a region`)
-      for (const [key, names] of Object.entries({ agent: agent === undefined ? [] : [agent], proxies })) {
+      for (const [key, names] of Object.entries({ agent, proxies })) {
         for (const name of names.filter((each) => !region.hosts.some((host) => host.name === each)))
           refuse(key, `${name} is not in the hosts of ${region.id}`)
       }
+      if (new Set(agent).size < agent.length)
+        refuse('agent', `${agent[0]} is listed twice: the second agent needs another host`)
       const names = [
         agentName(region.id, pool),
         ...proxyMachines(region, database).map(({ name }) => proxyName(name, pool)),

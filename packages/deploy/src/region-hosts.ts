@@ -15,10 +15,8 @@ export const hostsField = z
         metrics: listenField.optional(),
         zone: zoneIdField,
         labels: labelsField.optional(),
-        runs: z
-          .array(z.enum(HOST_WORK, { error: `must be ${HOST_WORK.join(', ')}` }))
-          .min(1)
-          .optional(),
+        // Empty for a host that has only an agent or a proxy.
+        runs: z.array(z.enum(HOST_WORK, { error: `must be ${HOST_WORK.join(', ')}` })).optional(),
       })
       .transform((host, context) => {
         const listen = host.listen ?? listenField.safeParse(host.address).data

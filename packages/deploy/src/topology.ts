@@ -48,8 +48,8 @@ export interface TopologyDatabase {
   readonly pool: PoolName
   /** How agents, proxies and the other databases reach it. It has no password. */
   readonly url: string
-  /** Name of the host that runs the agent. Default: the first. */
-  readonly agent?: string | undefined
+  /** Name of the host that runs the agent. Default: the first. With two, one agent works and the other waits. */
+  readonly agent?: string | readonly string[] | undefined
   /** Names of the hosts that run a proxy. Default: those that run a server. */
   readonly proxies?: readonly string[] | undefined
   /** The region whose database must have a commit before this one acknowledges it. */

@@ -1,4 +1,4 @@
-import { RELEASE } from '@meridian/topology'
+import { MeridianError, RELEASE } from '@meridian/topology'
 import { splitHostPort } from '../host.ts'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
 import { BACKUP_SECRETS_FOLDER } from '../backup-places.ts'
@@ -21,6 +21,15 @@ const PRIORITY = 1_000_000
  */
 export function kustomizeFiles(plan: MachinePlan): Map<string, string> {
   const { name, configFiles, processes } = plan
+  // Their objects, and the secrets of their certificates, would have the same names.
+  const twice = plan.topology.regions.find(({ postgres = [] }) =>
+    postgres.some(({ agent }) => [agent].flat().length > 1),
+  )
+  if (twice !== undefined)
+    throw new MeridianError(
+      'CONFIG_INVALID',
+      `kustomize cannot run two agents of one database, as ${twice.id} has: name one host in "agent", or use another format`,
+    )
   const kustomization = {
     apiVersion: 'kustomize.config.k8s.io/v1beta1',
     kind: 'Kustomization',

@@ -11,7 +11,7 @@ export const secretsFolder = (pool: string): string => `/etc/meridian/postgres/$
 /** CloudNativePG mounts files only below `/projected`. Our pods get the pool's there too, so one URL serves both. */
 export const podFolders = (pool: string): string[] => [secretsFolder(pool), `/projected/${pool}`]
 
-/** An agent keeps its name when it moves to another host. */
+/** An agent keeps its name when it moves to another host, and a waiting agent has the same. */
 export const agentName = (region: string, pool: string): string => `${region}-${pool}-agent`
 export const proxyName = (machine: string, pool: string): string => `${machine}-${pool}-proxy`
 
@@ -47,8 +47,8 @@ export function postgresPlaces(
     const others = topology.regions.flatMap(({ id, postgres = [] }) =>
       postgres.flatMap((each) => (id !== region.id && each.pool === pool ? [{ id, database: each }] : [])),
     )
-    const host = region.hosts.find(({ name }) => name === database.agent) ?? region.hosts[0]
-    if (host?.name === machine.host) {
+    const host = region.hosts.find(({ name }) => name === machine.host)
+    if ([database.agent ?? region.hosts[0]?.name].flat().includes(machine.host)) {
       agents.push({
         id: agentName(region.id, pool),
         zone: host?.zone ?? region.zones[0],
