@@ -109,3 +109,9 @@ export { checkPermission } from './access/roles.ts'
 export { checkPeers, checkPoolIn } from './ownership/pool-checks.ts'
 /** @internal */
 export type { SynchronousRecord } from './synchronous/synchronous-record.ts'
+/** @internal */
+export { stepsWith, works } from './membership/member-steps.ts'
+/** @internal */
+export type { MemberStep } from './membership/member-steps.ts'
+/** @internal */
+export { doMemberStep } from './membership/members.ts'

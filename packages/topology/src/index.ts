@@ -418,3 +418,5 @@ export { formatBound, formatBounds, formatPlace } from './keys/integer-key.ts'
 export { peerObjection, unknownPeersText } from './nodes/unknown-peers.ts'
 /** @internal */
 export { transferWords } from './transfer-words.ts'
+/** @internal */
+export { TOPOLOGY_KEY } from './records/records.ts'

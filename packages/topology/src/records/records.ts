@@ -23,6 +23,7 @@ import type { KeyspaceName, NodeId, OperationId, RangeId, RegionId } from '../id
  *       /store/<region>                    RegionStoreRecord: which store the region has
  *       /opening/<range id, 10 digits>     shard bounds of an active range that has no page yet
  *       /settings                          settings that all processes share
+ *       /topology                          the text of topology.yaml, if the machines follow it
  *       /access                            who has which role, and the roles of this world
  *       /webhook/<name>                    a webhook, with its secret
  *       /webhook-state/<name>              where its deliveries begin
@@ -62,6 +63,7 @@ export const STORE_IDENTITY_KEY = `${INCARNATION_KEY}/store`
 export const NEXT_RANGE_ID_KEY = '/next-range-id'
 /** While this record exists, no region confirms its ranges to its nodes, so that no client is served. */
 export const RESTORE_KEY = '/restore'
+export const TOPOLOGY_KEY = '/topology'
 export const RENEWALS_KEY = '/renewals'
 
 export const GLOBAL_PUBLISHED_PREFIXES = [RANGE_PREFIX, MEMBER_PREFIX, RESTORE_KEY] as const
