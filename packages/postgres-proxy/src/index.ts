@@ -1,6 +1,8 @@
 export type { Way } from './dial.ts'
 export { Users } from './login/users.ts'
 /** @internal */
+export { loginsIn } from './login/users.ts'
+/** @internal */
 export type { ProxyMeter } from './meter/session-meter.ts'
 export { DEFAULT_LIMITS, PostgresProxy } from './proxy.ts'
 export type { ProxyLimits, ProxyObserver, ProxyOptions } from './proxy.ts'

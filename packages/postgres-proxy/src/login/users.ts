@@ -24,29 +24,40 @@ export interface User {
   keysFor(salting: Salting, proven: Keys): Promise<Keys>
 }
 
+/**
+ * The secret of each user: `pg_authid.rolpassword`, or the password.
+ *
+ * @param text lines `"name" "secret"`, as in the auth_file of PgBouncer
+ * @throws MeridianError CONFIG_INVALID; it names a line, and never quotes it
+ */
+export function loginsIn(text: string, file: string): Map<string, string> {
+  const logins = new Map<string, string>()
+  for (const [index, line] of linesOf(text).entries()) {
+    if (/^\s*([#;]|$)/.test(line)) continue
+    const refuse = (why: string) => new MeridianError('CONFIG_INVALID', `${file}, line ${index + 1}: ${why}`)
+    if (line.includes('\0')) throw refuse('the file has another encoding; save it as UTF-8')
+    const [name, value] = (LINE.exec(line) ?? []).slice(1).map((part) => part.replaceAll('""', '"'))
+    if (name === undefined || value === undefined) throw refuse('write "name" "secret", both in double quotes')
+    // A role without a password cannot log in.
+    if (value === '') continue
+    if (logins.has(name)) throw refuse('an earlier line has the same user; remove one of them')
+    if (/^md5[\da-f]{32}$/.test(value))
+      throw refuse('this is an MD5 hash; set the password again with password_encryption = scram-sha-256')
+    if (parseSecret(value) === undefined && value.startsWith('SCRAM-SHA-256$'))
+      throw refuse('the SCRAM secret is incomplete; copy it again from pg_authid.rolpassword')
+    logins.set(name, value)
+  }
+  return logins
+}
+
 /** Who may log in. */
 export class Users {
   readonly #users = new Map<string, User>()
 
-  /**
-   * @param text lines `"name" "secret"`, as in the auth_file of PgBouncer. The secret is `pg_authid.rolpassword`, or the password
-   * @throws MeridianError CONFIG_INVALID; it names a line, and never quotes it
-   */
+  /** @throws MeridianError as {@link loginsIn} */
   constructor(text: string, file: string) {
-    for (const [index, line] of linesOf(text).entries()) {
-      if (/^\s*([#;]|$)/.test(line)) continue
-      const refuse = (why: string) => new MeridianError('CONFIG_INVALID', `${file}, line ${index + 1}: ${why}`)
-      if (line.includes('\0')) throw refuse('the file has another encoding; save it as UTF-8')
-      const [name, value] = (LINE.exec(line) ?? []).slice(1).map((part) => part.replaceAll('""', '"'))
-      if (name === undefined || value === undefined) throw refuse('write "name" "secret", both in double quotes')
-      // A role without a password cannot log in.
-      if (value === '') continue
-      if (this.#users.has(name)) throw refuse('an earlier line has the same user; remove one of them')
-      if (/^md5[\da-f]{32}$/.test(value))
-        throw refuse('this is an MD5 hash; set the password again with password_encryption = scram-sha-256')
+    for (const [name, value] of loginsIn(text, file)) {
       const secret = parseSecret(value)
-      if (secret === undefined && value.startsWith('SCRAM-SHA-256$'))
-        throw refuse('the SCRAM secret is incomplete; copy it again from pg_authid.rolpassword')
       this.#users.set(name, secret === undefined ? withPassword(name, value) : withSecret(name, secret))
     }
   }

@@ -104,13 +104,14 @@ async function letAgentIn({ db, agent }: Member): Promise<void> {
 }
 
 async function installAll(
-  { tables, lockTimeoutMs }: Adoption,
+  { tables, lockTimeoutMs, serving }: Adoption,
   members: readonly (Member & { own: Database })[],
   checked: readonly Checked[],
   report: Report,
 ): Promise<void> {
   const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
-  for (const [at, { name, own, db }] of members.entries()) {
+  for (const [at, { name, agent, own, db }] of members.entries()) {
+    if (serving?.has(agent) === true) continue
     const { keyType, hasRows } = checked[at] ?? {}
     if (keyType === undefined) throw new Error(`assertion: ${name} passed without a key type`)
     await install(own, tables, {

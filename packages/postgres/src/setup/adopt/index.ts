@@ -23,4 +23,6 @@ export { planAdoption } from './plan.ts'
 /** @internal */
 export type { AdoptionPlan } from './plan.ts'
 /** @internal */
-export { scramSecret } from './roles.ts'
+export { readRoles, scramSecret } from './roles.ts'
+/** @internal */
+export { installedTables } from './installed-tables.ts'

@@ -9,13 +9,22 @@ import type { Finding } from '../check/finding.ts'
 import { hasDatabase } from './database.ts'
 import { COPY_LOCK } from './dump.ts'
 
+type Login = Pick<DatabaseAddress, 'user' | 'passwordFile'>
+
 /** What `adopt` works on. It records nothing: each run finds out what is left to do. */
 export interface Adoption {
   readonly tables: Tables
   /** One for each region, with the agent's role. */
   readonly addresses: readonly DatabaseAddress[]
   /** Who creates roles and databases, and runs the fixes that the agent may not. Default: the agent's role. */
-  readonly admin?: Pick<DatabaseAddress, 'user' | 'passwordFile'> | undefined
+  readonly admin?: Login | undefined
+  /**
+   * Those of `addresses` that are in service already, each with its own administrator if one is known. The first is the source.
+   * `admin` is not sent to them, and their fences are left alone.
+   */
+  readonly serving?: ReadonlyMap<DatabaseAddress, Login | undefined>
+  /** The passwords, or SCRAM secrets, of roles whose secret the source does not show. */
+  readonly secrets?: ReadonlyMap<string, string>
   /** Also run the fixes that need a person's decision. */
   readonly isScratch?: boolean
   readonly triesStreams: boolean
@@ -74,12 +83,13 @@ export class Connections implements Disposable {
 export async function findMembers(adoption: Adoption, connections: Connections): Promise<Member[]> {
   const members: Member[] = []
   for (const agent of adoption.addresses) {
-    const [name, admin] = [formatAddress(agent), { ...agent, ...adoption.admin }]
+    const login = adoption.serving?.has(agent) === true ? adoption.serving.get(agent) : adoption.admin
+    const [name, admin] = [formatAddress(agent), { ...agent, ...login }]
     if (members.some((each) => each.name === name))
       throw new MeridianError('INVALID_ARGUMENT', `${name} is named twice`)
     const { db, state } = await reach(admin, adoption.tables, connections)
     const isSuperuser = (await value(db, `select current_setting('is_superuser')::boolean`)) === true
-    members.push({ name, agent, admin, db, state, isAdministered: isSuperuser || adoption.admin !== undefined })
+    members.push({ name, agent, admin, db, state, isAdministered: isSuperuser || login !== undefined })
   }
   if (members.some(({ state }) => state === 'filled')) return members
   throw new MeridianError('INVALID_ARGUMENT', 'none of these databases has the tables of the file. Name yours first')

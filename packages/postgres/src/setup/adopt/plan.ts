@@ -44,7 +44,8 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     filled.map(({ db }) => db),
     adoption.tables,
   )
-  const source = filled[checked.findIndex(({ hasRows }) => hasRows)] ?? filled[0]
+  const { serving } = adoption
+  const source = filled[serving === undefined ? checked.findIndex(({ hasRows }) => hasRows) : 0] ?? filled[0]
   if (source === undefined) throw new Error('assertion: no database has the tables')
   const copied = copiedTables(adoption.tables)
   const owners = [...new Set((await readRelations(source.db, copied)).map(({ owner }) => owner))]
@@ -72,7 +73,9 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
           ? []
           : { title: `add ${column} to ${name}, and fill it through ${via}`, sql: [], code: 'via' },
       ),
-      { title: `install the fence on ${counted(copied.length, 'table')}`, sql: [] },
+      ...(serving?.has(member.agent) === true
+        ? []
+        : [{ title: `install the fence on ${counted(copied.length, 'table')}`, sql: [] }]),
     ]
     const restart = sorted.fixes.filter(needsRestart).map(({ subject }) => subject)
     databases.push({ database: member.name, steps, restart })

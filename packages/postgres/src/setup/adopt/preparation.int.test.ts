@@ -6,8 +6,10 @@ import { tableDigests } from '../../schema/apply/target/drift.ts'
 import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
 import { adoptDatabases } from './adopt.ts'
+import { installedTables } from './installed-tables.ts'
 import { Connections, findMembers } from './members.ts'
 import type { Adoption } from './members.ts'
+import { planAdoption } from './plan.ts'
 import { preparations } from './preparation.ts'
 
 const adoptionOf = (databases: readonly TestDatabase[], lists: object = {}, admin = 'postgres'): Adoption => ({
@@ -83,6 +85,39 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
       expect(await tableDigests(await database.connect())).toEqual(await tableDigests(await source.connect()))
     }
   }, 180_000)
+
+  it('comes from a database in service without its administrator, and leaves that one alone', async () => {
+    const source = await us.createDatabase(
+      'serving',
+      `${ORDERS}; create table lines (id serial primary key, t0 int not null, o int not null, foreign key (t0, o) references orders)`,
+    )
+    const there = await source.session('postgres')
+    await there.query(`create role buyer login password 'of the buyer'; grant select on orders to buyer`)
+    const first = adoptionOf([source], { tables: ['orders', { name: 'lines', via: 'o' }] })
+    await adoptDatabases(first, await planAdoption(first), () => {})
+    const tables = await installedTables(await source.connect())
+    expect(tables.tables).toEqual(first.tables.tables.toReversed())
+
+    const [served, target] = [source.address(), eu.database('serving')]
+    const secret = await value<string>(there, `select rolpassword from pg_authid where rolname = 'buyer'`)
+    const joining: Adoption = {
+      ...first,
+      tables,
+      addresses: [served, target.address()],
+      serving: new Map([[served, undefined]]),
+      secrets: new Map([['buyer', secret ?? '']]),
+    }
+    const plan = await planAdoption(joining)
+    expect(plan.databases[0]?.steps).toEqual([])
+    const changed = new Set<string>()
+    expect(await adoptDatabases(joining, plan, (name) => changed.add(name))).toEqual({ obstacles: [], restarts: [] })
+    expect([...changed]).toEqual([plan.databases[1]?.database])
+    const here = await target.session('postgres')
+    expect(await value(here, `select rolpassword from pg_authid where rolname = 'buyer'`)).toBe(secret)
+    expect(await tableDigests(await target.connect())).toEqual(await tableDigests(await source.connect()))
+    const offset = `select nextval('lines_id_seq') % 16`
+    expect(await value(here, offset)).not.toBe(await value(there, offset))
+  }, 120_000)
 
   it('is refused if shared rows refer to local ones', async () => {
     const source = await us.createDatabase(
