@@ -1,12 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import type { MeridianClient } from '@meridian/client'
 import { pollUntil } from '@meridian/loop'
-import { unclaimedRanges, withDatabase } from '@meridian/postgres'
+import { unclaimedRanges, value, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { AccessServiceDefinition } from '@meridian/protocol'
 import { EMPTY_KEY, isMeridianError, MeridianError, messageOf, operationId } from '@meridian/topology'
-import type { Key, KeyspaceName, PoolName, RegionId } from '@meridian/topology'
+import type { Key, KeyspaceName, NodeRecord, PoolName, RegionId } from '@meridian/topology'
 import type { CommandContext } from '../../program/program.ts'
+import { nodesIn } from '../node/view.ts'
 import { callOptions } from '../../change/range-results.ts'
 
 export interface NewKeyspace {
@@ -24,7 +25,7 @@ export interface NewKeyspace {
 
 const STEP_MS_MAX = 120_000
 const LOOK_EVERY_MS = 100
-const FINAL = ['INTERRUPTED', 'FORBIDDEN', 'KEYSPACE_EXISTS']
+const FINAL = ['INTERRUPTED', 'FORBIDDEN', 'KEYSPACE_EXISTS', 'CONFIG_INVALID']
 
 /** Creates and opens the keyspace of an adopted database, as far as that is undone. Resolves when its agent has claimed all keys. */
 export async function openKeyspace(
@@ -43,14 +44,7 @@ export async function openKeyspace(
         `the keyspace ${keyspace} exists, but not in the node pool ${pool} with the owner ${owner}, which has the rows. See: meridian range list`,
       )
     if (present !== undefined) return true
-    for (const proxy of proxies)
-      await calls
-        .of(AccessServiceDefinition, call)
-        .grantRoles({ subject: `client:${proxy}`, roles: ['router'] })
-        .catch((error: unknown) => {
-          if (!isMeridianError(error, 'FORBIDDEN')) throw error
-          context.terminal.note(`you may not grant roles. Have this run: meridian access grant client:${proxy} router`)
-        })
+    for (const proxy of proxies) await grantRole(context, { calls }, proxy, 'router')
     await control.createKeyspace(operation('create'), keyspace, owner, standbys, { ...call, pool })
     return true
   })
@@ -68,12 +62,42 @@ export async function openKeyspace(
   )
 }
 
+/** Gives a role to the holder of a client's certificate, or says who must do that. */
+export async function grantRole(
+  context: CommandContext,
+  { calls }: Pick<MeridianClient, 'calls'>,
+  client: string,
+  role: string,
+): Promise<void> {
+  await calls
+    .of(AccessServiceDefinition, callOptions(context))
+    .grantRoles({ subject: `client:${client}`, roles: [role] })
+    .catch((error: unknown) => {
+      if (!isMeridianError(error, 'FORBIDDEN')) throw error
+      context.terminal.note(`you may not grant roles. Have this run: meridian access grant client:${client} ${role}`)
+    })
+}
+
+/** The agent that serves a database now. It leaves its name there. */
+export async function agentOf(
+  { router }: Pick<MeridianClient, 'router'>,
+  address: DatabaseAddress,
+): Promise<NodeRecord | undefined> {
+  const name = await withDatabase(address, (db) => value<string>(db, 'select node from meridian.agent'))
+  const nodes = [...router.map.global.regions.keys()].flatMap((region) => nodesIn(router, region) ?? [])
+  return nodes.find(({ nodeId, status }) => nodeId === name && status === 'up')
+}
+
 /** Whether the database is adopted, and no range has claimed its keys yet. */
 export const awaitsKeyspace = (database: DatabaseAddress): Promise<boolean> =>
   withDatabase(database, async (db) => (await unclaimedRanges(db)).length > 0)
 
-/** Agents and servers that have just started refuse at first. */
-async function until({ clock, signal }: CommandContext, lack: string, step: () => Promise<boolean>): Promise<void> {
+/** Repeats a step until it is true: agents and servers that have just started refuse at first. */
+export async function until(
+  { clock, signal }: CommandContext,
+  lack: string,
+  step: () => Promise<boolean>,
+): Promise<void> {
   let why = ''
   const attempt = (): Promise<boolean> =>
     step().catch((error: unknown) => {
