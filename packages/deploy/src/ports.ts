@@ -83,6 +83,12 @@ export function regionPorts(basePort: number, slot: number): RegionPorts {
   }
 }
 
+/** Of the keeper of certificates: the first machine takes tokens at `join`, and machines with a server sign at `renewal`. */
+export function keeperPorts(basePort: number, slot: number): { readonly join: number; readonly renewal: number } {
+  const join = basePort + slot * PORTS_PER_REGION + NODE_METRICS_ABOVE
+  return { join, renewal: join + 1 }
+}
+
 /** First port of the WAN lab of this world. */
 export const labPortBase = (basePort: number): number => basePort + LAB_PORT_OFFSET
 

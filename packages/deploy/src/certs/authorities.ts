@@ -15,11 +15,11 @@ import type { Subject } from './wanted.ts'
 
 export const DAY_MS = 24 * 3_600_000
 export const ROOT_LIFE_MS = 10 * 365 * DAY_MS
-const AUTHORITY_LIFE_MS = 2 * 365 * DAY_MS
+export const AUTHORITY_LIFE_MS = 2 * 365 * DAY_MS
 
 /** Names of the files of the roots, without `.crt` and `.key`. Only `current` signs. The others exist during a rotation. */
 export const ROOTS = { current: 'root', next: 'next-root', previous: 'previous-root' } as const
-const AUTHORITIES = 'authorities'
+export const AUTHORITIES = 'authorities'
 
 /**
  * Creates the root and the authorities that a topology needs and the folder does not have. Authorities that are past half
@@ -34,7 +34,7 @@ export async function initCerts(dir: string, topology: Topology, nowMs: number):
     if (authoritiesIn(dir).length > 0) {
       throw invalid(`${root}.crt is missing, but its authorities are there: copy it back from ca.crt of any process`)
     }
-    await writeTogether(filesOf(root, await newRoot(topology.name, { nowMs, lifeMs: ROOT_LIFE_MS })))
+    await writeTogether(filesOf(root, await newRoot(topology.name, { nowMs, lifeMs: ROOT_LIFE_MS })), { flush: true })
   }
   const needed = topology.regions.flatMap(({ id, voter, witness }) => [
     ...(voter ? [`${id}-global`] : []),
@@ -62,13 +62,18 @@ export async function renewAuthorities(
   const written: string[] = []
   for (const name of names) {
     const path = join(dir, AUTHORITIES, name)
-    const found = await readAuthority(dir, name, nowMs).catch(() => undefined)
-    if (found !== undefined && !isHalfOver(readFacts(found.certificate, path), nowMs)) continue
+    if (!(await isAuthorityDue(dir, name, nowMs))) continue
     const root = await readCredential(join(dir, ROOTS.current))
     await writeTogether(filesOf(path, await newAuthority(root, world, name, { nowMs, lifeMs: AUTHORITY_LIFE_MS })))
     written.push(`${path}.crt`)
   }
   return written
+}
+
+/** Whether an authority is missing, cannot sign, or is past half of its life. */
+export async function isAuthorityDue(dir: string, name: string, nowMs: number): Promise<boolean> {
+  const found = await readAuthority(dir, name, nowMs).catch(() => undefined)
+  return found === undefined || isHalfOver(readFacts(found.certificate, name), nowMs)
 }
 
 /**

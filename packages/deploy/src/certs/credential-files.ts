@@ -27,7 +27,7 @@ export async function readCredential(path: string): Promise<Credential> {
   return { certificate, key }
 }
 
-function isKeyOf(certificate: string, key: string): boolean {
+export function isKeyOf(certificate: string, key: string): boolean {
   try {
     return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))
   } catch {
@@ -43,12 +43,14 @@ export const filesOf = (path: string, { key, certificate }: Credential): FileTex
 /**
  * Several files cannot be replaced in one step, so all are complete before the first takes its name. Readers keep what they
  * have while certificate and key do not fit together.
+ *
+ * @param flush for what nobody can make again after a power cut
  */
-export async function writeTogether(files: readonly FileText[]): Promise<void> {
+export async function writeTogether(files: readonly FileText[], { flush = false } = {}): Promise<void> {
   const [[path] = ['']] = files
   try {
     await makeFolder(dirname(path))
-    for (const [each, text] of files) await writeFile(`${each}.draft`, text, { mode: PRIVATE_FILE })
+    for (const [each, text] of files) await writeFile(`${each}.draft`, text, { mode: PRIVATE_FILE, flush })
     for (const [each] of files) await rename(`${each}.draft`, each)
   } catch (error) {
     throw fileRefusal(path, 'written', error)

@@ -12,33 +12,38 @@ import { issuedFiles, rotateCerts, spreadRoots } from './certs-folder.ts'
 import type { Issued } from './certs-folder.ts'
 import { filesOf, invalid, readCredential, writeTogether } from './credential-files.ts'
 import { newRoot } from './issuer.ts'
+import { checkRootsSpread } from './keeper/reports.ts'
+import { checkFirstMachine } from './keeper/roster.ts'
 
 /** Roots that nobody trusts any more. Old audit checkpoints are still checked with them. */
 export const RETIRED_ROOTS = 'retired-roots.pem'
 
 /** Creates the next root, which signs nothing yet, and puts it into every `ca.crt`. Needs no key of the current root. */
 export async function addRoot(dir: string, nowMs: number): Promise<readonly Issued[]> {
+  await checkFirstMachine(dir)
   if (await has(dir, ROOTS.previous)) {
     throw invalid('the last rotation is not finished: run "meridian certs root retire" first')
   }
   if (!(await has(dir, ROOTS.next))) {
     const root = await newRoot(await worldOf(dir), { nowMs, lifeMs: ROOT_LIFE_MS })
-    await writeTogether(filesOf(join(dir, ROOTS.next), root))
+    await writeTogether(filesOf(join(dir, ROOTS.next), root), { flush: true })
   }
   return spreadRoots(dir)
 }
 
 /** Makes the next root the current one, with new authorities and certificates. The previous root stays in every `ca.crt`. */
 export async function switchRoot(dir: string, nowMs: number): Promise<readonly Issued[]> {
+  await checkFirstMachine(dir)
   const [current, next, previous] = [join(dir, ROOTS.current), join(dir, ROOTS.next), join(dir, ROOTS.previous)]
   if (await has(dir, ROOTS.next)) {
     const root = await readCredential(next)
+    if (!(await has(dir, ROOTS.previous))) await checkRootsSpread(dir)
     if (!(await has(dir, ROOTS.previous))) {
       const key = await readIfThere(`${current}.key`)
       if (key !== undefined) await writeTogether([[`${previous}.key`, key]])
       await writeTogether([[`${previous}.crt`, await readConfig(`${current}.crt`)]])
     }
-    await writeTogether(filesOf(current, root))
+    await writeTogether(filesOf(current, root), { flush: true })
     await remove(next)
   } else if (!(await has(dir, ROOTS.previous))) {
     throw invalid('there is no next root: run "meridian certs root add" first')
@@ -49,6 +54,7 @@ export async function switchRoot(dir: string, nowMs: number): Promise<readonly I
 
 /** Takes the previous root out of every `ca.crt`, keeps it in `RETIRED_ROOTS`, and deletes its key if that is here. */
 export async function retireRoot(dir: string): Promise<readonly Issued[]> {
+  await checkFirstMachine(dir)
   if (await has(dir, ROOTS.next))
     throw invalid('the next root signs nothing yet: run "meridian certs root switch" first')
   const previous = await readIfThere(join(dir, `${ROOTS.previous}.crt`))
@@ -57,6 +63,7 @@ export async function retireRoot(dir: string): Promise<readonly Issued[]> {
     throw invalid('there is no previous root: a rotation begins with "meridian certs root add"')
   }
   if (previous !== undefined) {
+    await checkRootsSpread(dir)
     for (const file of issuedFiles(dir)) {
       // A file that cannot be read needs no root. The renewal below names it.
       const isMoved = await readConfig(file)
