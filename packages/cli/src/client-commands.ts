@@ -37,6 +37,7 @@ import { addTax } from './commands/tax/commands.ts'
 import { addTenant } from './commands/tenant/commands.ts'
 import { addUpgrade } from './commands/upgrade/commands.ts'
 import { addVersion } from './commands/about/version.ts'
+import { addTopology } from './commands/topology/commands.ts'
 import { addWait } from './commands/map/wait.ts'
 import { addWatch } from './commands/map/watch.ts'
 import { addWebhooks } from './commands/events/webhooks.ts'
@@ -61,6 +62,7 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addOutage(program)
   addRollout(program)
   addRegion(program)
+  addTopology(program)
   addTakeovers(program)
   addNode(program)
   addReplication(program)

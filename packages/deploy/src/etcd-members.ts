@@ -11,8 +11,11 @@ export interface RenderedMember {
 }
 
 /** @param folder below `regions/`: that of a region, or of one of its hosts */
-export function etcdMembersIn(topology: Topology, folder: string): readonly RenderedMember[] {
-  return [...render(topology)].flatMap(([path, text]) => {
+export const etcdMembersIn = (topology: Topology, folder: string): readonly RenderedMember[] =>
+  membersInFiles(render(topology), folder)
+
+export function membersInFiles(files: ReadonlyMap<string, string>, folder: string): readonly RenderedMember[] {
+  return [...files].flatMap(([path, text]) => {
     if (!path.startsWith(`${folder}/`) || !/\/etcd-[^/]+\.env$/.test(path)) return []
     const { ETCD_NAME: name = '', ETCD_INITIAL_ADVERTISE_PEER_URLS: peerUrl = '' } = parseEnvFile(text).variables
     return [{ tier: path.endsWith(`/${GLOBAL_ENV_FILE}`) ? 'global' : 'regional', name, peerUrl } as const]

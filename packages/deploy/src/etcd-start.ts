@@ -24,7 +24,8 @@ export type MemberStart = { readonly variables: Variables } | { readonly refused
 
 /**
  * How an etcd member without data has to start. The files say `new`, which is right for the first start of a cluster. A
- * member that is added later joins the cluster that is there. Pure.
+ * member that is added later joins the cluster that is there. If its file says `existing`, it does not start alone: two such
+ * members would be the majority of a second cluster. Pure.
  *
  * @param told the members that each other member tells; empty if none answers
  */
@@ -32,10 +33,13 @@ export function startOfMember(variables: Variables, told: readonly (readonly Tol
   const { ETCD_NAME: name = '', ETCD_INITIAL_ADVERTISE_PEER_URLS: peerUrl = '' } = variables
   const isOwn = ({ peerURLs }: ToldMember): boolean => peerURLs.includes(peerUrl)
   const members = told.find((each) => each.some(isOwn)) ?? told[0]
-  if (members === undefined) return { variables: {} }
+  const joins = variables['ETCD_INITIAL_CLUSTER_STATE'] === 'existing'
+  if (members === undefined)
+    return joins ? { refused: `etcd member ${name} joins a cluster, and no member of it answers` } : { variables: {} }
   const own = members.find(isOwn)
   const cluster = members.map((member) => member.name ?? '(new)').join(', ')
   if (own === undefined) {
+    if (joins) return { refused: `etcd member ${name} starts when its cluster (${cluster}) has added it` }
     return {
       refused:
         `etcd member ${name} is not in its cluster (${cluster}) yet: run "meridian region join" for a new region, or ` +
@@ -49,7 +53,7 @@ export function startOfMember(variables: Variables, told: readonly (readonly Tol
     return { variables: { ETCD_INITIAL_CLUSTER: initial.join(','), ETCD_INITIAL_CLUSTER_STATE: 'existing' } }
   }
   // All members of a new cluster know each other by name before they have started.
-  if ((own.clientURLs ?? []).length === 0) return { variables: {} }
+  if ((own.clientURLs ?? []).length === 0) return { variables: joins ? { ETCD_INITIAL_CLUSTER_STATE: 'new' } : {} }
   return {
     refused: `etcd member ${name} has lost its data, and its cluster (${cluster}) still counts on it: run "meridian region replace"`,
   }

@@ -91,3 +91,17 @@ export { fsyncProbe } from './machine/fsync-probe.ts'
 export * from './deprecated.ts'
 /** @internal */
 export { StartPatience } from './start-patience.ts'
+/** @internal */
+export { firstTopology, withDatabase, withHost, withoutRegion, withRegion, withWitness } from './topology-growth.ts'
+/** @internal */
+export type { NewDatabase, NewHost } from './topology-growth.ts'
+/** @internal */
+export { changeComplaints, parseRecorded } from './topology-change.ts'
+/** @internal */
+export { followsRecord, storeTopology } from './stored-topology.ts'
+/** @internal */
+export { plannedMembers, serverAddresses } from './planned-members.ts'
+/** @internal */
+export type { PlannedMember } from './planned-members.ts'
+/** @internal */
+export type { OpenTopologySource } from './follow-record.ts'

@@ -15,6 +15,7 @@ export interface Machine {
   readonly listen: string
   /** IP address on which its servers and nodes answer monitoring. */
   readonly metrics: string
+  /** Also of a witness that waits for its vote. */
   readonly voter: boolean
   readonly members: number
   /** Members of E listen on loopback if no other machine needs them. */
@@ -47,7 +48,7 @@ export function machinesOf(region: OnMachines): readonly Machine[] {
         address,
         listen,
         metrics: region.metrics ?? loopbackOf(region),
-        voter,
+        voter: voter || witness,
         members: witness ? 0 : etcdMembers,
         memberAddress: LOOPBACK,
         memberListen: LOOPBACK,

@@ -17,6 +17,7 @@ export const hostsField = z
         labels: labelsField.optional(),
         // Empty for a host that has only an agent or a proxy.
         runs: z.array(z.enum(HOST_WORK, { error: `must be ${HOST_WORK.join(', ')}` })).optional(),
+        joins: z.boolean().optional(),
       })
       .transform((host, context) => {
         const listen = host.listen ?? listenField.safeParse(host.address).data
@@ -36,6 +37,7 @@ export interface GivenRegion {
   readonly zones: readonly string[]
   readonly voter: boolean
   readonly witness: boolean
+  readonly joins?: boolean | undefined
   readonly address?: string | undefined
   readonly listen?: string | undefined
   readonly hosts?: readonly GivenHost[] | undefined
@@ -134,7 +136,8 @@ function complaints(
   }
   if (!given.voter && total('voter') > 0) refuse(['hosts'], 'with "voter: false" no host may run "voter"')
   if (![1, 3, 5].includes(total('etcd'))) refuse(['hosts'], `${total('etcd')} hosts run "etcd": it must be 1, 3 or 5`)
-  if (total('server') === 0 || (total('node') === 0 && given.postgres === undefined))
+  // A region that joins gets its database once that has a fence.
+  if (total('server') === 0 || (total('node') === 0 && given.postgres === undefined && given.joins !== true))
     refuse(['hosts'], 'at least one must run "server", and one "node"')
   if (total('server') > REGION_SERVERS_MAX) refuse(['hosts'], `more than ${REGION_SERVERS_MAX} servers in a region`)
   return found

@@ -1,10 +1,13 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { isLoopback, isMeridianError, MeridianError } from '@meridian/topology'
+import { isLoopback, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { inspectFolder, isUsable, stateText } from './certs/certificate-state.ts'
 import { watchDisk } from './disk-watch.ts'
 import { memberVariables } from './etcd-start.ts'
+import { followRecord } from './follow-record.ts'
+import type { OpenTopologySource } from './follow-record.ts'
 import { watchHangs } from './hang-watch.ts'
+import { LateProcesses } from './late-processes.ts'
 import { NatsRenewal } from './nats-reload.ts'
 import { checkPorts } from './port-check.ts'
 import type { SupervisorEvent } from './process-spec.ts'
@@ -15,8 +18,10 @@ import type { RegionBinaries } from './region-processes.ts'
 import { globalVoterName } from './render/layout.ts'
 import { render } from './render.ts'
 import { checkRendered } from './rendered-folder.ts'
+import { followsRecord, storeTopology, TOPOLOGY_FILE } from './stored-topology.ts'
 import { Supervisor } from './supervisor.ts'
-import { loadDeployedTopology } from './topology-file.ts'
+import { loadDeployedTopology, readConfig } from './topology-file.ts'
+import type { Topology } from './topology.ts'
 import { leftoverNote, lockWorld, privateFolder } from './world-lock.ts'
 
 export interface RegionUpOptions {
@@ -29,6 +34,10 @@ export interface RegionUpOptions {
   readonly dataDir: string
   readonly binaries: RegionBinaries
   readonly extraEnv?: Readonly<Record<string, string>>
+  /** With it, the machine follows the topology record, if its cluster has one. */
+  readonly openTopologySource?: OpenTopologySource | undefined
+  /** Awaited before processes of a recorded topology start, and called again after a failure. */
+  readonly prepare?: ((topology: Topology) => Promise<void>) | undefined
   readonly onProgress?: (progress: RegionProgress) => void
   /** Aborts the start; everything that was started is stopped before the rejection. */
   readonly signal?: AbortSignal
@@ -45,7 +54,7 @@ export interface RunningRegion extends AsyncDisposable {
 
 /**
  * Runs all processes of one region, or of one of its hosts, on this machine, from the rendered folder. Other regions and
- * hosts need not run yet.
+ * hosts need not run yet. An etcd member that joins a running cluster starts later, when that has added it.
  *
  * @throws MeridianError REGION_UNKNOWN, CONFIG_INVALID, WORLD_IN_USE, PORT_IN_USE, TOOL_MISSING, UNAVAILABLE (a process
  * did not become ready; with the last lines of its log) or INTERRUPTED; nothing is left running.
@@ -56,10 +65,18 @@ export async function regionUp(options: RegionUpOptions): Promise<RunningRegion>
   const [regionsDir, dataDir] = [resolve(options.regionsDir), resolve(options.dataDir)]
   const note = (text: string) => onProgress({ kind: 'note', text })
   const name = regionFolderName(options.region, options.host)
-  const folder = await loadRegionFolder(join(regionsDir, name))
   const warn = (text: string) => onProgress({ kind: 'warning', text })
+  if (followsRecord(regionsDir)) {
+    // A kill may have come between two files, or the program may be newer than they are.
+    await readConfig(join(regionsDir, TOPOLOGY_FILE))
+      .then((text) => storeTopology(regionsDir, text, name))
+      .then(options.prepare)
+      .catch((error: unknown) => warn(`${name} starts with the files that it has: ${messageOf(error)}`))
+  }
+  const folder = await loadRegionFolder(join(regionsDir, name))
   for (const text of await folderWarnings(regionsDir, name, folder)) warn(text)
-  await checkCertificates(folder, warn)
+  const first = withoutJoiners(folder, dataDir)
+  await checkCertificates(first, warn)
 
   await using started = new AsyncDisposableStack()
   const lock = started.use(await lockWorld(dataDir))
@@ -69,12 +86,38 @@ export async function regionUp(options: RegionUpOptions): Promise<RunningRegion>
   await privateFolder(logFolder(dataDir))
   const supervisor = started.use(new Supervisor({ onEvent: onProgress }))
   const { binaries, extraEnv } = options
-  const ready = await withMemberStarts(folder, dataDir, note, options.signal)
-  const specs = regionProcesses({ folder: ready, dataDir, binaries, extraEnv: { ...extraEnv, ...lock.mark } })
+  const ready = await withMemberStarts(first, dataDir, note, options.signal)
+  const specsOf = (each: RegionFolder) =>
+    regionProcesses({ folder: each, dataDir, binaries, extraEnv: { ...extraEnv, ...lock.mark } })
   const renewal = await natsRenewal(folder, binaries.natsServer, supervisor, warn)
-  await supervisor.start(specs, options.signal)
-  started.use(renewal?.watch())
-  started.use(watchHangs(supervisor, healthAddresses(folder), note))
+  if (ready.globalVoter !== undefined || ready.data !== undefined)
+    await supervisor.start(specsOf(ready), options.signal)
+  const watches = started.use(new DisposableStack())
+  watches.use(renewal?.watch())
+  const health = new Map(healthAddresses(folder))
+  watches.use(watchHangs(supervisor, health, note))
+
+  const beforeStart = async (process: string, next: RegionFolder): Promise<void> => {
+    for (const [id, address] of healthAddresses(next)) health.set(id, address)
+    if (process === next.data?.nats?.name)
+      watches.use((await natsRenewal(next, binaries.natsServer, supervisor, warn))?.watch())
+  }
+  const late = started.use(new LateProcesses({ supervisor, specsOf, beforeStart, note, warn }))
+  late.follow(folder)
+  if (options.openTopologySource !== undefined) {
+    const onStored = async (topology: Topology, next: RegionFolder): Promise<void> => {
+      await options.prepare?.(topology)
+      late.follow(next)
+    }
+    const ended = new AbortController()
+    const follow = { regionsDir, name, folder, openSource: options.openTopologySource, onStored, warn }
+    // Only the abort ends it.
+    const following = followRecord(follow, ended.signal).catch(() => {})
+    started.defer(async () => {
+      ended.abort()
+      await following
+    })
+  }
 
   const owned = started.move()
   let stopped: Promise<void> | undefined
@@ -123,6 +166,19 @@ async function natsRenewal(
   })
 }
 
+/** Without the etcd members that have to wait until their cluster has added them. The other processes use other members. */
+function withoutJoiners(folder: RegionFolder, dataDir: string): RegionFolder {
+  const waits = ({ variables }: EtcdPlace, name: string): boolean =>
+    variables['ETCD_INITIAL_CLUSTER_STATE'] === 'existing' && !existsSync(join(dataDir, name, 'member'))
+  const nameOf = ({ variables }: EtcdPlace): string => variables['ETCD_NAME'] ?? ''
+  const { globalVoter: voter, members } = folder
+  return {
+    ...folder,
+    globalVoter: voter !== undefined && waits(voter, globalVoterName(nameOf(voter))) ? undefined : voter,
+    members: members.filter((member) => !waits(member, nameOf(member))),
+  }
+}
+
 async function withMemberStarts(
   folder: RegionFolder,
   dataDir: string,
@@ -153,9 +209,9 @@ export async function folderWarnings(regionsDir: string, name: string, folder: R
     (host) =>
       `${name} listens on ${host}, which the network can reach, in plain text: anybody there can change everything`,
   )
-  const source = join(regionsDir, 'topology.yaml')
+  const source = join(regionsDir, TOPOLOGY_FILE)
   // A machine may have only the folder of its own region.
-  if (!existsSync(source)) return texts
+  if (!existsSync(source) || followsRecord(regionsDir)) return texts
   try {
     const { missing, differing, extra } = await checkRendered(regionsDir, render(await loadDeployedTopology(source)))
     const stale = [...missing, ...differing, ...extra].filter((path) => path.startsWith(`${name}/`))

@@ -6,7 +6,6 @@ import type { Topology, TopologyRegion } from './topology.ts'
 import { SLOTS_MAX } from './ports.ts'
 import type { Problem } from './yaml-document.ts'
 
-const VOTERS_MIN = 3
 /** Every commit waits for a majority. More than seven voters cost more time than the extra fault tolerance is worth. */
 const VOTERS_MAX = 7
 
@@ -15,7 +14,12 @@ interface RawRegion {
   readonly slot?: unknown
   readonly voter?: unknown
   readonly witness?: unknown
+  readonly joins?: unknown
+  readonly removed?: unknown
   readonly zones?: unknown
+  readonly hosts?: unknown
+  readonly address?: unknown
+  readonly listen?: unknown
   readonly latitude?: unknown
   readonly longitude?: unknown
 }
@@ -28,6 +32,7 @@ export function topologyProblems(raw: unknown): Problem[] {
   const listed: unknown = isRecord(raw) ? raw['regions'] : undefined
   if (!Array.isArray(listed) || listed.length === 0) return []
   const regions: RawRegion[] = listed.map((region: unknown) => (isRecord(region) ? region : {}))
+  const present = regions.filter(({ removed }) => removed !== true)
   return [
     ...repeated(regions, 'id', (region) => region.id),
     ...repeated(regions, 'slot', (region, position) => region.slot ?? position),
@@ -38,7 +43,7 @@ export function topologyProblems(raw: unknown): Problem[] {
         : [{ path: ['regions', i], message: 'set both latitude and longitude, or neither' }],
     ),
     ...regions.flatMap((region, i) =>
-      region.witness === true && region.voter === false
+      region.witness === true && region.voter === false && region.joins !== true
         ? [
             {
               path: ['regions', i, 'witness'],
@@ -47,17 +52,34 @@ export function topologyProblems(raw: unknown): Problem[] {
           ]
         : [],
     ),
-    ...(regions.every((region) => region.witness === true)
+    ...(present.every((region) => region.witness === true)
       ? [{ path: ['regions'], message: 'at least one region must hold data; all of them are witnesses' }]
       : []),
-    ...voterProblems(regions.filter((region) => region.voter !== false).length),
-    ...leaderProblems(raw, regions),
+    ...voterProblems(regions, present),
+    ...leaderProblems(raw, present),
+    ...addressProblems(raw, regions),
   ]
 }
 
-function voterProblems(voters: number): Problem[] {
-  const message = voterComplaint(voters)
+function voterProblems(listed: readonly RawRegion[], present: readonly RawRegion[]): Problem[] {
+  const voters = present.filter(({ voter }) => voter !== false).length
+  const hasLostOne = listed.filter(({ voter }) => voter !== false).length > voters
+  // The number is even from the removal of a voter until the next region joins.
+  const message = hasLostOne && voters > 0 && voters < VOTERS_MAX ? undefined : voterComplaint(voters)
   return message === undefined ? [] : [{ path: ['regions'], message }]
+}
+
+/** Loopback is the default only in a file with `name` and `wan`: the lab needs both, and so did earlier releases. */
+function addressProblems(raw: unknown, regions: readonly RawRegion[]): Problem[] {
+  if (!isRecord(raw) || (raw['name'] !== undefined && raw['wan'] !== undefined)) return []
+  return regions.flatMap(({ hosts, address, listen }, i) => {
+    if (hosts !== undefined) return []
+    if (address === undefined)
+      return [{ path: ['regions', i], message: 'say where it runs: give it "hosts", or "address" and "listen"' }]
+    return listen === undefined && typeof address === 'string' && !isLoopback(address)
+      ? [{ path: ['regions', i], message: `give it "listen": the IP address that ${address} means there, or 0.0.0.0` }]
+      : []
+  })
 }
 
 function leaderProblems(raw: unknown, regions: readonly RawRegion[]): Problem[] {
@@ -76,8 +98,7 @@ function voterComplaint(voters: number): string | undefined {
       'which may be a witness ("witness: true", only a voter of the global tier)'
     )
   }
-  if (voters < VOTERS_MIN)
-    return `${voters} voters of the global tier: at least ${VOTERS_MIN} are needed, so that a majority survives the loss of any one`
+  if (voters === 0) return 'no region has a voter of the global tier: remove "voter: false" from 1, 3, 5 or 7 regions'
   if (voters % 2 === 0) {
     return `${voters} voters of the global tier survive no more losses than ${voters - 1} and make commits slower; set "voter: false" for one region or add a witness`
   }
@@ -172,7 +193,15 @@ export function warnings(topology: Topology): string[] {
   const deaf = dialled
     .filter(({ address, listen }) => !isLoopback(address) && isLoopback(listen))
     .map(({ name, address, listen }) => `${name} has the address ${address} but listens only on ${listen}`)
+  const voters = topology.regions.filter(({ voter }) => voter)
+  const isReal = topology.regions.some(({ postgres }) => postgres !== undefined)
   return [
+    ...(isReal && machines.every(({ address }) => isLoopback(address))
+      ? ['all regions are on loopback, so they can run only on one machine: give each region an "address" or "hosts"']
+      : []),
+    ...voters.flatMap(({ id }) =>
+      voters.length === 1 ? [`${id} has the only voter of the global tier: without it, nothing can be taken over`] : [],
+    ),
     ...exposed,
     ...lost,
     ...deaf,
@@ -232,7 +261,9 @@ export function electionWarnings(
       : []),
     ...(unknown.length === 0
       ? []
-      : [`${wan} has no round trip between ${unknown.join(', ')}: etcd.global.election cannot be checked against it`]),
+      : [
+          `${wan ?? 'wan'} has no round trip between ${unknown.join(', ')}: etcd.global.election cannot be checked against it`,
+        ]),
   ]
 }
 

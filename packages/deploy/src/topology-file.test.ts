@@ -91,7 +91,7 @@ describe('a topology file', () => {
       world(region('a', 'zone: x'), region('b'), region('c')),
       ['t.yaml:4:71 regions[0].zone: unknown key'],
     ],
-    ['a missing key', THREE.replace('name: w\n', ''), ['t.yaml:1:1 name: missing (string)']],
+    ['a missing key', THREE.replace('id: a, ', ''), ['t.yaml:4:5 regions[0].id: missing']],
     [
       'a malformed id',
       world(region('a'), region('B'), region('c')),
@@ -141,7 +141,7 @@ describe('a topology file', () => {
       world(region('a'), region('b')),
       ['t.yaml:4:3 regions: 2 voters of the global tier', 'witness: true'],
     ],
-    ['one voter', world(region('a')), ['1 voters of the global tier: at least 3']],
+    ['no voter', world(region('a', 'voter: false')), ['no region has a voter of the global tier']],
     ['four voters', world(...['a', 'b', 'c', 'd'].map((id) => region(id))), ['survive no more losses than 3']],
     [
       'only witness regions',
@@ -198,11 +198,10 @@ describe('a topology file', () => {
 
   it('reports all errors at once, in the order of the file', () => {
     const found = problems(
-      world(region('A'), region('b', 'listen: x'), region('b', 'nodes: 0')).replace('name: w', 'nome: w'),
+      world(region('A'), region('b', 'listen: x'), region('b', 'nodes: 0')).replace('name: w', 'name: W'),
     )
     expect(found.map((line) => line.split(' ')[0])).toEqual([
-      't.yaml:1:1',
-      't.yaml:1:1',
+      't.yaml:1:7',
       't.yaml:4:10',
       't.yaml:5:79',
       't.yaml:6:10',

@@ -1,5 +1,5 @@
 import { globSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { readFileUpTo } from '@meridian/loop'
 import { DISPLAY_NAME_CHARS_MAX, MeridianError, NODE_CAPACITY_MAX, typedText } from '@meridian/topology'
 import { z } from 'zod'
@@ -83,6 +83,8 @@ const regionField = z
     metrics: listenField.optional(),
     voter: z.boolean().default(true),
     witness: z.boolean().default(false),
+    joins: z.boolean().optional(),
+    removed: z.boolean().optional(),
     etcdMembers: z.literal([1, 3, 5], { error: `must be 1, 3 or ${ETCD_MEMBERS_MAX}` }).optional(),
     servers: z.int().min(1).max(SERVERS_MAX).optional(),
     nodes: z.int().min(0).max(NODES_MAX).optional(),
@@ -112,18 +114,26 @@ const INSECURE = 'insecure'
 /** The folders that `meridian certs issue` makes for a machine are copied to here. */
 const TLS_FOLDER = '/etc/meridian/tls/{process}'
 
-const tlsField = z.union([z.literal(INSECURE), z.strictObject({ folder: tlsFolderField.default(TLS_FOLDER) })], {
+const DEFAULT_NAME = 'meridian'
+
+/** A relative one is below the folder of the topology file. */
+const folderField = z
+  .string()
+  .refine((text) => /^[\w./-]+$/.test(text.replaceAll('{process}', '_')), 'must be a path without spaces')
+
+const tlsField = z.union([z.literal(INSECURE), z.strictObject({ folder: folderField.default(TLS_FOLDER) })], {
   error: `must be ${INSECURE}, for plain text, or a mapping such as { folder: ${TLS_FOLDER} }`,
 })
 
 export const topologySchema = z
   .strictObject({
-    name: regionIdField,
+    name: regionIdField.optional(),
     basePort: z.int().min(BASE_PORT_MIN).max(BASE_PORT_MAX).default(24_000),
     wan: z
       .string()
       .max(DISPLAY_NAME_CHARS_MAX)
-      .regex(/^wan\/[A-Za-z0-9][\w.-]*$/, 'must be wan/<file>, a table of round trips in the same folder'),
+      .regex(/^wan\/[A-Za-z0-9][\w.-]*$/, 'must be wan/<file>, a table of round trips in the same folder')
+      .optional(),
     etcd: z.strictObject({ global: globalTier.optional(), regional: regionalTier.optional() }).optional(),
     nats: natsField.optional(),
     timing: timingField.optional(),
@@ -131,13 +141,29 @@ export const topologySchema = z
     moratorium: z.boolean().default(false),
     leader: leaderField.optional(),
     tls: tlsField.optional(),
+    secrets: folderField.optional(),
     regions: z.array(regionField).min(1).max(SLOTS_MAX),
   })
   .transform((given, context): Omit<Topology, 'tls'> & { readonly tls: z.output<typeof tlsField> | undefined } => {
-    const { name, basePort, wan, etcd, nats, timing = DEFAULT_TIMING, moratorium, leader, tls, regions } = given
+    const {
+      name = DEFAULT_NAME,
+      basePort,
+      wan,
+      etcd,
+      nats,
+      timing = DEFAULT_TIMING,
+      moratorium,
+      leader,
+      tls,
+      regions,
+    } = given
     const complaint = moratorium ? moratoriumComplaint(timing) : undefined
     if (complaint !== undefined) {
       context.issues.push({ code: 'custom', message: complaint, path: ['moratorium'], input: given })
+    }
+    if (given.name === undefined && tls === INSECURE) {
+      const message = 'missing: without TLS, only the name keeps the etcd members of two clusters apart'
+      context.issues.push({ code: 'custom', message, path: ['name'], input: given })
     }
     const names = regions.flatMap((region, at) => machinesOf(region).map((machine) => ({ ...machine, at })))
     names.forEach((machine, i) => {
@@ -151,7 +177,9 @@ export const topologySchema = z
       displayName: region.displayName ?? region.id,
       slot: region.slot ?? position,
     }))
-    for (const { path, message } of postgresProblems(complete))
+    // A removed region keeps its position, and has no database that another one could wait for.
+    const placed = complete.map((region) => (region.removed === true ? { ...region, postgres: [] } : region))
+    for (const { path, message } of postgresProblems(placed))
       context.issues.push({ code: 'custom', message, path: [...path], input: given })
     return {
       name,
@@ -164,22 +192,39 @@ export const topologySchema = z
       moratorium,
       leader: leader ?? DEFAULT_LEADER_SETTINGS,
       tls,
-      regions: complete,
+      ...(given.secrets !== undefined && { secrets: given.secrets }),
+      regions: complete.filter(({ removed }) => removed !== true),
     }
   })
 
 /**
- * @param beganInsecure whether a world without `tls` has plain text; default: TLS
+ * @param around.beganInsecure whether a world without `tls` has plain text; default: TLS
+ * @param around.folder that relative folders begin at; default: that of the file
  * @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem.
  */
-export function parseTopology(text: string, file: string, beganInsecure = false): Topology {
+export function parseTopology(
+  text: string,
+  file: string,
+  around: { readonly beganInsecure?: boolean; readonly folder?: string } = {},
+): Topology {
+  const { beganInsecure = false, folder = dirname(file) } = around
   const { tls = beganInsecure ? INSECURE : { folder: TLS_FOLDER }, ...others } = parseYaml(
     acceptingOldKeys(topologySchema, file),
     text,
     file,
     topologyProblems,
   )
-  return { ...others, tls: tls === INSECURE ? undefined : tls.folder }
+  const absolute = (key: string, path: string): string => {
+    const whole = path.startsWith('/') ? path : resolve(folder, path)
+    const [issue] = tlsFolderField.safeParse(whole).error?.issues ?? []
+    if (issue !== undefined) throw new MeridianError('CONFIG_INVALID', `${file}: ${key}: ${issue.message}`)
+    return whole
+  }
+  return {
+    ...others,
+    tls: tls === INSECURE ? undefined : absolute('tls.folder', tls.folder),
+    ...(others.secrets !== undefined && { secrets: absolute('secrets', others.secrets) }),
+  }
 }
 
 /**
@@ -200,11 +245,13 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
     globSync([`*/${ETCD_FILES}`, `*/*/${ETCD_FILES}`], { cwd: folder }).map((file) => join(folder, file)),
   )
   const texts = await Promise.all(rendered.map((file) => readConfig(file)))
-  return parseTopology(
-    await readConfig(path),
-    path,
-    texts.some((text) => /^ETCD_LISTEN_CLIENT_URLS=http:/m.test(text)),
-  )
+  const text = await readConfig(path)
+  const beganInsecure = texts.some((each) => /^ETCD_LISTEN_CLIENT_URLS=http:/m.test(each))
+  const topology = parseTopology(text, path, { beganInsecure })
+  const [name] = texts.flatMap((each) => /^ETCD_INITIAL_CLUSTER_TOKEN=(.+)-global$/m.exec(each)?.[1] ?? [])
+  if (name !== undefined && name !== topology.name && !/^name:/m.test(text) && topology.name === DEFAULT_NAME)
+    throw new MeridianError('CONFIG_INVALID', `${path} has no name, but was rendered with one: write "name: ${name}"`)
+  return topology
 }
 
 /** The text of a configuration file. @throws MeridianError CONFIG_INVALID when it cannot be read. */

@@ -30,6 +30,8 @@ export interface TopologyHost {
   readonly labels?: NodeLabels | undefined
   /** One word for each process. */
   readonly runs: readonly HostWork[]
+  /** Its member of E came after the region began, so it never founds a cluster. */
+  readonly joins?: boolean | undefined
 }
 
 export interface ProxySettings {
@@ -80,6 +82,8 @@ export interface TopologyRegion {
   readonly metrics?: string | undefined
   /** Whether the region has a voter of G. */
   readonly voter: boolean
+  /** The region came after the cluster began, so its voter never founds one. Without a vote, it waits for one. */
+  readonly joins?: boolean | undefined
   /** Only a voter of G: no E, no NATS, no servers, no nodes. */
   readonly witness: boolean
   readonly etcdMembers: number
@@ -103,7 +107,7 @@ export interface Topology {
    * File with the round trips between regions, relative to the topology's folder. The lab emulates them; timers are
    * checked against them.
    */
-  readonly wan: string
+  readonly wan?: string | undefined
   readonly etcd: { readonly global: EtcdTier; readonly regional: EtcdTier }
   readonly nats: NatsTuning
   readonly timing: Timing
@@ -116,6 +120,9 @@ export interface Topology {
    * use TLS, and both sides show a certificate.
    */
   readonly tls?: string | undefined
+  /** Has a folder with the password of each node pool. Default: `SECRETS_FOLDER`. */
+  readonly secrets?: string | undefined
+  /** Without those that were removed. */
   readonly regions: readonly TopologyRegion[]
 }
 

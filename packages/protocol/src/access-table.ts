@@ -280,6 +280,10 @@ export const ACCESS: AccessTable = {
     getSettings: { permission: 'status:read', processes: everyProcess },
     changeSettings: { permission: 'settings:change' },
   },
+  TopologyService: {
+    getTopology: { permission: 'status:read', processes: everyProcess },
+    changeTopology: { permission: 'member:change' },
+  },
   TakeoverService: {
     getTakeovers: { permission: 'status:read' },
     pauseTakeovers: { permission: 'region:failover' },

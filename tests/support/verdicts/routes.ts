@@ -108,7 +108,7 @@ export const UNASKED_ROUTES: Unasked = {
     listRollouts, pauseRollout, resumeRollout, retryRollout, rollBackRollout, startRollout, putTexts,
     listTables, getTable, listSchemaVersions, waitForSchema, getSettings, changeSettings, getTakeovers,
     pauseTakeovers, resumeTakeovers, readTier, searchAudit, listWebhooks, setWebhook, removeWebhook,
-    rotateWebhookSecret`,
+    rotateWebhookSecret, getTopology, changeTopology`,
   elsewhere: `readAudit, listRefusedCalls, getConsumers, getIdentity, getPositions, listQuarantine, getProcess, getTax`,
   twins: 'streamEvents, watchOverview, applyParameters, rollBackParameters',
 }

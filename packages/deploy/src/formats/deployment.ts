@@ -65,14 +65,14 @@ export function renderDeployment(topology: Topology, format: string): Map<string
 }
 
 /** Containers get one folder for each pool. The files of streams are read by PostgreSQL. */
-function refuseUnmounted({ regions }: Topology, format: string): void {
+function refuseUnmounted({ regions, secrets }: Topology, format: string): void {
   for (const { id, postgres = [] } of regions) {
     for (const { pool, url, proxy } of postgres) {
       const folders = format === 'kustomize' ? podFolders(pool) : [secretsFolder(pool)]
       const inUrl = [...new URLSearchParams(url.split('?')[1])].flatMap(([name, path]) =>
         name === 'sslmode' || name.startsWith('stream_') ? [] : path,
       )
-      const outside = [...inUrl, proxy?.usersFile, proxy?.certificate].find(
+      const outside = [...inUrl, secrets && secretsFolder(pool, secrets), proxy?.usersFile, proxy?.certificate].find(
         (path) => path !== undefined && !folders.some((folder) => normalize(`${path}/`).startsWith(`${folder}/`)),
       )
       if (outside === undefined) continue

@@ -19,6 +19,8 @@ interface Member {
   /** `name=peerUrl` of every member, in the same order everywhere, because etcd hashes it into the cluster id. */
   readonly cluster: string
   readonly token: string
+  /** It waits for a cluster that runs, and never founds one. */
+  readonly joins: boolean
   readonly tier: EtcdTier
   readonly dataDir: string | undefined
 }
@@ -67,6 +69,7 @@ export function globalVoterEnv(
         .map((voter) => `${voter.id}=${peerUrl(voter)}`)
         .join(','),
       token: `${topology.name}-global`,
+      joins: region.joins === true,
       tier: topology.etcd.global,
       dataDir: dataRoot === undefined ? undefined : `${dataRoot}/${globalVoterName(region.id)}`,
     },
@@ -107,6 +110,7 @@ export function regionMemberEnv(
         )
         .join(','),
       token: `${topology.name}-${region.id}`,
+      joins: region.hosts.some((host) => host.name === machine.host && host.joins === true),
       tier: topology.etcd.regional,
       dataDir: dataRoot === undefined ? undefined : `${dataRoot}/${name}`,
     },
@@ -148,7 +152,7 @@ function etcdEnv(header: string, member: Member, extra: Readonly<Record<string, 
     ETCD_LISTEN_PEER_URLS: member.listenPeer,
     ETCD_INITIAL_ADVERTISE_PEER_URLS: member.advertisePeer,
     ETCD_INITIAL_CLUSTER: member.cluster,
-    ETCD_INITIAL_CLUSTER_STATE: 'new',
+    ETCD_INITIAL_CLUSTER_STATE: member.joins ? 'existing' : 'new',
     ETCD_INITIAL_CLUSTER_TOKEN: member.token,
     ETCD_HEARTBEAT_INTERVAL: String(member.tier.heartbeatMs),
     ETCD_ELECTION_TIMEOUT: String(member.tier.electionMs),

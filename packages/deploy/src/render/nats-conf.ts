@@ -74,10 +74,13 @@ ${gateways.join('')}  ]
 ${clusterPart(region, machine, ports.natsCluster, indented(tls + serversPart(topology)))}`
 }
 
-/** Connects the NATS servers of a region that has several. */
+/** A rendered file without the other NATS servers that it names. */
+export const withoutPeers = (conf: string): string => conf.replaceAll(/^ +(\{ name: .*, urls: |routes: ).*\n/gm, '')
+
+/** Connects the NATS servers of a region. The first host listens too, because NATS needs a restart to begin that. */
 function clusterPart(region: TopologyRegion, machine: Machine, port: number, tls: string): string {
   const others = natsMachines(region).filter(({ folder }) => folder !== machine.folder)
-  if (others.length === 0) return ''
+  if (region.hosts.length === 0) return ''
   return `cluster {
   name: "${region.id}"
   listen: "${hostPort(machine.listen, port)}"

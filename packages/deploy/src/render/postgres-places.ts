@@ -5,8 +5,10 @@ import type { Machine } from '../machines.ts'
 import { regionPorts } from '../ports.ts'
 import type { Topology, TopologyDatabase, TopologyRegion } from '../topology.ts'
 
+const SECRETS_FOLDER = '/etc/meridian/postgres'
+
 /** Has the file `password`, and any other file that the URLs of the pool name. Containers get this folder. */
-export const secretsFolder = (pool: string): string => `/etc/meridian/postgres/${pool}`
+export const secretsFolder = (pool: string, secrets = SECRETS_FOLDER): string => `${secrets}/${pool}`
 
 /** CloudNativePG mounts files only below `/projected`. Our pods get the pool's there too, so one URL serves both. */
 export const podFolders = (pool: string): string[] => [secretsFolder(pool), `/projected/${pool}`]
@@ -43,7 +45,7 @@ export function postgresPlaces(
   const [agents, proxies]: [RenderedPlace[], RenderedPlace[]] = [[], []]
   for (const [index, database] of (region.postgres ?? []).entries()) {
     const { pool, synchronousStandby, strict, slotBytesMax } = database
-    const url = urlFrom(region.id, database)
+    const url = urlFrom(topology, region.id, database)
     const others = topology.regions.flatMap(({ id, postgres = [] }) =>
       postgres.flatMap((each) => (id !== region.id && each.pool === pool ? [{ id, database: each }] : [])),
     )
@@ -56,7 +58,9 @@ export function postgresPlaces(
         pool,
         url,
         clientAddress: addressIn(database.url),
-        peers: Object.fromEntries(others.map((each) => [agentName(each.id, pool), urlFrom(region.id, each.database)])),
+        peers: Object.fromEntries(
+          others.map((each) => [agentName(each.id, pool), urlFrom(topology, region.id, each.database)]),
+        ),
         synchronousStandby: synchronousStandby && agentName(synchronousStandby, pool),
         strict,
         slotBytesMax: slotBytesMax && `${Math.ceil(slotBytesMax / 1024)}KiB`,
@@ -92,8 +96,8 @@ function addressIn(url: string): string {
   return /:\d+$/.test(first) ? first : `${first}:5432`
 }
 
-function urlFrom(region: string, { pool, url, forwards }: TopologyDatabase): string {
+function urlFrom({ secrets }: Topology, region: string, { pool, url, forwards }: TopologyDatabase): string {
   const reached = url.replace(HOSTS, (hosts) => forwards?.[region] ?? hosts)
   if (/[?&]password_file=/.test(url)) return reached
-  return `${reached}${url.includes('?') ? '&' : '?'}password_file=${secretsFolder(pool)}/password`
+  return `${reached}${url.includes('?') ? '&' : '?'}password_file=${secretsFolder(pool, secrets)}/password`
 }

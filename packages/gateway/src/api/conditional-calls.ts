@@ -25,7 +25,7 @@ export async function callIfMatching(
     if (name === 'TransferRange' && request.validateOnly) return await planTransfer(call, request.message, limits)
     return await call.unary(request.message, limits)
   } catch (error) {
-    const staleCode = name === 'ChangeSettings' ? 'RANGE_BUSY' : 'GENERATION_MISMATCH'
+    const staleCode = ['ChangeSettings', 'ChangeTopology'].includes(name) ? 'RANGE_BUSY' : 'GENERATION_MISMATCH'
     throw request.hasIfMatch && isMeridianError(error, staleCode) ? new HttpError(412, error) : error
   }
 }

@@ -111,6 +111,8 @@ export async function startWorld(options: WorldOptions): Promise<World> {
     ...options,
     certificates: isInsecure ? undefined : certificatesIn(paths.certs),
   })
+  if (topology.wan === undefined)
+    throw new MeridianError('CONFIG_INVALID', `${options.topologyFile} needs "wan": the round trips to emulate`)
   const matrix = await loadWan(
     join(dirname(options.topologyFile), topology.wan),
     topology.regions.map(({ id }) => id),

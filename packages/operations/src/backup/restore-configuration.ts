@@ -11,7 +11,7 @@ import {
 } from '@meridian/global'
 import type { AccessRecord, BackupPlaceRecord } from '@meridian/global'
 import { ReadTierResponse } from '@meridian/protocol'
-import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY } from '@meridian/topology'
+import { decodeSettings, DRAIN_PREFIX, messageOf, SETTINGS_KEY, TOPOLOGY_KEY } from '@meridian/topology'
 import { readPart } from './part.ts'
 import { recordsOf } from './restore-backup.ts'
 import type { Records, RestoreOptions } from './restore-backup.ts'
@@ -68,6 +68,8 @@ const commandsOf = (records: Records): readonly string[] =>
 function commandsFor(key: string, value: Buffer): readonly string[] {
   if (key === SETTINGS_KEY)
     return SETTING_NAMES.map((name) => command('config', 'set', name, settingText(decodeSettings(value), name)))
+  // The new cluster may have other machines, so the topology is its own file.
+  if (key === TOPOLOGY_KEY) return [command('topology', 'apply')]
   if (key === DRILLS_KEY) return drillsCodec.decode(value).allowed ? [command('config', 'set', 'drills', 'on')] : []
   if (key === PREFERENCE_KEY) return [command('leader', 'prefer', value.toString())]
   if (key.startsWith(DRAIN_PREFIX)) return [command('region', 'evacuate', key.slice(DRAIN_PREFIX.length))]

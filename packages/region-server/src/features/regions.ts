@@ -8,6 +8,7 @@ import {
 } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import { healthHandlers } from '../region-health/handlers.ts'
+import { leavingRecord } from '../topology/handlers.ts'
 import { regionCallsOfTwo } from '../two-persons.ts'
 import { feature } from './feature.ts'
 
@@ -20,7 +21,7 @@ export const regions = feature({
     implement(RegionServiceDefinition, {
       ...global.region,
       ...healthHandlers(parts),
-      ...regionCallsOfTwo(parts, global.region),
+      ...regionCallsOfTwo(parts, { ...global.region, removeRegion: leavingRecord(parts, global.region.removeRegion) }),
     }),
     implement(SettingsServiceDefinition, global.settings),
     implement(UpgradeServiceDefinition, global.upgrade),

@@ -8,6 +8,7 @@ import { isMeridianError } from '@meridian/topology'
  * file.
  */
 export async function timerWarnings(topology: Topology, topologyFile: string): Promise<string[]> {
+  if (topology.wan === undefined) return []
   try {
     const table = await loadLatencyTable(join(dirname(topologyFile), topology.wan))
     const ids = new Map<string, string | undefined>(
