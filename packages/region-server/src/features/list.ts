@@ -15,10 +15,12 @@ import { status } from './status.ts'
 import { takeoverPause } from './takeover-pause.ts'
 import { tax } from './tax.ts'
 import { tenants } from './tenants.ts'
+import { topology } from './topology.ts'
 
 export const FEATURES: readonly Feature[] = [
   ranges,
   regions,
+  topology,
   nodes,
   previews,
   takeoverPause,
