@@ -383,6 +383,14 @@ export const ACCESS: AccessTable = {
     getSynchronous: nodeItself,
     setSynchronous: nodeItself,
   },
+  PlannedStopService: {
+    beginStop: nodeItself,
+    listStops: nodeItself,
+    endStops: nodeItself,
+  },
+  StopNoticeService: {
+    announceStop: { processes: { server: 'region' } },
+  },
   RelayService: {
     relay: { processes: { server: 'region' } },
   },
@@ -438,6 +446,7 @@ const SERVED_BY: Partial<Record<string, readonly Role[]>> = {
   TakeoverRecordService: ['node'],
   TenantRowsService: ['node'],
   CommitModeService: ['node'],
+  StopNoticeService: ['node'],
   ProcessService: ['server', 'node'],
   RefusalService: ['server', 'node'],
   FaultTargetService: ['server', 'node'],
