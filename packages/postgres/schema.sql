@@ -1230,15 +1230,22 @@ begin
   return null;
 end $$;
 
+CREATE SEQUENCE meridian.openings
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE FUNCTION meridian.lease_end(lease integer) RETURNS bigint
     LANGUAGE sql
-    RETURN pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass);
+    RETURN (array_replace(ARRAY[pg_sequence_last_value((textcat('meridian.lease_'::text, (lease)::text))::regclass)], ((hashtextextended(pg_relation_filepath('meridian.openings'::regclass), ((date_part('epoch'::text, pg_postmaster_start_time()) * (1000)::double precision))::bigint) & '549755813887'::bigint) | (2)::bigint), '253370764800000'::bigint))[1];
 
 CREATE FUNCTION meridian.lease_ends() RETURNS bigint[]
     LANGUAGE plpgsql
     AS $$
 begin
-  return array[pg_sequence_last_value('meridian.lease_1'),
+  return array_replace(array[pg_sequence_last_value('meridian.lease_1'),
     pg_sequence_last_value('meridian.lease_2'),
     pg_sequence_last_value('meridian.lease_3'),
     pg_sequence_last_value('meridian.lease_4'),
@@ -1269,7 +1276,8 @@ begin
     pg_sequence_last_value('meridian.lease_29'),
     pg_sequence_last_value('meridian.lease_30'),
     pg_sequence_last_value('meridian.lease_31'),
-    pg_sequence_last_value('meridian.lease_32')];
+    pg_sequence_last_value('meridian.lease_32')], (hashtextextended(pg_relation_filepath('meridian.openings'),
+    (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2), 253370764800000);
 end $$;
 
 CREATE FUNCTION meridian.local_names() RETURNS SETOF name
@@ -2515,13 +2523,6 @@ CREATE UNLOGGED TABLE meridian.mixed_write (
 WITH (vacuum_truncate='false');
 
 CREATE UNLOGGED SEQUENCE meridian.narrowed
-    START WITH 1
-    INCREMENT BY 1
-    NO MINVALUE
-    NO MAXVALUE
-    CACHE 1;
-
-CREATE SEQUENCE meridian.openings
     START WITH 1
     INCREMENT BY 1
     NO MINVALUE

@@ -4,6 +4,7 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { endsSql } from './endless.ts'
 import { globalSql } from './global-sql.ts'
 import { LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
@@ -93,7 +94,7 @@ create or replace function meridian.now_ms() returns bigint language sql volatil
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
 
 create or replace function meridian.lease_end(lease integer) returns bigint language sql volatile
-  return pg_sequence_last_value(textcat('meridian.lease_', lease::text)::regclass);
+  return (${endsSql(`array[pg_sequence_last_value(textcat('meridian.lease_', lease::text)::regclass)]`)})[1];
 
 create or replace function meridian.refuse(code text, detail text) returns void language plpgsql as $$
 begin

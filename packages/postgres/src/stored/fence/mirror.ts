@@ -2,6 +2,7 @@ import { keyOfHex, token } from '@meridian/topology'
 import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { byStart } from '../../db/key-sets.ts'
 import type { KeyType } from '../../db/keys.ts'
+import { endsSql } from './endless.ts'
 import { LEASES } from './lease-groups.ts'
 
 /** A mirror that is further behind reads all rows again. */
@@ -48,7 +49,7 @@ const ENDS = `array[${Array.from({ length: LEASES }, (_, at) => `pg_sequence_las
 export const CHANGES_SQL = `
 create or replace function meridian.lease_ends() returns bigint[] language plpgsql as $$
 begin
-  return ${ENDS};
+  return ${endsSql(ENDS)};
 end $$;
 grant execute on function meridian.lease_ends to public;
 
