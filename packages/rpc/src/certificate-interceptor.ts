@@ -14,6 +14,7 @@ type InterceptedCall = Parameters<ServerInterceptor>[1]
 
 /** Health and reflection tell nothing that is secret. */
 const STANDARD = '/grpc.'
+const UNVOUCHED = 'is signed by the CA of another region or tier; issue one with: meridian certs issue'
 
 /** Refuses a gRPC call before its message is read. @param callers gets who made each call, by the metadata that came with it */
 export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata, Caller>): ServerInterceptor {
@@ -28,8 +29,9 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
     if (certificate === undefined) return UNNAMED
     const leftMs = lifeLeftMs(certificate)
     if (leftMs <= 0) return 'has expired: connect with a new one'
-    const caller = identityIn(certificate.subjectaltname)
-    if (caller === undefined) return UNNAMED
+    const { subjectaltname: names, issuer } = certificate
+    const caller = identityIn(names, issuer)
+    if (caller === undefined) return identityIn(names) === undefined ? UNNAMED : UNVOUCHED
     connections.set(connection, caller)
     endAfter(connection, leftMs)
     return caller

@@ -66,7 +66,8 @@ export function limitConnections(server: Http2SecureServer, limits: ConnectionLi
     announced.clear()
     // Node closes connections that are not for HTTP/2.
     if (connection === undefined) return
-    const identity = identityIn(socket.getPeerX509Certificate()?.subjectAltName)
+    const certificate = socket.getPeerX509Certificate()?.toLegacyObject()
+    const identity = identityIn(certificate?.subjectaltname, certificate?.issuer)
     const caller = identity === undefined ? '' : identityText(identity)
     const own = callers.get(caller) ?? new Map<TLSSocket, Connection>()
     if (own.size >= limits.connectionsPerCaller) return close(caller, socket, 'connectionsPerCaller')

@@ -29,11 +29,35 @@ export function parseIdentity(uri: string): Identity | undefined {
 /**
  * The identity in the alternative names of a certificate, as Node prints them. Undefined if there is none, or more than one.
  * Node puts quotes around a name that could be taken for several, so one with quotes is not trusted.
+ *
+ * @param issuer of a peer's certificate that TLS has verified. An identity counts only if `mayVouch`
  */
-export function identityIn(subjectAltName: string | undefined): Identity | undefined {
+export function identityIn(subjectAltName: string | undefined, issuer?: Issuer): Identity | undefined {
   if (subjectAltName === undefined || subjectAltName.includes('"')) return undefined
   const uris = subjectAltName.split(', ').filter((name) => name.startsWith('URI:'))
-  return uris.length === 1 ? parseIdentity(uris[0]?.slice('URI:'.length) ?? '') : undefined
+  const identity = uris.length === 1 ? parseIdentity(uris[0]?.slice('URI:'.length) ?? '') : undefined
+  return identity !== undefined && mayVouch(issuer, identity) ? identity : undefined
+}
+
+/** The name of a CA, as Node has it in a peer's certificate. */
+interface Issuer {
+  readonly CN?: string | readonly string[] | undefined
+}
+
+/**
+ * Every release has named its CAs `WORLD REGION-global` and `WORLD REGION-regional`. The first kind vouches only for the voter of
+ * that region, and the second for its other processes and its clients. CAs with other names are not bound.
+ *
+ * The name is enough, also for a resumed session, which has no chain: the root gave it, and such a CA can have none below it.
+ * OpenSSL ignores case and spaces when it looks for the issuer, so this does too.
+ */
+function mayVouch(issuer: Issuer | undefined, { world, region, role, name }: Identity): boolean {
+  const words = typeof issuer?.CN === 'string' ? issuer.CN.trim().toLowerCase() : ''
+  const [, ofWorld, ofRegion, tier] = /^(\S+)\s+(\S+)-(global|regional)$/.exec(words) ?? []
+  if (ofWorld !== world) return true
+  // Nodes and servers are known by their names alone, which begin with their region.
+  const isOwnName = role === 'client' || name.startsWith(`${region}-`)
+  return ofRegion === region && isOwnName && (tier === 'global') === (role === 'etcd-global')
 }
 
 /** How messages name it: `node us-east-n1`, `alice`. */
@@ -45,10 +69,10 @@ export const identityText = ({ role, name }: Identity): string => (role === 'cli
  */
 export const hasRole =
   (roles: readonly Role[]) =>
-  (subjectAltName: string | undefined): Error | undefined => {
-    const found = identityIn(subjectAltName)
+  (subjectAltName: string | undefined, issuer?: Issuer): Error | undefined => {
+    const found = identityIn(subjectAltName, issuer)
     if (found !== undefined && roles.includes(found.role)) return undefined
-    const who = found === undefined ? 'a certificate without an identity' : identityText(found)
+    const who = found === undefined ? 'a certificate without an identity that its CA may give' : identityText(found)
     return new Error(`${who} answered in place of a process of the kind ${roles.join(' or ')}`)
   }
 

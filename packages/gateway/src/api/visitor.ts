@@ -66,7 +66,7 @@ function certificateOf(socket: Socket): Identity | undefined {
   if (certificates.has(socket)) return certificates.get(socket)
   const certificate = socket.getPeerCertificate()
   const leftMs = lifeLeftMs(certificate)
-  const identity = leftMs > 0 ? identityIn(certificate.subjectaltname) : undefined
+  const identity = leftMs > 0 ? identityIn(certificate.subjectaltname, certificate.issuer) : undefined
   if (identity !== undefined) whileOpen(socket, leftMs, () => socket.destroy())
   certificates.set(socket, identity)
   return identity

@@ -12,8 +12,10 @@ export function mapReaders(own: TlsIdentity, authorize: Authorize): (request: In
   // Reading a certificate takes longer than a look-up.
   const callers = new WeakMap<Socket, Identity | undefined>()
   return async ({ socket, headersDistinct }) => {
-    if (!callers.has(socket) && socket instanceof TLSSocket)
-      callers.set(socket, identityIn(socket.getPeerCertificate().subjectaltname))
+    if (!callers.has(socket) && socket instanceof TLSSocket) {
+      const { subjectaltname, issuer } = socket.getPeerCertificate()
+      callers.set(socket, identityIn(subjectaltname, issuer))
+    }
     const caller = callers.get(socket)
     const who =
       caller?.role === 'client' && caller.world === world

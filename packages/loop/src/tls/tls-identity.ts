@@ -117,14 +117,15 @@ export class TlsIdentity implements Disposable {
 }
 
 /** Why the names in a certificate, as Node prints them, are not those of the wanted kind of server; undefined if they are. */
-type NamesCheck = (names: string | undefined) => Error | undefined
+type NamesCheck = (names: string | undefined, issuer: PeerCertificate['issuer']) => Error | undefined
 
 /** Why a certificate is not that of the wanted server at `host:port`; undefined if it is. */
 export const certificateComplaint = (
   address: string,
   certificate: PeerCertificate,
   kind: NamesCheck,
-): Error | undefined => checkServerIdentity(hostOf(address), certificate) ?? kind(certificate.subjectaltname)
+): Error | undefined =>
+  checkServerIdentity(hostOf(address), certificate) ?? kind(certificate.subjectaltname, certificate.issuer)
 
 /**
  * Options with which grpc-js checks that the certificate of a server is for `host:port`. Without them it sends the host as
