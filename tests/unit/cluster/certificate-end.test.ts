@@ -57,7 +57,7 @@ it('a connection ends with the certificate of its caller, who is asked before to
   // Whoever does not read does not notice the end.
   for (const each of [web, watch]) each.resume()
 
-  await issue('alice', 30_000 + SOON_MS)
+  const { untilMs } = await issue('alice', 3 * SOON_MS)
   using alice = await TlsIdentity.open(issued('clients/alice'), silentLogger, 50)
   await using pool = new ChannelPool({ tls: alice })
   const probe = () =>
@@ -71,6 +71,7 @@ it('a connection ends with the certificate of its caller, who is asked before to
   // At that moment, calls may be on their way. They are refused, so they can be sent again.
   const refused = (error: unknown) => expect(error).toMatchObject({ code: 'UNAVAILABLE' })
   while (connections.mock.calls.length === 0) await probe().catch(refused)
+  expect(Date.now()).toBeLessThan(untilMs)
 
   await Promise.all([web, rpc].map(async (each) => each.destroyed || once(each, 'close')))
   expect(Date.now()).toBeGreaterThanOrEqual(new X509Certificate(stolen.cert).validToDate.getTime())
