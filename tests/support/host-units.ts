@@ -42,7 +42,11 @@ export class HostUnits implements AsyncDisposable {
     ])
     await mkdir(dataDir, { recursive: true, mode: 0o700 })
     const files = (await readdir(join(deployment, machine))).filter((file) => file.endsWith('.service'))
-    for (const file of files) units.#run(file, await readFile(join(deployment, machine, file), 'utf8'))
+    for (const file of files) {
+      const text = await readFile(join(deployment, machine, file), 'utf8')
+      // These machines have not enrolled, so systemd would skip the keeper of certificates.
+      if (!text.includes('\nConditionPathExists=')) units.#run(file, text)
+    }
     return units
   }
 

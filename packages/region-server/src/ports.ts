@@ -41,6 +41,8 @@ export interface RegionServerPorts {
   readonly audit?: AuditPorts
   /** Absent: the server publishes no events and calls no webhooks, as in most simulations. */
   readonly postWebhook?: PostWebhook | undefined
+  /** What is wrong with the renewal of certificates, if anything is. Absent without TLS. */
+  readonly certificateProblem?: (() => Promise<string | undefined>) | undefined
   /** Connects in the background if the tier cannot be reached. The server closes it. */
   openStore(tier: 'global' | 'regional'): Promise<Store>
   /** The users of G. Absent in a world without TLS. The server closes them. */

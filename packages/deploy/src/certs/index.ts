@@ -8,12 +8,23 @@ export type { CertificateStatus } from './certs-status.ts'
 export { listenersStatus } from './listener-status.ts'
 export type { ListenerStatus } from './listener-status.ts'
 export { addRoot, RETIRED_ROOTS, retireRoot, switchRoot } from './root-rotation.ts'
-export { foundCluster, refoundCluster, revokeMachine } from './keeper/first-machine.ts'
+/** @internal */
+export { enrollMachine } from './keeper/enroll.ts'
+/** @internal */
+export { foundCluster, revokeMachine } from './keeper/first-machine.ts'
+/** @internal */
 export { lookAtCluster, redeemToken } from './keeper/joiner.ts'
+/** @internal */
 export { keepCertificates } from './keeper/keeper.ts'
+/** @internal */
 export { machineClient } from './keeper/entitlements.ts'
+/** @internal */
 export { renewMachine } from './keeper/renewal.ts'
+/** @internal */
 export { isKept } from './keeper/roster.ts'
+/** @internal */
 export type { MachineId } from './keeper/roster.ts'
+/** @internal */
 export { createToken } from './keeper/tokens.ts'
+/** @internal */
 export type { Grant } from './keeper/tokens.ts'

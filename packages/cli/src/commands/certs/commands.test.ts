@@ -9,13 +9,13 @@ import { createProgram } from '../../program/program.ts'
 import { runProgram } from '../../program/run-program.ts'
 import { addCertsCommand } from './commands.ts'
 
-async function certs(dir: string, line: string): Promise<{ exit: number; text: string }> {
+async function certs(dir: string, line: string, flag = '--dir'): Promise<{ exit: number; text: string }> {
   let text = ''
   const sink = { write: (chunk: string | Uint8Array) => (text += String(chunk)) }
   const write = { stdout: sink, stderr: sink }
   const program = createProgram({ version: '1', env: {}, signals: new EventEmitter(), write })
   addCertsCommand(program)
-  return { exit: await runProgram(program, ['certs', ...line.split(' '), '--dir', dir]), text }
+  return { exit: await runProgram(program, ['certs', ...line.split(' '), flag, dir]), text }
 }
 
 it.each([
@@ -60,4 +60,28 @@ it('each kind of name that can get a role is issued and renewed', async () => {
     const { subjectAltName } = new X509Certificate(await readFile(join(dir.path, 'issued/clients', name, 'tls.crt')))
     expect(identityIn(subjectAltName)).toMatchObject({ role: 'client', name })
   }
+})
+
+it('a machine with the folder of `certs init` enrolls as the first, and `keep` gives it certificates', async () => {
+  await using state = await tempDir()
+  const file = join(state.path, 'topology.yaml')
+  const regions = ['a', 'b', 'c'].map((id) => `{ id: ${id}, zones: [${id}1], witness: ${id === 'c'} }`).join(', ')
+  await writeFile(
+    file,
+    `{ name: shop, wan: wan/none, tls: { folder: '${state.path}/tls/{process}' }, regions: [${regions}] }`,
+  )
+  const run = (line: string) => certs(state.path, line.replace('FILE', `--topology ${file}`), '--state')
+  const refusal = async (line: string) => (await run(line).then((told) => (told.exit === 0 ? undefined : told)))?.text
+  expect(await refusal('enroll a FILE')).toContain('has no root.key: give --token')
+  expect(await refusal('revoke')).toContain('no machine has enrolled')
+  await certs(join(state.path, 'certs'), `init --topology ${file}`)
+  expect(await refusal('enroll d FILE')).toContain('the topology has no machine d; it has: a, b, c')
+  expect(await refusal('enroll c FILE')).toContain('c runs no server')
+  expect(await refusal('enroll b --token nonsense FILE')).toContain('not a whole token')
+  expect(await run('enroll a FILE')).toMatchObject({ exit: 0, text: expect.stringContaining('as the first machine') })
+  expect(await refusal('keep b --once FILE')).toContain('has not enrolled as b')
+  expect(await run('keep a --once FILE')).toEqual({ exit: 0, text: 'every process has a usable certificate\n' })
+  expect((await certs(join(state.path, 'tls'), 'status')).text).toContain('8 certificates, 0 to renew')
+  expect(await refusal('revoke a')).toContain('no other machine has enrolled as "a"')
+  expect(await run('revoke')).toEqual({ exit: 0, text: 'all tokens have ended\n' })
 })

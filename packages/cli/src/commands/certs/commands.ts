@@ -1,5 +1,5 @@
 import { isIPv6 } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Issued } from '@meridian/deploy/certs'
 import { counted, clientName, MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
@@ -7,6 +7,7 @@ import { withExamples } from '../../program/command-help.ts'
 import { CERTS, REGIONS } from '../../paths.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
+import { addKeeperCommands } from './keeper-commands.ts'
 import { addCertsStatus } from './status.ts'
 
 const ROOT_STEPS = [
@@ -14,6 +15,7 @@ const ROOT_STEPS = [
     name: 'add',
     step: 'addRoot',
     summary: 'Create the next root, and add it to every ca.crt.',
+    whenKept: 'after a minute, restart the etcd members one by one. Then run "meridian certs root switch"',
     next:
       'copy the files, and restart the etcd members one by one. Only when "meridian certs status REGION" passes on every ' +
       'machine, run "meridian certs root switch"',
@@ -22,6 +24,7 @@ const ROOT_STEPS = [
     name: 'switch',
     step: 'switchRoot',
     summary: 'Issue all authorities and certificates under the next root.',
+    whenKept: 'copy issued/clients to its users. After a minute, run "meridian certs root retire"',
     next:
       'move root.key to a place that is offline, and copy the files. Only when "meridian certs status REGION" passes on ' +
       'every machine, run "meridian certs root retire"',
@@ -30,6 +33,8 @@ const ROOT_STEPS = [
     name: 'retire',
     step: 'retireRoot',
     summary: 'Take the previous root out of every ca.crt.',
+    whenKept:
+      'after a minute, restart the etcd members one by one. Keep retired-roots.pem for "meridian audit verify --ca"',
     next:
       'copy the files, and restart the etcd members one by one. Keep retired-roots.pem: "meridian audit verify --ca" ' +
       'needs it for older checkpoints',
@@ -53,12 +58,13 @@ export function addCertsCommand(program: Command): void {
     .command('certs')
     .summary('Create, renew and check TLS certificates.')
     .description(
-      'Creates, renews and checks the certificates with which processes prove to each other who they are. It copies no files to other machines.',
+      'Creates, renews and checks the certificates with which processes prove to each other who they are. On machines that have enrolled, they renew by themselves.',
     )
   withExamples(certs, 'meridian certs init', 'meridian certs issue us-east', 'meridian certs status')
   addInit(certs)
   addIssue(certs)
   addRotate(certs)
+  addKeeperCommands(certs)
   addRoot(certs)
   addCertsStatus(certs)
 }
@@ -159,7 +165,7 @@ function addRoot(certs: Command): void {
         'clients, and check every machine with "meridian certs status REGION". The procedure is in docs/operating/certificates.md.',
     )
   withExamples(root, 'meridian certs root add', 'meridian certs root switch', 'meridian certs root retire')
-  for (const { name, step, summary, next } of ROOT_STEPS) {
+  for (const { name, step, summary, next, whenKept } of ROOT_STEPS) {
     const command = inFolder(root.command(name))
       .summary(summary)
       .description(`${summary} If the command is interrupted, run it again. Afterwards: ${next}.`)
@@ -167,7 +173,7 @@ function addRoot(certs: Command): void {
         const context = contextOf(self)
         const steps = await import('@meridian/deploy/certs')
         await show(context, await steps[step](options.dir, Date.now()))
-        context.terminal.note(`next: ${next}`)
+        context.terminal.note(`next: ${steps.isKept(dirname(options.dir)) ? whenKept : next}`)
       })
     withExamples(command, `meridian certs root ${name}`)
   }

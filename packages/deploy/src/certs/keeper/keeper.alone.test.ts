@@ -224,6 +224,11 @@ it('a cluster with copied certificates changes over, and keeps its root and its 
   const witness = cluster.machine('us-west')
   await cp(join(cluster.first.dir, 'issued/us-west'), join(witness.state, 'tls'), { recursive: true })
   const copied = await witness.facts(PROCESSES.witness)
+  const byHand = join(cluster.first.dir, 'issued/eu-west/h1', PROCESSES.europe)
+  expect(await keeperProblem(byHand, Date.now() + LIFE_MS)).toBeUndefined()
+  const late = { nowMs: Date.now() + 710 * DAY_MS, lifeMs: LIFE_MS }
+  await issueCerts(cluster.first.dir, cluster.whole, 'eu-west', late)
+  expect(await keeperProblem(byHand, late.nowMs)).toContain('expires soon: its CA "CN=shop eu-west-regional"')
   await witness.redeem(await cluster.token({ kind: 'machine', ...witness.id }))
   await witness.renew()
   expect(await witness.facts(PROCESSES.witness)).toEqual(copied)

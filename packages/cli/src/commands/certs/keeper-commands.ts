@@ -1,0 +1,112 @@
+import { join } from 'node:path'
+import { aborted } from '@meridian/loop'
+import { MeridianError } from '@meridian/topology'
+import type { Command } from 'commander'
+import { REGIONS, STATE } from '../../paths.ts'
+import { withExamples } from '../../program/command-help.ts'
+import { contextOf } from '../../program/program.ts'
+
+interface Options {
+  readonly state: string
+  readonly topology: string
+  readonly host?: string
+  readonly once?: boolean
+  readonly token?: string
+  readonly newRoot?: boolean
+}
+
+/** The commands for certificates that renew by themselves. */
+export function addKeeperCommands(certs: Command): void {
+  addKeep(certs)
+  addEnroll(certs)
+  addRevoke(certs)
+}
+
+const inState = (command: Command): Command => command.option('--state <dir>', 'the folder that has certs/', STATE)
+
+const onMachine = (command: Command): Command =>
+  inState(command)
+    .argument('<region>', 'the region of this machine')
+    .option('--host <name>', 'which of its hosts this machine is, if the region has several')
+    .option('--topology <file>', 'the topology file', join(REGIONS, 'topology.yaml'))
+
+function addKeep(certs: Command): void {
+  const command = onMachine(certs.command('keep'))
+    .summary('Renew the certificates of this machine until you stop it.')
+    .description(
+      'Renews the certificates of this machine at half of their life, also those that have expired. It signs with the CAs in ' +
+        'certs/, or asks a machine with a server. "region up" and the rendered units do this on a machine that has enrolled.',
+    )
+    .option('--once', 'end as soon as every process has a usable certificate')
+    .action(async (region: string, { state, host, once, topology: topologyFile }: Options, self: Command) => {
+      const { terminal, signal } = contextOf(self)
+      const { loadDeployedTopology } = await import('@meridian/deploy')
+      const { keepCertificates, renewMachine } = await import('@meridian/deploy/certs')
+      const [machine, topology] = [{ region, host }, () => loadDeployedTopology(topologyFile)]
+      const tell = (text: string): void => terminal.note(text)
+      if (once === true) {
+        await renewMachine(state, await topology(), machine, signal, tell)
+        terminal.show(
+          () => ({ usable: true }),
+          () => ['every process has a usable certificate'],
+        )
+        return
+      }
+      await topology()
+      await using _ = await keepCertificates({ state, machine, topology, topologyFile, tell })
+      tell('renewing certificates; Ctrl-C stops it')
+      await aborted(signal)
+    })
+  withExamples(command, 'meridian certs keep us-east --host h1', 'meridian certs keep us-west --once')
+}
+
+function addEnroll(certs: Command): void {
+  const command = onMachine(certs.command('enroll'))
+    .summary('Let the certificates of this machine renew by themselves.')
+    .description(
+      'For a machine that the topology has already; "init" and "join" enroll theirs. Without a token, this machine becomes ' +
+        'the first one: it must run a server, and keeps root.key. Each other needs a token of "meridian token --machine".',
+    )
+    .option('--token <token>', 'from the first machine')
+    .option('--new-root', 'take the place of a first machine that is lost or stolen, and add a new root')
+    .action(async (region: string, options: Options, self: Command) => {
+      const { terminal, signal } = contextOf(self)
+      const { state, host, token, newRoot = false } = options
+      if (newRoot && token !== undefined) throw new MeridianError('INVALID_ARGUMENT', '--new-root takes no --token')
+      const { loadDeployedTopology } = await import('@meridian/deploy')
+      const { enrollMachine } = await import('@meridian/deploy/certs')
+      const topology = await loadDeployedTopology(options.topology)
+      const machine = await enrollMachine(state, topology, { region, host }, { token, newRoot }, signal)
+      terminal.show(
+        () => ({ machine, first: token === undefined }),
+        () => [`${machine} has enrolled${token === undefined ? ' as the first machine' : ''}`],
+      )
+      terminal.note(
+        newRoot
+          ? 'next: enroll every other machine with a token from here, restart the etcd members one by one, and run "meridian certs root switch"'
+          : 'unless a keeper runs here already, restart "region up", or start the unit meridian-*-certs',
+      )
+    })
+  withExamples(command, 'meridian certs enroll us-east --host h1', 'meridian certs enroll us-west --token TOKEN')
+}
+
+function addRevoke(certs: Command): void {
+  const command = inState(certs.command('revoke'))
+    .summary('End all tokens, and the renewals of a machine.')
+    .description(
+      'Runs on the first machine. Ends all tokens. The named machine gets no new certificates; those that it has stay valid ' +
+        'until they expire. If it ran a server, it has CAs: replace the root too.',
+    )
+    .argument('[machine]', 'REGION or REGION/HOST')
+    .action(async (machine: string | undefined, { state }: Options, self: Command) => {
+      const { terminal } = contextOf(self)
+      const { revokeMachine } = await import('@meridian/deploy/certs')
+      const hasCa = (await revokeMachine(state, machine)) === 'server'
+      terminal.show(
+        () => ({ machine: machine ?? null, hasCa }),
+        () => ['all tokens have ended', ...(machine === undefined ? [] : [`${machine} gets no new certificates`])],
+      )
+      if (hasCa) terminal.note('its CAs still sign: if it was stolen, go on with "meridian certs root add"')
+    })
+  withExamples(command, 'meridian certs revoke', 'meridian certs revoke us-east/h3')
+}
