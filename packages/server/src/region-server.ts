@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { askCalledListeners, fsyncProbe, serversOfRegion } from '@meridian/deploy'
 import type { ProcessConfig, ProcessPlace } from '@meridian/deploy'
+import { keeperProblem } from '@meridian/deploy/keeper-note'
 import { FeedSignatures } from '@meridian/feed'
 import { openNatsBus } from '@meridian/feed/nats'
 import { listenApi } from '@meridian/gateway'
@@ -75,6 +76,7 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     crash,
     fetchIssuerKeys,
     postWebhook,
+    certificateProblem: tls && (() => keeperProblem(tls.folder, Date.now())),
     runBackupTask: forkBackupTasks({
       region: config.region,
       servers: [...new Set([place.advertise, ...serversOfRegion(config)])],

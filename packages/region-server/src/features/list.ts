@@ -1,5 +1,6 @@
 import { access } from './access.ts'
 import { advice } from './advice.ts'
+import { certificates } from './certificates.ts'
 import { drills } from './drills.ts'
 import { events } from './events.ts'
 import type { Feature } from './feature.ts'
@@ -26,6 +27,7 @@ export const FEATURES: readonly Feature[] = [
   takeoverPause,
   outages,
   access,
+  certificates,
   residency,
   tenants,
   events,
