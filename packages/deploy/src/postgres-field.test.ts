@@ -99,7 +99,9 @@ describe('databases in the topology', () => {
       ['us-shop-agent 10.0.0.2:24036'],
       [],
     ])
-    const units = [...renderDeployment(spread, 'systemd').keys()].filter((path) => /^us\/h[23]\/.*service$/.test(path))
+    const units = [...renderDeployment(spread, 'systemd').keys()].filter((path) =>
+      /^us\/h[23]\/.*shop.*service$/.test(path),
+    )
     expect(units).toEqual(['us/h2/meridian-us-shop-agent.service', 'us/h3/meridian-us-h3-shop-proxy.service'])
     const certificates = wantedCertificates(spread).filter(({ name }) => name === 'us-shop-agent')
     expect(certificates.map(({ machine, hosts: [host] }) => `${machine} ${host}`)).toEqual([

@@ -44,13 +44,21 @@ it('refuses an unknown format with those that exist', () => {
 describe('systemd', () => {
   it('has a unit for each process, after those that it needs, and one target', () => {
     const units = [...files('systemd').keys()].filter((path) => /^a\/h1\/.*\.service$/.test(path))
-    expect(units).toEqual(ON_H1.map((name) => `a/h1/meridian-${name}.service`))
+    expect(units).toEqual([...ON_H1, 'a-h1-certs'].map((name) => `a/h1/meridian-${name}.service`))
     for (const unit of units) expect(files('systemd').get(unit)).toContain('WantedBy=meridian-a-h1.target\n')
     const server = read('systemd', 'a/h1/meridian-a-h1-s1.service')
     expect(server).toContain('After=network-online.target meridian-a-etcd-global.service meridian-a-h1-etcd-1.service')
     expect(server).toContain('--config /etc/meridian/a/h1/meridian.yaml --id a-h1-s1 --data /var/lib/meridian/')
     // Nodes of one region start together.
     expect(read('systemd', 'b/meridian-b-n3.service')).not.toContain('b-n2.service')
+  })
+
+  it('renews certificates before the processes start, on a machine that has enrolled', () => {
+    const keeper = read('systemd', 'a/h1/meridian-a-h1-certs.service')
+    expect(keeper).toContain(`Before=${ON_H1.map((name) => `meridian-${name}.service`).join(' ')}\n`)
+    expect(keeper).toMatch(/^ExecStartPre=-.* certs keep a --host h1 .* --once$/m)
+    expect(keeper).toContain('ReadWritePaths=-/etc/meridian/tls\n')
+    expect(read('systemd', 'b/meridian-b-certs.service')).toContain(' certs keep b --state ')
   })
 
   it('has a watchdog for the processes that report to it', () => {

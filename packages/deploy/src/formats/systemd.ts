@@ -1,6 +1,7 @@
+import { dirname } from 'node:path'
 import { STOP_TIMEOUT_MS } from '../process-spec.ts'
 import { RENDERED_MARK } from '../render.ts'
-import { startedBefore } from './machine-plan.ts'
+import { BINARIES, startedBefore } from './machine-plan.ts'
 import type { MachinePlan } from './machine-plan.ts'
 import type { PlannedProcess } from './planned-process.ts'
 
@@ -44,10 +45,49 @@ WantedBy=multi-user.target
 `,
     ],
     ...units,
+    ...(plan.topology.tls === undefined
+      ? []
+      : [[keeperUnit(plan), keeperText(plan, plan.topology.tls, target)] as const]),
   ])
 }
 
 const unitName = (process: string): string => `meridian-${process}.service`
+
+const keeperUnit = ({ name }: MachinePlan): string => unitName(`${name}-certs`)
+
+/** It runs only on a machine that has enrolled. The processes start after its first round, or after a minute without success. */
+function keeperText({ name, region, processes }: MachinePlan, tls: string, target: string): string {
+  const host = name === region ? [] : ['--host', name.slice(region.length + 1)]
+  const places = ['--state', '/var/lib/meridian', '--topology', '/etc/meridian/topology.yaml']
+  const keep = [BINARIES.node, BINARIES.main, 'certs', 'keep', region, ...host, ...places].join(' ')
+  return `# ${RENDERED_MARK}.
+[Unit]
+Description=Meridian certificates of ${name}
+ConditionPathExists=/var/lib/meridian/certs/machines.json
+Wants=network-online.target
+After=network-online.target
+Before=${processes.map((spec) => unitName(spec.name)).join(' ')}
+PartOf=${target}
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+User=meridian
+Group=meridian
+ExecStartPre=-${keep} --once
+ExecStart=${keep}
+TimeoutStartSec=60
+Restart=always
+RestartSec=1
+StateDirectory=meridian
+StateDirectoryMode=0750
+ReadWritePaths=-${dirname(`${tls.split('{process}')[0]}_`)}
+
+${SANDBOX}
+[Install]
+WantedBy=${target}
+`
+}
 
 function serviceText({ dataDir, processes }: MachinePlan, spec: PlannedProcess, target: string): string {
   const isOurs = spec.ports.monitoring !== undefined
