@@ -125,8 +125,7 @@ CREATE TABLE meridian.mark (
     boot text DEFAULT ''::text NOT NULL,
     prior_boot text DEFAULT ''::text NOT NULL,
     lsn numeric DEFAULT 0 NOT NULL,
-    handover jsonb,
-    echoes jsonb
+    handover jsonb
 )
 WITH (fillfactor='10');
 
@@ -381,12 +380,16 @@ begin
   m.term := split_part(own, '_', 2);
   if has_news then perform meridian.await_news(own, m, new.news); end if;
   if exists (select from meridian.mark where shard = '' and term = m.term) then
-    update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes from (select (m).*) given) where shard = '' and term = m.term;
+    update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = m.term;
   else
     insert into meridian.mark select (m).*;
   end if;
   -- After a hole, the update is refused.
   has_news := found and has_news;
+  if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
+    insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
+      on conflict (source) do update set wall_ms = excluded.wall_ms;
+  end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;
@@ -1447,10 +1450,9 @@ begin
   m.boot := present.id;
   m.lsn := pg_current_wal_insert_lsn() - '0/0';
   m.freezes := (select freezes from meridian.schema);
-  m.echoes := coalesce(meridian.echoes(), m.echoes);
   if present.standing = 'resumed' then m.wall_ms := meridian.now_ms(); end if;
   if changes ? 'handover' then m.handover := m.handover || jsonb_build_object('n', m.n); end if;
-  update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes from (select (m).*) given) where shard = '' and term = '';
+  update meridian.mark set (n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover) = (select n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover from (select (m).*) given) where shard = '' and term = '';
   return m;
 end $$;
 
@@ -1848,7 +1850,8 @@ CREATE FUNCTION meridian.send_mark(news jsonb) RETURNS void
 declare
   sent tid;
 begin
-  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes(), news from meridian.mark where shard = '' and term = ''
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes() || jsonb_build_object('echoes', meridian.echoes()), news
+    from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $$;
@@ -2034,9 +2037,10 @@ declare
 begin
   -- Before the coverage: a later mark may have sealed a copy.
   select coalesce(jsonb_object_agg(s.document ->> 'source', greatest(m.lsn, p.receipt)), '{}'),
-      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then m.echoes -> (select node from meridian.agent) end)
+      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then e.wall_ms end)
     into receipts, echoes from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-      left join meridian.proof p on p.id = m.term where s.document ->> 'kind' = 'steady';
+      left join meridian.proof p on p.id = m.term left join meridian.echo e on e.source = s.document ->> 'source'
+    where s.document ->> 'kind' = 'steady';
   coverage := meridian.coverage();
   state := coverage ->> 'state';
   if state in ('owner', 'complete') and exists (select from jsonb_array_elements_text(coverage -> 'leases') lease
@@ -2179,6 +2183,11 @@ CREATE TABLE meridian.drawn (
     ids jsonb NOT NULL
 )
 WITH (fillfactor='10');
+
+CREATE UNLOGGED TABLE meridian.echo (
+    source text NOT NULL,
+    wall_ms bigint
+);
 
 CREATE TABLE meridian.fence (
     single boolean DEFAULT true NOT NULL,
@@ -2755,6 +2764,9 @@ ALTER TABLE ONLY meridian.course
 
 ALTER TABLE ONLY meridian.drawn
     ADD CONSTRAINT drawn_pkey PRIMARY KEY (source);
+
+ALTER TABLE ONLY meridian.echo
+    ADD CONSTRAINT echo_pkey PRIMARY KEY (source);
 
 ALTER TABLE ONLY meridian.fence
     ADD CONSTRAINT fence_pkey PRIMARY KEY (single);

@@ -70,6 +70,8 @@ create unlogged sequence if not exists meridian.purges;
 create unlogged sequence if not exists meridian.copy_leased_until minvalue 0;
 create unlogged sequence if not exists meridian.copy_outdated_at minvalue 0;
 alter table meridian.proof add if not exists receipt numeric;
+-- The last stamp of this database that each source has sent back.
+create unlogged table if not exists meridian.echo (source text primary key, wall_ms bigint);
 
 -- Null while a range here has no lease: another database may write it, and these marks would not tell.
 create or replace function meridian.echoes() returns jsonb language plpgsql as $$
@@ -122,9 +124,10 @@ declare
 begin
   -- Before the coverage: a later mark may have sealed a copy.
   select coalesce(jsonb_object_agg(s.document ->> 'source', greatest(m.lsn, p.receipt)), '{}'),
-      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then m.echoes -> (select node from meridian.agent) end)
+      jsonb_object_agg(s.name, case when meridian.is_sound(s.name, m.tables) then e.wall_ms end)
     into receipts, echoes from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-      left join meridian.proof p on p.id = m.term where s.document ->> 'kind' = 'steady';
+      left join meridian.proof p on p.id = m.term left join meridian.echo e on e.source = s.document ->> 'source'
+    where s.document ->> 'kind' = 'steady';
   coverage := meridian.coverage();
   state := coverage ->> 'state';
   if state in ('owner', 'complete') and exists (select from jsonb_array_elements_text(coverage -> 'leases') lease

@@ -1,10 +1,12 @@
 /** The columns that travel. */
 export const MARK_COLUMNS =
-  'n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover, echoes'
+  'n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover'
 
 /**
  * Streams and their marks. `meridian.mark` has the last mark that this database has sent, and the last that each stream has
  * brought. `term` is the id in the name of that stream. Only streams of 0.4.0, which copy this table, use its other columns.
+ *
+ * Add no column to it. Agents of the previous release call `next_mark` during `install`, and cannot go on if its result changes.
  */
 export const MARK_SQL = `
 create table if not exists meridian.stream (name text primary key, document jsonb not null);
@@ -26,8 +28,7 @@ create table if not exists meridian.mark (
 alter table meridian.mark add if not exists level integer not null default 0,
   add if not exists freezes integer not null default 0, add if not exists frozen_at text,
   add if not exists boot text not null default '', add if not exists prior_boot text not null default '',
-  add if not exists lsn numeric not null default 0, add if not exists handover jsonb,
-  add if not exists echoes jsonb;
+  add if not exists lsn numeric not null default 0, add if not exists handover jsonb;
 
 -- A mark travels as an insert into this table. Neither end keeps the row, so no stream passes it on.
 create table if not exists meridian.signal (mark jsonb not null, news jsonb) with (vacuum_truncate = false);
@@ -46,7 +47,6 @@ begin
   m.boot := present.id;
   m.lsn := pg_current_wal_insert_lsn() - '0/0';
   m.freezes := (select freezes from meridian.schema);
-  m.echoes := coalesce(meridian.echoes(), m.echoes);
   if present.standing = 'resumed' then m.wall_ms := meridian.now_ms(); end if;
   if changes ? 'handover' then m.handover := m.handover || jsonb_build_object('n', m.n); end if;
   update meridian.mark set (${MARK_COLUMNS}) = (select ${MARK_COLUMNS} from (select (m).*) given) where shard = '' and term = '';
@@ -58,7 +58,8 @@ create or replace function meridian.send_mark(news jsonb) returns void language 
 declare
   sent tid;
 begin
-  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes(), news from meridian.mark where shard = '' and term = ''
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes() || jsonb_build_object('echoes', meridian.echoes()), news
+    from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 end $$;

@@ -165,6 +165,10 @@ begin
   end if;
   -- After a hole, the update is refused.
   has_news := found and has_news;
+  if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
+    insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
+      on conflict (source) do update set wall_ms = excluded.wall_ms;
+  end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;
