@@ -74,6 +74,8 @@ export class GrpcChannel implements Channel {
       'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 1000,
+      // By default, a process that returns at another address is found after 30 s, which is longer than a lease.
+      'grpc.dns_min_time_between_resolutions_ms': 1000,
       // With retries in the transport, we could not know if a request was sent.
       'grpc.enable_retries': 0,
       'grpc.enable_channelz': 0,

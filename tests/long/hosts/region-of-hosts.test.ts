@@ -189,7 +189,6 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
     const withOpen = (...own: readonly string[]) =>
       listeners.map(({ what }) => what).filter((what) => open.includes(what) || own.some((each) => what.endsWith(each)))
     const of = (process: string) => ({ folder: certificate(process) })
-    // etcd also compares the address of a peer with its certificate.
     expect(await served(second.host, of('us-east-h2-n1'), of('us-east-h2-s1'), of('us-east-h2-etcd-1'))).toEqual([
       withOpen(),
       withOpen('global etcd, clients', 'regional etcd, clients', 'NATS, clients'),
@@ -237,7 +236,12 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       { folder: certificate('eu-west-etcd-global'), targets: [server, node] },
     ]
     const stolen: readonly Loot[] = JSON.parse(await runOn(rest, STOLEN, thefts))
-    const asked = ['ProbeService/probe', 'SettingsService/getSettings', 'UpgradeService/getUpgrade']
+    const asked = [
+      'ProbeService/probe',
+      'SettingsService/getSettings',
+      'TopologyService/getTopology',
+      'UpgradeService/getUpgrade',
+    ]
     const ofNodes = [
       'AccessService/getAccess',
       'ReplicaService/compareLog',

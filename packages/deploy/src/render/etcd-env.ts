@@ -41,6 +41,8 @@ function tlsVariables({ tls }: Topology, name: string, access: EtcdAccess): Read
     ]),
     ['ETCD_CLIENT_CERT_ALLOWED_HOSTNAME', access.clients],
     ['ETCD_PEER_CERT_ALLOWED_HOSTNAME', access.peers],
+    // Behind NAT or a load balancer, a peer calls from an address that its certificate lacks. The name above admits it.
+    ['ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION', 'true'],
     ['ETCD_TLS_MIN_VERSION', 'TLS1.3'],
   ])
 }

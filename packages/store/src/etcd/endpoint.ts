@@ -23,6 +23,8 @@ const CHANNEL_OPTIONS = {
   'grpc.keepalive_timeout_ms': 2000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
+  // By default, a member that returns at another address is found after 30 s.
+  'grpc.dns_min_time_between_resolutions_ms': 1000,
   'grpc.enable_retries': 0,
   'grpc.enable_channelz': 0,
 }
