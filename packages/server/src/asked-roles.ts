@@ -14,7 +14,7 @@ const ASK_AGAIN_MS = 500
 const ANSWER_MS_MAX = 5_000
 
 export interface AskedRolesOptions {
-  readonly regionServers: readonly string[]
+  readonly regionServers: readonly string[] | (() => readonly string[])
   readonly dial: Dialling & { readonly tls: TlsIdentity }
   readonly clock: Clock
   readonly log: Logger
@@ -31,11 +31,8 @@ export class AskedRoles implements AsyncDisposable {
   constructor({ regionServers, dial, clock, log }: AskedRolesOptions) {
     this.#pool = new ChannelPool(dial)
     this.#loops = new LoopScope(log)
-    const region = new RegionCalls(
-      this.#pool,
-      () => regionServers,
-      () => regionServers,
-    )
+    const servers = typeof regionServers === 'function' ? regionServers : () => regionServers
+    const region = new RegionCalls(this.#pool, servers, servers)
     const known = (): AccessRecord => {
       if (this.#known !== undefined) return this.#known
       throw new MeridianError('UNAVAILABLE', `this process waits for the roles from its region${this.#refusal}`)

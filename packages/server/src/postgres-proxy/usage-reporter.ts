@@ -45,7 +45,7 @@ export class UsageReporter implements ProxyMeter {
   readonly region: string
   readonly #options: ReporterOptions
   readonly #run = randomUUID()
-  readonly #backlogs: ReadonlyMap<string, Backlog>
+  #backlogs: ReadonlyMap<string, Backlog> = new Map()
   /** By key. Only a report needs the tenants' names. */
   #table = new UsageTable()
   #sequence = 0
@@ -56,9 +56,6 @@ export class UsageReporter implements ProxyMeter {
     this.region = options.region
     this.#options = options
     this.#fromMs = this.#startedMs = options.clock.nowMs()
-    this.#backlogs = new Map(
-      options.servers.map((to) => [to, { reports: [], sending: undefined, failure: undefined, takenMs: this.#fromMs }]),
-    )
   }
 
   count(...[tenant, owner, waits]: Parameters<ProxyMeter['count']>): void {
@@ -80,7 +77,10 @@ export class UsageReporter implements ProxyMeter {
 
   /** Resolves when each server has all reports, or has failed. */
   async report(): Promise<void> {
-    const { clock, keyspace, onRows } = this.#options
+    const { clock, keyspace, servers, onRows } = this.#options
+    // Servers join while the proxy runs.
+    const empty = (): Backlog => ({ reports: [], sending: undefined, failure: undefined, takenMs: this.#fromMs })
+    this.#backlogs = new Map(servers.map((to) => [to, this.#backlogs.get(to) ?? empty()]))
     this.#table.cut()
     const rows = this.#table.rows().map(({ tenant, ...row }) => ({
       ...row,

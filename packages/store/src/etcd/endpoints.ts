@@ -13,14 +13,23 @@ interface Standing {
 
 const standingOf = (endpoint: EtcdEndpoint): Standing => ({ endpoint, failures: 0, avoidedUntilMs: 0 })
 
+/** The members as they are configured now, nearest first. The same array means no change. */
+interface Configured {
+  readonly urls: () => readonly string[]
+  readonly open: (url: string) => EtcdEndpoint
+}
+
 /** Chooses the server: the nearest one without a recent failure. If all failed, the one whose failure is oldest. */
 export class Endpoints {
-  readonly #standings: Standing[]
+  #standings: Standing[]
+  readonly #configured: Configured | undefined
+  #urls: readonly string[] | undefined
   readonly #clock: Clock
   readonly #random: () => number
 
   /** @param endpoints nearest first. */
-  constructor(endpoints: readonly EtcdEndpoint[], clock: Clock, random: () => number) {
+  constructor(endpoints: readonly EtcdEndpoint[], clock: Clock, random: () => number, configured?: Configured) {
+    this.#configured = configured
     this.#standings = endpoints.map(standingOf)
     this.#clock = clock
     this.#random = random
@@ -28,6 +37,7 @@ export class Endpoints {
 
   /** All endpoints, in the order to try them. */
   order(): readonly EtcdEndpoint[] {
+    this.#followConfigured()
     const nowMs = this.#clock.nowMs()
     const sound = this.#standings.filter(({ avoidedUntilMs }) => avoidedUntilMs <= nowMs)
     const avoided = this.#standings.filter(({ avoidedUntilMs }) => avoidedUntilMs > nowMs)
@@ -59,6 +69,17 @@ export class Endpoints {
 
   close(): void {
     for (const { endpoint } of this.#standings) endpoint.close()
+  }
+
+  /** One that is no longer configured comes last: calls may still use it. */
+  #followConfigured(): void {
+    const urls = this.#configured?.urls()
+    if (this.#configured === undefined || urls === undefined || urls === this.#urls) return
+    const { open } = this.#configured
+    const known = this.#standings
+    const listed = urls.map((url) => known.find(({ endpoint }) => endpoint.url === url) ?? standingOf(open(url)))
+    this.#standings = [...new Set([...listed, ...known])]
+    this.#urls = urls
   }
 
   #of(endpoint: EtcdEndpoint): Standing {

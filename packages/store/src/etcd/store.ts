@@ -37,6 +37,8 @@ export interface EtcdStoreOptions {
    * for all.
    */
   readonly endpoints: readonly string[]
+  /** The same list as it is now, if members join while the store is open. Must be cheap. */
+  readonly laterEndpoints?: () => readonly string[]
   readonly clock: Clock
   readonly log: Logger
   /** Time limit of one call, with all attempts and the wait for a connection, ms. Default 5000. */
@@ -73,11 +75,13 @@ export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
 
 /** What calls to one cluster share. @param closed aborts when no more calls are made */
 export function contextOf(options: EtcdStoreOptions, closed: AbortSignal): WatchContext {
-  const { clock, log, tls, random = Math.random, requestTimeoutMs = 5000 } = options
+  const { laterEndpoints, clock, log, tls, random = Math.random, requestTimeoutMs = 5000 } = options
+  const open = (url: string): EtcdEndpoint => new EtcdEndpoint(url, tls, false)
   const endpoints = new Endpoints(
-    options.endpoints.map((url) => new EtcdEndpoint(url, tls, false)),
+    options.endpoints.map(open),
     clock,
     random,
+    laterEndpoints && { urls: laterEndpoints, open },
   )
   // Every running call adds a listener to it.
   setMaxListeners(0, closed)
