@@ -135,7 +135,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   started.defer(() => closing.abort(new MeridianError('UNAVAILABLE', 'the server is shutting down')))
   const elections = started.use(new LoopScope(log, options.onFailure))
   // The nodes leave before the controller changes. A new one renews no lease of a node that is between two streams.
-  if (serversOfRegion(config).length > 1) started.defer(() => parts?.dismissNodes())
+  started.defer(() => (serversOfRegion(config).length > 1 ? parts?.dismissNodes() : undefined))
   server.setServing(false)
   log.info({ address: server.address }, 'listening')
   scope.start('clock guard', (abort) => clocks.guard.run(abort))

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { serversOfRegion } from '@meridian/deploy'
 import type { AgentPlace } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
@@ -13,11 +14,18 @@ import { PROTO_DIR } from './paths.ts'
 
 /** Starts the agent of a PostgreSQL database from the configuration of its region. */
 export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promise<AsyncDisposable> {
-  const { config, place, log, tls, services, onFailure } = start
+  const { config, place, reloaded, log, tls, services, onFailure } = start
   const { slotBytesMax } = place
   const { deleteAfterMs, maxClockOffsetMs } = config.timing
   await using started = new AsyncDisposableStack()
-  const regionServers = serversOfRegion(config)
+  const membersOf = ({ peers, synchronousStandby, strict }: AgentPlace) => ({
+    peers: new Map(Object.entries(peers).map(([id, url]) => [nodeId(id), parseAddress(url)])),
+    synchronousStandby,
+    isStrict: strict,
+    regionServers: serversOfRegion(config),
+  })
+  let members = membersOf(place)
+  const regionServers = (): readonly string[] => serversOfRegion(config)
   const dial = { hosts: config.hosts, tls }
   const access = tls && started.use(new AskedRoles({ regionServers, dial: { ...dial, tls }, clock: systemClock, log }))
   const agent = await PostgresAgent.start({
@@ -28,14 +36,11 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
     advertise: place.advertise,
     clientAddress: place.clientAddress,
     database: parseAddress(place.url),
-    peers: new Map(Object.entries(place.peers).map(([id, url]) => [nodeId(id), parseAddress(url)])),
-    synchronousStandby: place.synchronousStandby,
-    isStrict: place.strict,
+    ...members,
     limits: {
       ...(slotBytesMax !== undefined && { slotBytesMax }),
       ...(deleteAfterMs !== undefined && { deleteAfterMs }),
     },
-    regionServers,
     clock: systemClock,
     log,
     maxClockOffsetMs,
@@ -49,6 +54,11 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
     onBroken: (error) => onFailure('agent', error),
   })
   started.use(agent)
+  reloaded.follow(() => {
+    const next = membersOf(reloaded.place)
+    if (!isDeepStrictEqual(next, members)) agent.reconfigure(next)
+    members = next
+  })
   // A waiting agent does its job. Otherwise a start of its machine, or a rolling update, would wait for it.
   const status = (): AgentStatus => ({ ...agent.status(), ...(agent.isWaiting && { isReady: true }) })
   started.use(await openAgentMetrics(config.region, place, { status }, tls))

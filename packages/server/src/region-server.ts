@@ -64,12 +64,22 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     openStore: (tier) =>
       openEtcdStore({
         endpoints: config[tier].endpoints,
+        laterEndpoints: () => config[tier].endpoints,
         clock,
         log,
         tls,
         onTxn: (outcome) => metrics.events.txn(tier, outcome),
       }),
-    openUsers: tls && (() => etcdUsers({ endpoints: config.global.endpoints, clock, log, tls })),
+    openUsers:
+      tls &&
+      (() =>
+        etcdUsers({
+          endpoints: config.global.endpoints,
+          laterEndpoints: () => config.global.endpoints,
+          clock,
+          log,
+          tls,
+        })),
     openBus: () =>
       openNatsBus({ servers: config.nats.servers, name: place.id, log, tls, onRefused: metrics.events.feedRefused }),
     signatures: tls && new FeedSignatures(tls),

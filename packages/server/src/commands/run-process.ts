@@ -10,6 +10,7 @@ import { logLevel, openLog } from '../log.ts'
 import { processService } from '../process-service.ts'
 import { openTls } from '@meridian/cli'
 import { reportToWatchdog } from '../watchdog.ts'
+import { ReloadedConfig } from './reloaded-config.ts'
 
 const SPACE_RETRY_MS = 1_000
 /** How long a failed process may take to close its resources, ms. */
@@ -27,6 +28,7 @@ export interface ProcessStart<Place> {
   readonly config: ProcessConfig
   /** What the configuration says of this process. */
   readonly place: Place
+  readonly reloaded: Pick<ReloadedConfig<Place>, 'place' | 'follow'>
   readonly dataDir: string
   readonly log: Logger
   /** Who this process is, if the world uses TLS. */
@@ -67,6 +69,11 @@ export async function runProcess<Place extends { readonly id: string }>(
     id: options.id,
   })
   reportToWatchdog(log)
+  using reloaded = new ReloadedConfig(
+    { config, place },
+    (next) => placesOf(next).find(({ id }) => id === place.id),
+    log,
+  )
   const dataDir = options.data
   const command = kind === 'agent' || kind === 'proxy' ? `meridian postgres ${kind}` : `meridian ${kind}`
   if (dataDir === undefined)
@@ -90,7 +97,7 @@ export async function runProcess<Place extends { readonly id: string }>(
         : error
     })
     const tls = config.tls === undefined ? undefined : await openTls(tlsFolder(config.tls, options.id), log)
-    return start({ config, place, dataDir, log, tls, services, onFailure })
+    return start({ config: reloaded.config, reloaded, place, dataDir, log, tls, services, onFailure })
   })
   await aborted(AbortSignal.any([signal, failed.signal, asked.signal]))
   log.info({}, 'draining')

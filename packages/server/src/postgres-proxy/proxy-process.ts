@@ -32,8 +32,8 @@ const REPORT_MS_MAX = 2000
  * @throws MeridianError PORT_IN_USE, CONFIG_INVALID
  */
 export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promise<AsyncDisposable> {
-  const { config, place, dataDir, log, tls, onFailure } = start
-  const { id, listen, via = {}, peers } = place
+  const { config, place, reloaded, dataDir, log, tls, onFailure } = start
+  const { id, listen } = place
   const { region } = config
   const address = parseAddress(place.url)
   const users = usersOf(place, address)
@@ -62,7 +62,13 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const onRows = countUsage(metrics.registry)
   const onRefused = countFeedRefusals(metrics.registry)
   const bus = started.use(await openNatsBus({ servers: config.nats.servers, name: id, log, tls, onRefused }))
-  const [servers, dialling] = [serversOfRegion(config), { hosts: config.hosts, tls }]
+  // The same lists all the time, because their readers keep them. A host that joins adds to both.
+  const [servers, peers]: [string[], string[]] = [[], []]
+  reloaded.follow(() => {
+    servers.splice(0, Infinity, ...serversOfRegion(config))
+    peers.splice(0, Infinity, ...reloaded.place.peers)
+  })
+  const dialling = { hosts: config.hosts, tls }
   const { router, calls } = started.use(new MeridianClient({ servers, dialling, region, bus, name: id, log }))
   const readiness = (): Readiness => {
     const { isReady, notes } = routerReadiness(router.reports())
@@ -82,7 +88,9 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       meter = new UsageReporter({
         region,
         proxy: id,
-        proxies: peers.length + 1,
+        get proxies() {
+          return peers.length + 1
+        },
         keyspace,
         servers,
         send: (server, report) =>
@@ -101,7 +109,10 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       keyspace: { ...keyspace, ownMembers: address.hosts.map(({ host, port }) => hostPort(host, port)) },
       users: await users.ready(signal),
       clientTls: certificate && { context: await certificate.ready(signal), isRequired },
-      wayTo: async (to) => ({ via: via[to], tls: (await tlsOf(address, splitHostPort(to).host)) || undefined }),
+      wayTo: async (to) => ({
+        via: reloaded.place.via?.[to],
+        tls: (await tlsOf(address, splitHostPort(to).host)) || undefined,
+      }),
       peers,
       limits: {
         connections: place.connectionsMax ?? DEFAULT_LIMITS.connections,
