@@ -111,7 +111,7 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
       ]),
     )
     const health = regions.find((each) => each.region === status.region)
-    return { region, displayName, answer: { ok: true, status, health, membersDown: await membersDown(asked, status) } }
+    return { region, displayName, answer: { ok: true, status, health, ...(await membersOf(asked, status)) } }
   } catch (error) {
     context.signal.throwIfAborted()
     if (!isMeridianError(error)) throw error
@@ -119,17 +119,26 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
   }
 }
 
-/** A tier that has given no status is not asked again. Undefined as for `backupPlaces`. */
-function membersDown(asked: AskedRegion, status: GetStatusResponse): Promise<string[] | undefined> {
+/** A tier that has given no status is not asked again. Empty if a server does not answer. */
+function membersOf(
+  asked: AskedRegion,
+  status: GetStatusResponse,
+): Promise<{ membersDown?: string[]; voters?: string[] }> {
   const lists = [false, true]
     .filter((regional) => (regional ? status.regional : status.global)?.error === '')
     .map((regional) =>
       asked.ask(({ calls }, from, call) => calls.of(RegionServiceDefinition, call, from).listMembers({ regional })),
     )
   return Promise.all(lists).then(
-    (told) =>
-      told.flatMap(({ members }) => members.flatMap(({ name, peerUrl, works }) => (works ? [] : name || peerUrl))),
-    () => undefined,
+    (told) => ({
+      membersDown: told.flatMap(({ members }) =>
+        members.flatMap(({ name, peerUrl, works }) => (works ? [] : name || peerUrl)),
+      ),
+      ...(status.global?.error === '' && {
+        voters: told[0]?.members.flatMap(({ name, hasVote }) => (hasVote ? name : [])) ?? [],
+      }),
+    }),
+    () => ({}),
   )
 }
 

@@ -8,6 +8,7 @@ import { releaseLines } from '../upgrade/print-releases.ts'
 import { rowsShown, tableLines, wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
 import { pauseJson, pauseLines } from '../outage/print-pause.ts'
+import { fewVotersText } from './print-voters.ts'
 
 const TRANSFERS_MAX = 10
 
@@ -23,6 +24,8 @@ export interface RegionStatus {
         readonly health: RegionHealth | undefined
         /** Members of either etcd that do not answer this region, or know no leader; undefined as `health`. */
         readonly membersDown?: readonly string[] | undefined
+        /** The regions that vote in the global tier. */
+        readonly voters?: readonly string[] | undefined
       }
     | { readonly ok: false; readonly code: string; readonly message: string }
 }
@@ -51,12 +54,16 @@ export function statusJson({ regions, operations, backups, halts, tables, strang
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
+    ...(votersIn(regions) && { voters: votersIn(regions) }),
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
     ...(strangers && { unknownPeers: strangers }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
+
+const votersIn = (regions: readonly RegionStatus[]): readonly string[] | undefined =>
+  regions.flatMap(({ answer }) => (answer.ok && answer.voters ? [answer.voters] : []))[0]
 
 /** A region that is cut off knows only an earlier state, so the one with the latest revision of G counts. */
 function pauseIn(regions: readonly RegionStatus[]): GetStatusResponse['takeoverPause'] {
@@ -120,6 +127,8 @@ export function statusLines(
     layout,
   )
   if (releases.length > 0) lines.push('', layout.paint('title', 'versions differ'), ...releases)
+  const risk = fewVotersText(votersIn(regions))
+  if (risk !== undefined) lines.push('', ...wrapText(printable(risk), layout.width))
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
