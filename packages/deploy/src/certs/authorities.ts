@@ -37,7 +37,7 @@ export async function initCerts(dir: string, topology: Topology, nowMs: number):
     await writeTogether(filesOf(root, await newRoot(topology.name, { nowMs, lifeMs: ROOT_LIFE_MS })), { flush: true })
   }
   const needed = topology.regions.flatMap(({ id, voter, witness }) => [
-    ...(voter ? [`${id}-global`] : []),
+    ...(voter || witness ? [`${id}-global`] : []),
     ...(witness ? [] : [`${id}-regional`]),
   ])
   return [...(isNew ? [`${root}.crt`] : []), ...(await renewAuthorities(dir, topology.name, needed, nowMs))]
