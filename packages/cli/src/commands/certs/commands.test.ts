@@ -65,7 +65,9 @@ it('each kind of name that can get a role is issued and renewed', async () => {
 it('a machine with the folder of `certs init` enrolls as the first, and `keep` gives it certificates', async () => {
   await using state = await tempDir()
   const file = join(state.path, 'topology.yaml')
-  const regions = ['a', 'b', 'c'].map((id) => `{ id: ${id}, zones: [${id}1], witness: ${id === 'c'} }`).join(', ')
+  const regions = ['a', 'b', 'c']
+    .map((id) => `{ id: ${id}, zones: [${id}1], witness: ${id === 'c'}, address: 127.0.0.1, listen: 127.0.0.1 }`)
+    .join(', ')
   await writeFile(
     file,
     `{ name: shop, wan: wan/none, tls: { folder: '${state.path}/tls/{process}' }, regions: [${regions}] }`,
