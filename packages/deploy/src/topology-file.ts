@@ -121,8 +121,11 @@ const folderField = z
   .string()
   .refine((text) => /^[\w./-]+$/.test(text.replaceAll('{process}', '_')), 'must be a path without spaces')
 
-const tlsField = z.union([z.literal(INSECURE), z.strictObject({ folder: folderField.default(TLS_FOLDER) })], {
-  error: `must be ${INSECURE}, for plain text, or a mapping such as { folder: ${TLS_FOLDER} }`,
+const lifeField = durationField.refine((ms) => ms >= 60_000 && ms <= 2160 * 3_600_000, 'must be from 1m to 2160h')
+const certificatesField = z.strictObject({ folder: folderField.default(TLS_FOLDER), life: lifeField.optional() })
+
+const tlsField = z.union([z.literal(INSECURE), certificatesField], {
+  error: `must be ${INSECURE}, for plain text, or a mapping such as { folder: ${TLS_FOLDER} } or { life: 168h }`,
 })
 
 export const topologySchema = z
@@ -192,6 +195,7 @@ export const topologySchema = z
       moratorium,
       leader: leader ?? DEFAULT_LEADER_SETTINGS,
       tls,
+      ...(tls !== INSECURE && tls?.life !== undefined && { certificateLifeMs: tls.life }),
       ...(given.secrets !== undefined && { secrets: given.secrets }),
       regions: complete.filter(({ removed }) => removed !== true),
     }

@@ -120,6 +120,8 @@ export interface Topology {
    * use TLS, and both sides show a certificate.
    */
   readonly tls?: string | undefined
+  /** Of the certificates that keepers issue. Default: a week. */
+  readonly certificateLifeMs?: number | undefined
   /** Has a folder with the password of each node pool. Default: `SECRETS_FOLDER`. */
   readonly secrets?: string | undefined
   /** Without those that were removed. */

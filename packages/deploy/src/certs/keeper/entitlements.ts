@@ -51,9 +51,7 @@ export const portOf = ({ basePort }: Topology, { region }: Placed, which: 'join'
 export const addressOf = (topology: Topology, place: Placed, which: 'join' | 'renewal'): string =>
   hostPort(place.machine.address, portOf(topology, place, which))
 
-export const lifeMsOf = ({
-  certificateLifeMs = 7 * DAY_MS,
-}: Topology & { certificateLifeMs?: number | undefined }): number => certificateLifeMs
+export const lifeMsOf = ({ certificateLifeMs = 7 * DAY_MS }: Topology): number => certificateLifeMs
 
 /** A short life is backdated less, or its first half would be over at once. */
 export const lifeFrom = (nowMs: number, lifeMs: number): Required<Life> => ({

@@ -8,6 +8,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { KeptCluster, LIFE_MS } from '../../../test/kept-cluster.ts'
 import type { TestMachine } from '../../../test/kept-cluster.ts'
 import type { TopologyRegion } from '../../topology.ts'
+import { parseTopology } from '../../topology-file.ts'
 import { authoritiesIn, DAY_MS, initCerts } from '../authorities.ts'
 import { issueCerts } from '../certs-folder.ts'
 import { addRoot, retireRoot, switchRoot } from '../root-rotation.ts'
@@ -160,6 +161,17 @@ it('renews the CAs after a year, and shows on the servers what keeps it from tha
   await renewed(europe, PROCESSES.europe)
   pass(7 * 365 * DAY_MS)
   await shows(first, PROCESSES.first, 'the root expires at')
+})
+
+it('the life of certificates is a key of the topology, with limits', () => {
+  const withLife = (life: string) =>
+    parseTopology(
+      `{ tls: { life: ${life} }, regions: [{ id: a, zones: [a], address: 10.0.0.1, listen: 10.0.0.1 }] }`,
+      'file',
+    )
+  expect(withLife('1m').certificateLifeMs).toBe(60_000)
+  for (const life of ['59s', '2161h']) expect(() => withLife(life)).toThrow('tls.life: must be from 1m to 2160h')
+  expect(() => withLife('7d')).toThrow('168h')
 })
 
 it('the first machine names a keeper that does not call', async () => {
