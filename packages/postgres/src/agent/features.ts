@@ -1,4 +1,5 @@
 import { RolloutTarget } from '@meridian/agent'
+import { DriftWatch } from '../assumptions/drift.ts'
 import { watchPartitions } from '../assumptions/new-partitions.ts'
 import { SequenceWatch } from '../assumptions/sequences.ts'
 import { AssumptionWatch } from '../assumptions/watch.ts'
@@ -62,13 +63,15 @@ const globalTables: Open = (run, { config: { clock, log } }) => {
 const assumptions: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
   const watch = new AssumptionWatch({ session, clock, log })
   const sequences = new SequenceWatch({ session, peers, clock, log })
+  const drift = new DriftWatch({ session, peers, clock })
   return {
     loops: [
       (signal) => watch.run(signal),
       (signal) => sequences.run(signal),
+      (signal) => drift.run(signal),
       (signal) => watchPartitions(session, clock, log, signal),
     ],
-    breaches: () => [...watch.notes, ...sequences.notes],
+    breaches: () => [...watch.notes, ...sequences.notes, ...drift.notes],
   }
 }
 
