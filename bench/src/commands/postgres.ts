@@ -7,7 +7,7 @@ export function addPostgresBench(bench: Command): void {
     .command('postgres')
     .summary('Measure PostgreSQL behind Meridian, beside plain solutions.')
     .description(
-      'It starts three regions with PostgreSQL. proxy: CPU and memory beside PgBouncer. fence: TPC-B with and without it. ' +
+      'It starts three regions with PostgreSQL. proxy: CPU and memory beside PgBouncer. checks: what the read checks cost. fence: TPC-B with and without it. ' +
         'transfer: the pause of a tenant, and what others notice. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
         'migration: the pauses of schema run. copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
         'a range for each tenant costs, also when a region is lost. list: how fast the console lists tenants. lag: a stream under TPC-B beside a plain subscription. ' +
@@ -15,7 +15,7 @@ export function addPostgresBench(bench: Command): void {
     )
     .option(
       '--only <part,...>',
-      'run only some of proxy, schema, migration, copy, global, tax, tenants, list, lag, fence, transfer, moves',
+      'run only some of proxy, checks, schema, migration, copy, global, tax, tenants, list, lag, fence, transfer, moves',
     )
     .option(
       '--tenants <n>',

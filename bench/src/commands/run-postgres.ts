@@ -8,6 +8,7 @@ import { findPostgres } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
 import { findChromium } from '../console/chromium.ts'
 import { speedFigures, speedTable } from '../documents/speed-figures.ts'
+import { runCheckCost } from '../postgres/check-cost.ts'
 import { runFenceCost } from '../postgres/fence-cost.ts'
 import { runFirstCopy } from '../postgres/first-copy.ts'
 import { runGlobalWrites } from '../postgres/global-writes.ts'
@@ -74,6 +75,7 @@ type Part =
 /** Those that share a cluster come last, in an order in which none disturbs the next. */
 const PARTS = new Map<string, Part>([
   ['proxy', { alone: runProxyCost }],
+  ['checks', { alone: runCheckCost }],
   ['schema', { alone: runSchemaChange }],
   ['migration', { alone: runMigrationPause }],
   ['copy', { alone: runFirstCopy }],
