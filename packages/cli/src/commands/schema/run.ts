@@ -59,14 +59,17 @@ export async function runMigrationTool(
     note: (text) => terminal.note(text),
     beforeChanges: (hold) => version.begin(login, hold),
   })
-  const { members, pauseMs, defaults } = login.databases
+  const { members, pauseMs, defaults, isWhole, isLeadWhole } = login.databases
   const databases = members.map(({ node }) => node)
   const warning =
     (options.rows
       ? 'Each statement that changes rows of tenant or global tables commits by itself at their owners. Any other change runs'
       : 'Each transaction that changes something runs') +
     ` in ${databases.join(', ')}, ` +
-    `and pauses all writes to ${keyspace} for up to ${formatMs(pauseMs)}.`
+    `and pauses all writes to ${keyspace} for up to ${formatMs(pauseMs)}.` +
+    (isWhole || options.rows
+      ? ''
+      : ` Not every database holds every tenant, so a migration that reads rows of tenants ${isLeadWhole ? 'needs --rows' : 'is refused'}.`)
   const head = { keyspace, dryRun: options.dryRun === true, databases, role: defaults.role, pauseMsMax: pauseMs }
   if (options.dryRun) {
     await login.databases.awaitCalm()
