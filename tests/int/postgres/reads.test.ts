@@ -91,6 +91,17 @@ describe('a session without a tenant', () => {
     expect([await regions.eu.sql('select from jobs'), await one(app, TOTAL)]).toEqual([[], 1004])
   })
 
+  it('writes a temporary table that has the name of a tenant table', async () => {
+    const app = await connect()
+    await app.query('create temp table accounts (tenant bigint, balance int)')
+    await app.query('insert into accounts (tenant, balance) values (57, 5)')
+    expect(await one(app, 'select balance from accounts where tenant = 57')).toBe(5)
+    const real = 'update public.accounts set balance = 0 where tenant = 57'
+    expect(await failure(app, real)).toMatch(/^0A000 .* it has temporary tables/)
+    await app.query('drop table pg_temp.accounts')
+    expect(await one(app, TOTAL)).toBe(1004)
+  })
+
   it('goes to the owner or waits while the copy is late, unless its role allows that', async () => {
     const [app, waiting, report] = [await connect(), await connect(), await connect('shop', '-cmeridian.max_age=1h')]
     expect(await one(app, TOTAL)).toBe(1004)

@@ -1,18 +1,24 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
-import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog } from '@meridian/postgres/statements'
+import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
 import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import { ownLogin } from '../fence-watch.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
+import { unlessRefused } from '../session/aborted-transaction.ts'
+import { SessionCatalog } from '../session/catalog.ts'
 import type { Line } from '../session/line.ts'
+import type { PermitOptions } from '../session/permit.ts'
 import type { Statement } from '../session/statements.ts'
 import { asBytes } from '../wire/messages.ts'
+import { COPY_EVERY_MS } from './copy-watch.ts'
 import type { Stamp } from './copy-watch.ts'
 
 const LOAD_MS = 30_000
 /** Between two loads, ms. */
 const AGAIN_MS = 1_000
+/** A login waits for a catalog of this age, but not for longer than `waitMs`. */
+const LOGIN = { ageMs: 1_000, waitMs: 2_000 }
 /** While one database owns everything, so many statements of a second are analyzed, only to be counted. */
 const SAMPLES_MAX = 200
 /** Of the samples that wait for the first catalog, characters. */
@@ -23,11 +29,14 @@ const UNREADABLE = '\0'
 
 const decoded = (bytes: string): string => Buffer.from(bytes, 'latin1').toString()
 
-/** The analyzer for the catalog of the reading database. All sessions share it. */
+/** The catalog of the reading database, and its analyzer. All databases of a keyspace have the same schema, so all sessions share it. */
 export class SharedCatalog {
   /** Why the last load has failed. */
   failure: string | undefined
   readonly seen: SeenStatements
+  readonly forSessions = new SessionCatalog()
+  /** When a session last changed a function. */
+  doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
   #stamp: Stamp | undefined
   /** Of prepared statements. */
@@ -53,8 +62,17 @@ export class SharedCatalog {
     const own = this.#stamp
     if (own !== undefined && (stamp === undefined || stamp.text === own.text || stamp.atMs <= own.atMs))
       return stamp !== undefined
-    if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
+    this.loadSoon(address, login)
     return false
+  }
+
+  /** Unless a load runs, or has just ended. */
+  loadSoon(address: string, login: ServerLogin): void {
+    if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
+  }
+
+  doubt(): void {
+    this.doubtedAtMs = systemClock.nowMs()
   }
 
   /** Undefined until a catalog is loaded. @param server whose settings tell how to read the text */
@@ -67,6 +85,11 @@ export class SharedCatalog {
     analysis = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
     if (analysis !== undefined && isPrepared) this.#known.set(prepared, analysis)
     return analysis
+  }
+
+  /** False if the statement surely uses no advisory lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
+  mayNeedHome({ sql = '' }: Statement): boolean {
+    return this.#analyzer?.hasCodeOfHome === true || WORD_OF_HOME.test(sql)
   }
 
   /** Whether the next statement is to be counted. */
@@ -95,8 +118,12 @@ export class SharedCatalog {
     const read = async (signal: AbortSignal): Promise<void> => {
       const server = await ServerConnection.open(address, ownLogin(login, 'meridian catalog'), signal)
       try {
-        const questions = [CATALOG_STAMP_SQL, CATALOG_SQL].map((sql) => statement(asBytes(sql), []))
-        const [[text = ''] = [], [json = ''] = []] = await server.ask(questions, signal)
+        const ask = async (sql: string): Promise<string> =>
+          (await server.ask([statement(asBytes(sql), [])], signal))[0]?.[0] ?? ''
+        // Without the fence there is no stamp. The first statement of a session tells that.
+        const text = (await ask(CATALOG_STAMP_SQL).catch(unlessRefused)) ?? ''
+        await this.forSessions.read(server, signal)
+        const json = await ask(CATALOG_SQL)
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(decoded(json))))
         this.#stamp = { text, atMs }
         this.#known = new WeakMap()
@@ -116,6 +143,40 @@ export function isCatalogFresh({ destinations, upstream, server }: Line, sinceMs
   const { login } = upstream.options
   const stamp = destinations.watch(address, login).copy.stamp(systemClock.nowMs(), sinceMs)
   return destinations.catalog.isFresh(stamp, address, login)
+}
+
+/**
+ * Lets a session begin with the functions that its database has. An older catalog does if the reading database is silent.
+ *
+ * @param address at which the session has just logged in
+ * @throws Error if there is no catalog at all; the reason of `signal`
+ */
+export async function awaitCatalog(
+  { destinations, login, holdMs }: PermitOptions,
+  address: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { catalog } = destinations
+  const startMs = systemClock.nowMs()
+  const sinceMs = Math.max(startMs - LOGIN.ageMs, catalog.doubtedAtMs)
+  const { address: reading = address } = destinations.reading
+  for (let nowMs = startMs; ; nowMs = systemClock.nowMs()) {
+    const { copy, failure } = destinations.watch(reading, login)
+    const hasAnswered = (copy.view?.lookedAtMs ?? -Infinity) > startMs - LOGIN.waitMs
+    if (!catalog.forSessions.isRead) {
+      if (nowMs - startMs > holdMs)
+        throw new Error(`the proxy cannot read the catalog: ${catalog.failure ?? 'it has no answer yet'}`)
+      catalog.loadSoon(hasAnswered ? reading : address, login)
+    } else if (
+      (failure ?? catalog.failure) !== undefined ||
+      !(hasAnswered || reading === address) ||
+      catalog.isFresh(copy.stamp(nowMs, sinceMs), reading, login) ||
+      nowMs - startMs > LOGIN.waitMs
+    )
+      return
+    await copy.next('reader', startMs, COPY_EVERY_MS, signal)
+    signal.throwIfAborted()
+  }
 }
 
 /** Whether the bytes of a session are those of UTF-8. */

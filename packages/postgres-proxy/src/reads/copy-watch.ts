@@ -10,7 +10,7 @@ export const SAFE_SHARE = 0.98
 const LOOK_MS = COPY_LEASE.ageMs * SAFE_SHARE
 /** Between two looks for those who wait, ms. */
 export const COPY_EVERY_MS = 20
-/** While statements are analyzed, the stamp of the catalog is read so often. A migration makes it due at once. */
+/** While there are sessions, the stamp of the catalog is read so often. A migration makes it due at once. */
 const STAMP = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
 /** What the looks at one database have shown. Its times are by `systemClock`. */
@@ -86,11 +86,10 @@ export class CopyWatch {
   /** Undefined before the first look. */
   view: CopyView | undefined
   era: Era = { untilMs: -Infinity, isOver: false }
-  /** Statements that ran only because the checks are off. The next look tells the database. */
-  unchecked = 0
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
   #isInstalled = false
+  #unchecked = 0
   #hasWriter = false
   #needsStamp = false
   #purges: number | undefined
@@ -121,10 +120,16 @@ export class CopyWatch {
     const isDue = systemClock.nowMs() - (this.#stamp?.atMs ?? -Infinity) > STAMP.everyMs
     if (this.#isInstalled) return this.#look(isDue)
     this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
+      if (answer === 'f' && isDue) this.#readStamp()
       if (answer === 'f') return this.#show(UNCHECKED)
       this.#isInstalled = true
       this.#look(true)
     })
+  }
+
+  /** A statement ran only because the checks are off. The next look tells the database. */
+  countUnchecked(): void {
+    this.#unchecked++
   }
 
   /** The schema may be changing. */
@@ -153,6 +158,7 @@ export class CopyWatch {
     const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS
     this.#hasWriter ||= who === 'writer'
     if (this.#isInstalled && isDue) this.#look(this.#needsStamp)
+    else if (this.#needsStamp && isDue) this.#readStamp()
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer)
@@ -168,13 +174,19 @@ export class CopyWatch {
 
   #look(mayStamp: boolean): void {
     this.#askedAtMs = systemClock.nowMs()
-    if (mayStamp && this.#askedAtMs - this.#stampWantedAtMs < STAMP.wantedMs)
-      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#stamp = { text, atMs }))
-    this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.unchecked), ([json = ''], sentAtMs) =>
+    if (mayStamp) this.#readStamp()
+    this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
       this.#note(JSON.parse(json) as CopyLook, sentAtMs),
     )
-    this.unchecked = 0
-    this.#hasWriter = this.#needsStamp = false
+    this.#unchecked = 0
+    this.#hasWriter = false
+  }
+
+  #readStamp(): void {
+    this.#askedAtMs = systemClock.nowMs()
+    this.#needsStamp = false
+    if (this.#askedAtMs - this.#stampWantedAtMs < STAMP.wantedMs)
+      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#stamp = { text, atMs }))
   }
 
   #note(look: CopyLook, sentAtMs: number): void {

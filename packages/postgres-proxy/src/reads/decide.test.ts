@@ -1,7 +1,9 @@
+import { needsOf } from '@meridian/postgres/statements'
 import { describe, expect, it } from 'vitest'
 import { isCurrent, viewAfter } from './copy-watch.ts'
 import { decide } from './decide.ts'
 import type { Judged, Situation } from './decide.ts'
+import { decideUses } from './per-database.ts'
 import { maxAgeOf, ReadSettings } from './settings.ts'
 
 const kinds = (...names) => new Set(names)
@@ -132,6 +134,79 @@ describe('the decision', () => {
             if (!isRight) wrong.push(`${name} ${JSON.stringify(at)}: ${kind}`)
           }
     expect(wrong.slice(0, 3)).toEqual([])
+  })
+})
+
+describe('what is announced', () => {
+  /** Where the proxy leads the first statement of a transaction, whose tenant is in the database `owner`. */
+  function isRefused(verdict, { owner, home, isComplete }): boolean {
+    let [database, mayLeave, isFound] = ['reading', true, false]
+    for (;;) {
+      const copy = isComplete || database !== 'reading' ? 'current' : 'absent'
+      const isLost = verdict.reach === 'keyed' && database !== owner && copy === 'absent'
+      const known = isLost ? 'missing' : database === owner ? 'here' : 'elsewhere'
+      const at = {
+        owner: verdict.reach === 'open' ? 'unknown' : verdict.reach === 'keyed' && !isFound ? 'unasked' : known,
+        copy,
+        mayLeave,
+        isAtHome: database === home,
+        isAway: database !== 'reading',
+      }
+      const kind = outcome(verdict, at)
+      const place = { isHome: database === home, ownsRows: false, regional: [], isOverdue: false }
+      if (kind === 'run') return decideUses(verdict.perDatabase, place) !== 'run'
+      if (kind === '0A000') return true
+      if (kind === 'look-up') isFound = true
+      else [database, mayLeave] = [{ 'go-home': home, 'go-to-owner': owner }[kind] ?? expect.fail(kind), false]
+    }
+  }
+  const isMet = (need: string, verdict, { owner, home, isComplete }): boolean =>
+    ({
+      'one-owner': false,
+      'tenant-at-home': owner === 'reading' && (home === 'reading' || !verdict.locks.has('global')),
+      'rows-of-one-owner': isComplete,
+      'complete-copy': isComplete,
+      'row-in-copy': isComplete || owner === 'reading',
+      'at-home': home === 'reading',
+    })[need]
+
+  const sets = [kinds(), kinds('tenant'), kinds('global'), kinds('tenant', 'global')]
+  const uses = [
+    { perDatabase: [] },
+    { perDatabase: [], regional: 'uses the local table jobs' },
+    { perDatabase: ['locks'], regional: 'uses an advisory lock' },
+    { perDatabase: ['ids'] },
+  ]
+  const verdicts = ['none', 'pinned', 'keyed', 'open']
+    .flatMap((reach) => sets.flatMap((writes) => sets.map((locks) => ({ reach, writes, locks }))))
+    .filter(({ reach, writes, locks }) => reach !== 'none' || !writes.union(locks).has('tenant'))
+    .flatMap(({ reach, ...held }) =>
+      uses.map((use) => statement(reach, { ...held, ...use, ...(reach === 'keyed' && { pins: [{ key: {} }] }) })),
+    )
+  const worlds = ['reading', 'other'].flatMap((owner) =>
+    ['reading', 'far'].flatMap((home) => [true, false].map((isComplete) => ({ owner, home, isComplete }))),
+  )
+  const shown = (...all): string => JSON.stringify(all, (_, each) => (each instanceof Set ? [...each] : each))
+
+  it('has each statement that is refused', () => {
+    const unannounced = verdicts.flatMap((verdict) =>
+      worlds
+        .filter(
+          (world) => isRefused(verdict, world) && needsOf(verdict).every(({ need }) => isMet(need, verdict, world)),
+        )
+        .map((world) => shown(verdict, world)),
+    )
+    expect(unannounced.slice(0, 3)).toEqual([])
+  })
+
+  it('has no statement that runs everywhere, but for global writes, which the fence judges', () => {
+    const needless = verdicts.filter(
+      (verdict) =>
+        needsOf(verdict).length > 0 &&
+        !verdict.writes.has('global') &&
+        !worlds.some((world) => isRefused(verdict, world)),
+    )
+    expect(needless.slice(0, 3).map((each) => shown(each))).toEqual([])
   })
 })
 

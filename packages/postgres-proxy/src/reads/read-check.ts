@@ -10,8 +10,10 @@ import { RUN } from '../session/admission.ts'
 import type { Verdict } from '../session/admission.ts'
 import type { Line } from '../session/line.ts'
 import { hasFailed } from '../session/naming.ts'
+import { OBSTACLES_SQL, obstaclesOf } from '../session/session-state.ts'
 import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
 import type { Statement } from '../session/statements.ts'
+import { cannotLeave } from '../session/visit.ts'
 import { CLIENT, FAILED, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { isCatalogFresh, isUtf8 } from './catalog.ts'
@@ -21,6 +23,7 @@ import { decide } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { boundOf, lookUpList, ownerOf, tenantIn } from './owners.ts'
 import type { Found } from './owners.ts'
+import { decideUses } from './per-database.ts'
 import { RemoteWrite } from './remote-write.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
 
@@ -69,6 +72,10 @@ interface Pending {
   found?: Found | undefined
   analysis?: Analysis | undefined
   named?: Named | undefined
+  /** Set if it uses what each database has for itself. */
+  perDatabase?: Analysis | undefined
+  /** What keeps the session in its database. */
+  obstacles?: readonly string[]
   /** The checks are off, and would have stepped in. */
   isUnchecked?: boolean
 }
@@ -93,14 +100,58 @@ export class ReadCheck {
 
   /** Whether a statement may run in a database before it is judged there. */
   get mayGoAhead(): boolean {
-    const { tenancy, destinations, server } = this.#line
-    return tenancy.current !== undefined || destinations.copyAt(server.address)?.view?.isOn === false
+    const { tenancy, destinations, server, watch } = this.#line
+    if (destinations.copyAt(server.address)?.view?.isOn === false) return true
+    return tenancy.current !== undefined && !(watch.statement && destinations.catalog.mayNeedHome(watch.statement))
   }
 
   /** See `verdictOn`. */
   judge(statement: Statement): Verdict {
-    const { tenancy, destinations, upstream, server, permit, exchange } = this.#line
+    const { upstream, permit } = this.#line
     const isPlaced = permit !== undefined || upstream.isSettled
+    const verdict = this.#judgeRows(statement, isPlaced)
+    return verdict.kind === 'run' && isPlaced ? this.#judgeUses(statement) : verdict
+  }
+
+  /** See `decideUses`. */
+  #judgeUses(statement: Statement): Verdict {
+    const line = this.#line
+    const { tenancy, destinations, upstream, server, exchange } = line
+    const { catalog } = destinations
+    let analysis = this.#pending?.analysis
+    if (analysis === undefined && !catalog.mayNeedHome(statement)) return RUN
+    analysis ??= catalog.analyze(statement, server)
+    const uses = analysis?.verdict.perDatabase
+    if (uses?.length === 0 || (hasFailed(line) && exchange.isAnswered && statement.shape.isAtomic)) return RUN
+
+    const nowMs = systemClock.nowMs()
+    const pending = (this.#pending ??= { sinceMs: nowMs })
+    pending.perDatabase = analysis
+    const { copy } = destinations.watch(server.address, upstream.options.login)
+    const { view } = copy
+    const isOverdue = nowMs - pending.sinceMs > upstream.options.holdMs
+    if (view === undefined || uses === undefined) {
+      if (view?.isOn === false) return RUN
+      isCatalogFresh(line)
+      return isOverdue ? { kind: 'refuse', error: noCatalog(catalog.failure) } : this.#wait(copy, pending)
+    }
+    const home = destinations.find(destinations.homeKey)
+    const isHome = typeof home === 'string' ? undefined : home.clientAddress === server.address
+    const mayOwnAll = view.state === 'owner' || view.lookedAtMs < pending.sinceMs
+    const ownsRows = tenancy.current !== undefined || copy.ownsAll || (mayOwnAll ? undefined : false)
+    const place = { isHome, ownsRows, isOverdue, regional: [] }
+    const { isKnown, regional } = this.#settings
+    if (view.isOn && !isKnown && !hasFailed(line) && decideUses(uses, place) !== 'run') return this.#askSettings(view)
+    const decision = decideUses(uses, { ...place, regional })
+    if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
+    else if (decision === 'wait') return this.#wait(copy, pending)
+    else if (decision !== 'run') return { kind: 'refuse', error: decision }
+    else if (isHome === true && uses.some((use) => use !== 'ids')) line.homeUsedAt = server.address
+    return RUN
+  }
+
+  #judgeRows(statement: Statement, isPlaced: boolean): Verdict {
+    const { tenancy, destinations, upstream, server, exchange } = this.#line
     if (tenancy.current !== undefined) {
       if (!isPlaced || server.address !== destinations.reading.address) this.#write.noteNamed(this.#line, statement)
       return RUN
@@ -118,16 +169,21 @@ export class ReadCheck {
     const [line, transaction, pending] = [this.#line, this.#transaction, this.#pending]
     this.#pending = undefined
     if (!isRefused) this.#settings.sent(statement)
-    if (line.tenancy.current !== undefined) return
     const { destinations, server } = line
+    const { regional } = this.#settings
+    if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
+    if (line.tenancy.current !== undefined) {
+      if (pending?.perDatabase !== undefined)
+        destinations.catalog.seen.note(pending.perDatabase.verdict, true, regional)
+      return
+    }
     const verdict = pending?.analysis?.verdict
     if (line.phase.name !== 'replaying' && !this.#settings.keepsToOwned) {
       if (verdict === undefined) this.#sample(statement)
-      else destinations.catalog.seen.note(verdict)
+      else destinations.catalog.seen.note(verdict, false, regional)
     }
     const copy = destinations.copyAt(server.address)
     if (verdict === undefined || copy?.view === undefined || isRefused) return
-    if (pending?.isUnchecked === true) copy.unchecked++
     if (statement.shape.isAtomic || verdict.reach !== 'none') this.#noteSnapshot(copy.view)
     transaction.regional ??= verdict.regional
     transaction.hasLocked ||= verdict.locks.size > 0
@@ -205,8 +261,7 @@ export class ReadCheck {
     if (verdict.reach === 'none' && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
 
     const { maxAgeMs, isKnown } = this.#settings
-    if (!isKnown && view.isOn && verdict.reach !== 'none' && !hasFailed(line))
-      return this.#ask(view, SETTINGS_SQL, [], ([row = []]) => this.#settings.note(row))
+    if (!isKnown && view.isOn && verdict.reach !== 'none' && !hasFailed(line)) return this.#askSettings(view)
     if (maxAgeMs instanceof SqlError && verdict.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
     // Most reads run whoever owns their rows.
     if (
@@ -234,7 +289,17 @@ export class ReadCheck {
     }
     // Earlier answers may end the transaction, or show that it has written.
     if (decision.kind !== 'run' && !exchange.isAnswered) return AGAIN
-    return this.#carryOut(decision, facts, key, situation.copy === 'current')
+    const hasLease = situation.copy === 'current'
+    const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
+    if (!leaves || !line.watch.mayHaveObstacle || hasFailed(line)) return this.#carryOut(decision, facts, key, hasLease)
+    const { obstacles } = pending
+    if (obstacles === undefined)
+      return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, line.watch)))
+    if (obstacles.length === 0) return this.#carryOut(decision, facts, key, hasLease)
+    // Its table may be a temporary one of the same name. If not, the fence refuses the write.
+    const staying = decide(verdict, { ...situation, mayLeave: false })
+    if (staying.kind === 'refuse') return { kind: 'refuse', error: cannotLeave(obstacles) }
+    return this.#carryOut(staying, facts, key, hasLease)
   }
 
   /** @param key of a tenant that the statement names */
@@ -347,6 +412,10 @@ export class ReadCheck {
       onRows(await line.step((signal) => server.peek(sql, values, signal)).catch(unanswered))
     }
     return { kind: 'wait', until }
+  }
+
+  #askSettings(view: CopyView): Verdict {
+    return this.#ask(view, SETTINGS_SQL, [], ([row = []]) => this.#settings.note(row))
   }
 
   #wait(copy: CopyWatch, { sinceMs }: Pending): Verdict {

@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { switchChecks } from '@meridian/postgres'
+import { SeenStatements } from '@meridian/postgres/statements'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { parseStatement, SYNC } from '../server-connection.ts'
@@ -15,7 +17,9 @@ beforeAll(async () => {
   regions = started.use(await TwoRegions.start())
   for (const { agent } of [regions.east, regions.west]) {
     await agent.query(
-      'create unique index on public.notes (id); create table public.drafts (a int); grant all on public.drafts to app',
+      `create unique index on public.notes (id); create table public.drafts (a int); grant all on public.drafts to app;
+      create function public.tell() returns trigger language plpgsql as $$ begin perform pg_notify('news', ''); return old; end $$;
+      create trigger tell after delete on public.notes for each row execute function public.tell()`,
     )
     await switchChecks(agent, true)
   }
@@ -26,8 +30,73 @@ beforeAll(async () => {
 afterAll(() => started.disposeAsync())
 
 const connect = () => running.connect({ database: 'shop' })
+const away = () => running.connect({ database: 'shop/100' })
 const run = (sql: string): Buffer[] => [parseStatement('', sql), bind(''), execute()]
 const WEST = 'select body from notes where tenant = 100 and id = 2'
+
+describe('what each database has for itself', () => {
+  it.each([
+    'select pg_try_advisory_lock(7)',
+    'select pg_advisory_xact_lock_shared(7, 8)',
+    'listen news',
+    'notify news',
+    `do $$ begin perform pg_notify('news', ''); end $$`,
+    'delete from notes where tenant = 100 and id = 99',
+  ])('is refused outside the home, until the hint is followed: %s', async (sql) => {
+    const app = await away()
+    const error = await app.query(sql).catch((each) => each)
+    expect(error).toMatchObject({ code: '0A000', message: expect.stringContaining('outside the home') })
+    await app.query('select pg_advisory_unlock_all(); unlisten *')
+    await app.query(/SET .*/.exec(error.hint)[0])
+    expect(await failure(app, sql)).toBe('none')
+    await app.end()
+  })
+
+  it('is shared by all sessions at the home', async () => {
+    const [app, lowest, pooled] = [await connect(), await running.connect({ database: 'shop/0' }), await connect()]
+    await app.query('listen news; select pg_advisory_lock(8)')
+    expect(await one(lowest, 'select pg_try_advisory_lock(8)')).toBe(false)
+    const heard = once(app, 'notification')
+    await lowest.query(`notify news, 'hello'`)
+    expect(await heard).toMatchObject([{ payload: 'hello' }])
+    await pooled.query(`begin; set local meridian.key = '100'`)
+    expect(await failure(pooled, 'select pg_try_advisory_xact_lock(8)')).toMatch(/^0A000 .* outside the home/)
+    await pooled.query('rollback')
+
+    // The session keeps its lock.
+    for (const write of [`insert into notes values (100, 20)`, 'select from notes where tenant = 100 for update'])
+      expect(await failure(app, write)).toMatch(/^0A000 .* it has LISTEN and advisory locks/)
+    expect(await one(lowest, 'select pg_try_advisory_lock(8)')).toBe(false)
+    await app.end()
+  })
+
+  it('ends no session that has it and writes global rows', async () => {
+    const app = await away()
+    await app.query('create temp table kept as select 7 as a')
+    expect(await failure(app, 'insert into people values (20)')).toMatch(/^0A000 .* it has temporary tables/)
+    expect(await one(app, 'table kept')).toBe(7)
+  })
+
+  it('has ids that are drawn beforehand only at the owner of a named tenant', async () => {
+    const [app, draw] = [await connect(), `select nextval('notes_id_seq')`]
+    const error = await app.query(draw).catch((each) => each)
+    expect(error).toMatchObject({ code: '0A000', message: expect.stringContaining('nextval') })
+    expect(await failure(await away(), draw)).toBe('none')
+    await app.query(/SET .*/.exec(error.hint)[0])
+    expect(await failure(app, draw)).toBe('none')
+  })
+
+  it('is counted for the preview of a move', async () => {
+    const statements = new SeenStatements()
+    await using counting = await regions.startProxy({ statements })
+    await (await counting.connect()).query('select pg_advisory_xact_lock(9)')
+    await (await counting.connect({ database: 'shop' })).query('notify news')
+    expect(statements.list().map(({ need, text }) => `${need} ${text}`)).toEqual([
+      'owner-at-home select pg_advisory_xact_lock(?)',
+      'at-home notify news',
+    ])
+  })
+})
 
 describe('without a complete copy, a session without a tenant', () => {
   it.each([
@@ -127,4 +196,16 @@ describe('without a complete copy, a session without a tenant', () => {
     }
     expect(await one(regions.west.agent, 'select body from public.notes where id = 2')).toBe('west')
   })
+})
+
+// Last: the west keeps a closed range.
+it('ends a session that has an advisory lock at a former home', async () => {
+  await regions.moveTo('west')
+  const [holder, other] = [await away(), await away()]
+  await holder.query('select pg_advisory_lock(10)')
+  await other.query('select pg_advisory_xact_lock(11)')
+  const ended = once(holder, 'error')
+  await regions.moveTo('east')
+  expect(await ended).toMatchObject([{ code: '57P01', message: expect.stringContaining('has advisory locks') }])
+  expect(await one(other, 'select here()')).toBe('west')
 })

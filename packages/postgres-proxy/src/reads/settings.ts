@@ -1,15 +1,20 @@
 import { COPY_LEASE } from '@meridian/postgres'
+import type { PerDatabase } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 import type { Statement } from '../session/statements.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
-export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation']
+/** A list of what a session is content to share only with the sessions in its own database. */
+export const REGIONAL_SETTING = 'meridian.regional'
+const PER_DATABASE: readonly PerDatabase[] = ['locks', 'notify', 'ids']
+
+export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation', REGIONAL_SETTING]
   .map((name) => `pg_catalog.current_setting('${name}', true)`)
   .join(', ')}`
 
 const UNITS_MS: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1e3, min: 60e3, h: 3_600e3, d: 86_400e3 }
-const MAY_CHANGE = /isolation|max_age|rows|\b(?:reset|discard)\b/i
-const NAMES_ONE = /isolation|meridian\.(?:max_age|rows)/i
+const MAY_CHANGE = /isolation|max_age|rows|regional|\b(?:reset|discard)\b/i
+const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
 const LEVEL =
   /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
 
@@ -27,6 +32,7 @@ export class ReadSettings {
   isKnown = false
   maxAgeMs: number | SqlError = COPY_LEASE.ageMs
   keepsToOwned = false
+  regional: readonly PerDatabase[] = []
   #isolation = 'read committed'
   /** That the transaction has chosen in so many words. */
   #level: string | undefined
@@ -47,10 +53,13 @@ export class ReadSettings {
   }
 
   /** Of the answer to {@link SETTINGS_SQL}. */
-  note([maxAge = '', rows, isolation = '']: Row): void {
+  note([maxAge = '', rows, isolation = '', regional = '']: Row): void {
     this.isKnown = true
     this.maxAgeMs = maxAgeOf(maxAge)
     this.keepsToOwned = rows === 'owned'
+    // A job for the rows of one region shares its locks and ids with that region only.
+    const words = regional.toLowerCase().split(/[\s,]+/)
+    this.regional = PER_DATABASE.filter((use) => this.keepsToOwned || words.includes(use))
     this.#isolation = isolation
     this.#isPassing ||= this.#level !== undefined
     this.#level = undefined

@@ -50,7 +50,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
   if (refusal !== undefined) changed = onRefusal(line, refusal, passes)
-  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) line.shared.catalog.expire()
+  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) line.destinations.catalog.doubt()
 
   const isKept = keepsAnswers(line.phase)
   line.hasError = isError

@@ -1,15 +1,8 @@
-import { systemClock, withTimeLimit } from '@meridian/loop'
-import { ServerConnection, statement } from '../server-connection.ts'
-import type { Row, ServerLogin } from '../server-connection.ts'
+import { statement } from '../server-connection.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
 import { unlessRefused } from './aborted-transaction.ts'
-import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 import { SETTING_BYTES_MAX, SETTINGS_MAX } from './sql-effects.ts'
 import type { KeyFunctions } from './sql-effects.ts'
-
-/** A login reads the catalog again if it is older, ms. */
-const LOGIN_AGE_MS = 1000
-/** So does a connection of its own, while sessions run statements. */
-const AGE_MS = 10_000
 
 /** A setting that a function sets, or no name if that is not written out. */
 const SETS = String.raw`\mset_config\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`
@@ -32,18 +25,18 @@ const TABLES = statement(
 
 const bytesOf = (hex = ''): string => Buffer.from(hex, 'hex').toString('latin1')
 
-/** What the text of a statement does not tell. All databases of a keyspace have the same schema. Names are in lower case, without schema. */
-export class Catalog {
+/**
+ * What sessions need of the catalog, also those that name a tenant. `SharedCatalog` loads it. Names are in lower case, without
+ * schema.
+ */
+export class SessionCatalog {
+  isRead = false
   localTables: ReadonlySet<string> = new Set()
   /** Custom settings that stored functions set. */
   settings: readonly string[] = []
-  /** A session has run a statement since it was read. */
-  isUsed = false
   /** Names of functions, and of a setting that each may set; that is empty if it is not known. */
   #setters: readonly (readonly [string, string])[] = []
   #found: { readonly keyNames: readonly string[]; readonly functions: KeyFunctions | undefined } | undefined
-  #readAtMs = -Infinity
-  #reading: Promise<void> | undefined
 
   /** The functions that may set one of these settings. Undefined if there is none. */
   keyFunctions(keyNames: readonly string[]): KeyFunctions | undefined {
@@ -54,39 +47,12 @@ export class Catalog {
     return this.#found.functions
   }
 
-  /** A session has changed a function. */
-  expire(): void {
-    this.#readAtMs = -Infinity
-  }
-
-  /** On the connection of a session that has just logged in. @throws Error if that is lost */
-  async readAtLogin(server: ServerConnection, signal: AbortSignal): Promise<void> {
-    if (systemClock.nowMs() - this.#readAtMs > LOGIN_AGE_MS) await this.#read(server, signal)
-  }
-
-  /** In the background, if it is due. After a failure, what is known stays. */
-  refresh(address: string, login: ServerLogin): void {
-    if (!this.isUsed || this.#reading !== undefined || systemClock.nowMs() - this.#readAtMs < AGE_MS) return
-    const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
-    const own = { ...login, parameters: new Map([...kept, ['application_name', 'meridian proxy: catalog']]) }
-    const read = async (signal: AbortSignal): Promise<void> => {
-      const server = await ServerConnection.open(address, own, signal)
-      await this.#read(server, signal).finally(() => server.close())
-    }
-    this.isUsed = false
-    this.#reading = withTimeLimit(systemClock, AGE_MS, read)
-      .catch(() => void (this.#readAtMs = systemClock.nowMs()))
-      .finally(() => (this.#reading = undefined))
-  }
-
-  async #read(server: ServerConnection, signal: AbortSignal): Promise<void> {
-    const startMs = systemClock.nowMs()
-    const ask = (...questions: Buffer[]): Promise<Row[]> =>
-      askOwn(server, signal, () => server.ask([...beginOwn(server), ...questions, COMMIT], signal))
+  /** @param server a connection of the proxy itself @throws as `ServerConnection.ask` */
+  async read(server: ServerConnection, signal: AbortSignal): Promise<void> {
+    const ask = (...questions: Buffer[]): Promise<Row[]> => server.ask(questions, signal)
     // The fence of an earlier release does not tell its local tables.
-    const rows = (await ask(FUNCTIONS, TABLES).catch(unlessRefused)) ?? (await ask(FUNCTIONS).catch(unlessRefused))
-    if (rows === undefined) return
-    this.#readAtMs = startMs
+    const rows = (await ask(FUNCTIONS, TABLES).catch(unlessRefused)) ?? (await ask(FUNCTIONS))
+    this.isRead = true
     this.#found = undefined
     this.#setters = rows.filter(([kind]) => kind === 'function').map(([, name, set]) => [bytesOf(name), bytesOf(set)])
     this.localTables = new Set(rows.filter(([kind]) => kind === 'local').map(([, name]) => bytesOf(name)))

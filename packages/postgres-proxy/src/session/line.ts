@@ -16,7 +16,7 @@ import { Prelude } from './prelude.ts'
 import { Recorder } from './recording.ts'
 import { Refusals } from './refusals.ts'
 import { Seams } from './seams.ts'
-import { Shared } from './shared.ts'
+import type { Shared } from './shared.ts'
 import { StatementWatch } from './statement-watch.ts'
 import type { Naming } from './statement-watch.ts'
 import { Tenancy } from './tenancy.ts'
@@ -74,6 +74,8 @@ export class Line {
   found: Naming | undefined
   /** The missing statement whose Parse is the next to be answered. */
   preparing: string | undefined
+  /** The address of the home, if the session has used advisory locks or notifications there. */
+  homeUsedAt: string | undefined
   #phase: Phase = PASSING
 
   constructor(
@@ -88,12 +90,12 @@ export class Line {
     this.upstream = upstream
     this.meter = meter
     this.events = events
-    this.shared = Shared.of(destinations)
+    this.shared = destinations.shared
     this.tenancy = new Tenancy(upstream, destinations)
     this.watch = new StatementWatch(
       () => destinations.keyNames,
       () => upstream.server.parameters.get('standard_conforming_strings') === 'off',
-      this.shared.catalog,
+      destinations.catalog.forSessions,
     )
   }
 
@@ -139,7 +141,6 @@ export class Line {
   /** A transaction begins with the prelude, or with the current message of the client. */
   begin(): void {
     this.recorder.begin(this.watch.unnamed)
-    this.shared.catalog.isUsed = true
   }
 
   /** Takes the current message of the client. @param out undefined: the database gets it, or another, in some other way */

@@ -15,9 +15,10 @@ import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
 import { failedReplay, Replay, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
+import { readObstacles } from './session-state.ts'
 import { kindOf } from './shared.ts'
 import { namedTooLate } from './tenancy.ts'
-import { localUse, usesLocal } from './visit.ts'
+import { cannotLeave, localUse, usesLocal } from './visit.ts'
 
 /** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
 export const DETOURS_MAX = 8
@@ -120,7 +121,7 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
   const isAway = line.upstream.staysApartFrom(key)
-  const use = statements.map((each) => localUse(each, line.shared.catalog.localTables)).find(Boolean)
+  const use = statements.map((each) => localUse(each, line.destinations.catalog.forSessions.localTables)).find(Boolean)
   if (use !== undefined && isAway) return usesLocal(use)
 
   const { status, isSkipping } = exchange
@@ -133,16 +134,21 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   else tenancy.visit(key)
   line.meter?.replays()
 
+  const stay = (error: SqlError): Resumed => {
+    line.toClient.add(replaced(kept, refusal, error))
+    const aborted = AbortedTransaction.after(error, status, isSkipping)
+    return aborted.isOver ? PASSING : { name: 'aborted', aborted }
+  }
   const work = async (): Promise<Resumed> => {
     if (mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0)
       throw namedTooLate(undefined)
     await line.step((signal) => undoAttempt(line, isSkipping, signal))
     line.tellParameters(before)
-    if (reason === 'global' && !(await isHomeCurrent(line, key))) {
-      line.toClient.add(replaced(kept, refusal, HOME_IS_BEHIND))
-      const aborted = AbortedTransaction.after(HOME_IS_BEHIND, status, isSkipping)
-      return aborted.isOver ? PASSING : { name: 'aborted', aborted }
+    if (refusal !== undefined && isAway && watch.mayHaveObstacle) {
+      const obstacles = await line.step((signal) => readObstacles(server, watch, signal))
+      if (obstacles.length > 0) return stay(cannotLeave(obstacles))
     }
+    if (reason === 'global' && !(await isHomeCurrent(line, key))) return stay(HOME_IS_BEHIND)
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await line.step((signal) => server.ask(closes, signal))
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined

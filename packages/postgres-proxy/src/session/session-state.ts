@@ -22,12 +22,10 @@ const unhex = (sql: string): string => `pg_catalog.convert_from(pg_catalog.decod
 
 /** The proxy changes these for its own queries, so it reads them before. */
 const OWN = ['search_path', ...TIMEOUTS]
-const READ = `
-select 'setting', ${hex('name')}, ${hex('setting')}, null from pg_catalog.pg_settings
-  where source = 'session' and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable', '${OWN.join("', '")}')
-union all select 'prepared', name, statement, pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ')
-  from pg_catalog.pg_prepared_statements where not from_sql and name <> '${OWN_STATEMENT}'
-union all select 'obstacle', what, null, null from (values
+/** Those that only the home may have. */
+export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
+/** See {@link obstaclesOf}. */
+export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('temporary tables', exists (select from pg_catalog.pg_depend
     where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),
   ('LISTEN', exists (select from pg_catalog.pg_listening_channels())),
@@ -35,6 +33,12 @@ union all select 'obstacle', what, null, null from (values
   ('cursors WITH HOLD', exists (select from pg_catalog.pg_cursors where is_holdable)),
   ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
 ) as state (what, found) where found`
+const READ = `
+select 'setting', ${hex('name')}, ${hex('setting')}, null from pg_catalog.pg_settings
+  where source = 'session' and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable', '${OWN.join("', '")}')
+union all select 'prepared', name, statement, pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ')
+  from pg_catalog.pg_prepared_statements where not from_sql and name <> '${OWN_STATEMENT}'
+union all ${OBSTACLES_SQL}`
 const READ_ONE = `select 'setting', ${hex('$1')}, ${hex('pg_catalog.current_setting($1, true)')}`
 const READ_TENANTS = `select ${hex('name')}, ${hex('pg_catalog.current_setting(name, true)')} from pg_catalog.unnest($1::pg_catalog.text[]) name`
 const SET_ONE = `select pg_catalog.set_config(${unhex('$1')}, ${unhex('$2')}, false)`
@@ -82,11 +86,9 @@ export function stateOf(
 ): SessionState {
   const settings: string[][] = []
   const prepared = new Map(missing)
-  const obstacles = watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []
   for (const [kind, name = '', value, oids = ''] of rows) {
-    if (kind === 'obstacle') obstacles.push(name)
-    else if (value === undefined) continue
-    else if (kind === 'setting') settings.push([name, value])
+    if (value === undefined) continue
+    if (kind === 'setting') settings.push([name, value])
     else if (kind === 'prepared') {
       // With 0, the database infers the type. Each has its own OIDs for the types of users, so the client's are kept.
       const declared = watch.typesOf(name)
@@ -100,7 +102,23 @@ export function stateOf(
   const end = rows.findIndex(([kind]) => kind === 'setting')
   const start = rows.slice(0, end).findLastIndex((row) => row.length !== 1) + 1
   const shown = rows.slice(start, end).map(([value = ''], at) => [toHex(TIMEOUTS[at] ?? ''), toHex(value)])
-  return { settings: [...settings, ...shown.toReversed()], prepared, obstacles }
+  return { settings: [...settings, ...shown.toReversed()], prepared, obstacles: obstaclesOf(rows, watch) }
+}
+
+/** What keeps a session in its database, in words. @param rows the answer to {@link OBSTACLES_SQL}, and maybe others */
+export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string[] => [
+  ...(watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []),
+  ...rows.flatMap(([kind, name = '']) => (kind === 'obstacle' ? name : [])),
+]
+
+/** Between transactions. @throws as `ask` */
+export async function readObstacles(
+  server: ServerConnection,
+  watch: StatementWatch,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const messages = [...beginOwn(server), statement(OBSTACLES_SQL, []), COMMIT]
+  return obstaclesOf(await askOwn(server, signal, () => server.ask(messages, signal)), watch)
 }
 
 /** Each of the settings with its value, which is empty if it has none. */

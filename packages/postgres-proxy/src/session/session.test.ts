@@ -1,6 +1,8 @@
+import { SeenStatements } from '@meridian/postgres/statements'
 import { seededRandom, seedOf } from '@meridian/testkit'
 import { expect, test } from 'vitest'
 import { keyNamesOf } from '../login/key-names.ts'
+import { SharedCatalog } from '../reads/catalog.ts'
 import { parseStatement, ServerConnection, SYNC } from '../server-connection.ts'
 import { bind, execute, NEVER, query } from '../testing/raw-client.ts'
 import { ToyDatabase, toySocket } from '../testing/toy-database.ts'
@@ -34,6 +36,8 @@ function startSession(random: Random) {
   const destinations = {
     keyNames: keyNamesOf(undefined),
     typeLists: new TypeLists(),
+    shared: new Shared(),
+    catalog: new SharedCatalog(new SeenStatements()),
     keyOf: (tenant) => tenant,
     reading: { address: 'away' },
     copyAt: () => ({ view: { isOn: false } }),
@@ -61,7 +65,7 @@ function startSession(random: Random) {
     doubt() {},
     close() {},
   }
-  Shared.of(destinations).hasPipelineFailed = true
+  destinations.shared.hasPipelineFailed = true
   let heard = Buffer.of()
   const client = new Peer(toySocket((bytes) => (heard = Buffer.concat([heard, bytes]))))
   const send = wireTo(client)

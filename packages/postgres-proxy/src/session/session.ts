@@ -1,6 +1,7 @@
 import { systemClock } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
+import { isCatalogFresh } from '../reads/catalog.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { fatal, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
@@ -9,6 +10,7 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { takeAnswer } from './answers.ts'
 import { finish, holdCommit } from './commit.ts'
+import { leaveFormerHome } from './former-home.ts'
 import { Line } from './line.ts'
 import { abortedIn, isBusy, keepsAnswers, PASSING, resumed } from './phase.ts'
 import { takeDetour } from './relocation.ts'
@@ -77,8 +79,8 @@ export class Session {
   review(): Promise<void> | undefined {
     const line = this.#line
     if (line.hasEnded) return undefined
-    line.upstream.refreshCatalog()
-    if (isBusy(line.phase) || !line.isIdle || !line.upstream.isLeftBehind) return undefined
+    isCatalogFresh(line)
+    if (isBusy(line.phase) || !line.isIdle || !line.upstream.isLeftBehind) return leaveFormerHome(line)
     return line.aside(async () => {
       await line.settle()
       // A ReadyForQuery starts the idle timeouts there.

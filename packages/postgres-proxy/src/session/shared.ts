@@ -1,26 +1,15 @@
 import { createHash } from 'node:crypto'
-import type { Destinations } from '../destinations.ts'
-import { Catalog } from './catalog.ts'
 
 /** After so many replays with other answers, and none with the same, no further one is expected to do better. */
 const DIFFERENCES_MAX = 3
 const KINDS_MAX = 4096
 
-const byDestinations = new WeakMap<Destinations, Shared>()
-
 /** What the sessions of one proxy learn for each other. */
 export class Shared {
-  readonly catalog = new Catalog()
   /** A transaction could not be replayed, because the next had run. From now on, each waits for the one before. */
   hasPipelineFailed = false
   /** How often each kind of transaction has got other answers in a replay. -Infinity once it has got the same. */
   readonly #differences = new Map<string, number>()
-
-  static of(destinations: Destinations): Shared {
-    let shared = byDestinations.get(destinations)
-    if (shared === undefined) byDestinations.set(destinations, (shared = new Shared()))
-    return shared
-  }
 
   /** @param kind see `kindOf` @returns whether such a transaction is to be taken for one that always differs */
   noteReplay(kind: string, differs: boolean): boolean {

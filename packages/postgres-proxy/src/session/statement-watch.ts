@@ -3,7 +3,7 @@ import type { KeyNames } from '../login/key-names.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { asText, CLIENT, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { Catalog } from './catalog.ts'
+import type { SessionCatalog } from './catalog.ts'
 import { boundValues, isTrue } from './key-forms.ts'
 import type { Argument, Assignment } from './key-forms.ts'
 import { endingOf, SETTING_BYTES_MAX, SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
@@ -19,6 +19,8 @@ export const SHORT_BYTES_MAX = 8192
 const UNNAMED_BYTES_MAX = 1024 * 1024
 const KEY_STATEMENTS_MAX = 4096
 export const TENANT_BYTES_MAX = 1024
+
+const MAKES_OBSTACLE = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
 
 export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as the first statement of a transaction. To set it for the session, use a statement of its own, outside a transaction. In a comment, write ${KEY_SETTING}='...'.`
 
@@ -46,6 +48,7 @@ export class StatementWatch {
   /** Names of custom settings. */
   readonly #settings = new Set<string>([KEY_SETTING])
   hasUnknownSetting = false
+  #mayHaveObstacle = false
   /** Of the message that was read last, if it is a Query or a Bind. */
   statement: Statement | undefined
   /** Of the message that was read last, if it is a Parse. */
@@ -56,10 +59,10 @@ export class StatementWatch {
   readonly #named = new NamedStatements()
   readonly #names: () => KeyNames
   readonly #backslashes: () => boolean
-  readonly #catalog: Catalog | undefined
+  readonly #catalog: SessionCatalog | undefined
 
   /** @param backslashes see `sqlTokens` */
-  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: Catalog) {
+  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog) {
     this.#catalog = catalog
     this.#names = names
     this.#backslashes = backslashes
@@ -68,6 +71,11 @@ export class StatementWatch {
   /** Names of the custom settings that the session may have set. */
   get settings(): string[] {
     return [...new Set([...this.#settings, ...this.#names().all, ...(this.#catalog?.settings ?? [])])]
+  }
+
+  /** Whether it is worth asking the database for `obstaclesOf`, before a transaction is led away. */
+  get mayHaveObstacle(): boolean {
+    return this.#mayHaveObstacle || this.hasUnknownSetting
   }
 
   /** The Parse of the unnamed statement. Some drivers bind it in a later batch. */
@@ -106,6 +114,7 @@ export class StatementWatch {
 
   /** The message that was read last goes to the database. */
   sent(): void {
+    this.#mayHaveObstacle ||= this.statement !== undefined && MAKES_OBSTACLE.test(this.statement.sql ?? '')
     const dropped = this.statement?.shape.deallocates
     if (dropped === true) this.#named.doubt()
     else if (dropped !== undefined) this.#named.doubt(dropped)

@@ -5,6 +5,7 @@ import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
 import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { FenceWatch, ReadLease } from '../fence-watch.ts'
+import { awaitCatalog } from '../reads/catalog.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { hold, logIn, stepsOf } from './hold.ts'
@@ -15,7 +16,6 @@ import type { PermitEvents, PermitOptions } from './permit.ts'
 import { awaitedLease, fenceWait } from './send-ahead.ts'
 import { restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
-import { Shared } from './shared.ts'
 import { Spares } from './spares.ts'
 import type { Spare } from './spares.ts'
 import type { StatementWatch } from './statement-watch.ts'
@@ -83,7 +83,10 @@ export class Upstream {
       })
       const step = stepsOf(options, left.signal)
       const opened = await logIn(options, clientAddress, step)
-      await step((limited) => Shared.of(destinations).catalog.readAtLogin(opened, limited))
+      await awaitCatalog(options, clientAddress, left.signal).catch((error: unknown) => {
+        opened.close()
+        throw error
+      })
       return opened
     })
     return new Upstream(server, options)
@@ -151,11 +154,6 @@ export class Upstream {
     await hold(this.#options, this.#key, signal, ({ frozen }) =>
       Promise.resolve(frozen === true ? this.#frozen : this.server),
     )
-  }
-
-  /** See `Catalog.refresh`. */
-  refreshCatalog(): void {
-    Shared.of(this.#options.destinations).catalog.refresh(this.server.address, this.#options.login)
   }
 
   /** Runs exchanges with the database, each under its time limit. */

@@ -34,8 +34,16 @@ export const usesLocal = (use: string): SqlError =>
     'Do that in a transaction of its own.',
   )
 
+/** @param obstacles see `obstaclesOf` */
+export const cannotLeave = (obstacles: readonly string[]): SqlError =>
+  new SqlError(
+    SQLSTATE.notSupported,
+    `meridian: this transaction has to run in another region, and its session cannot go there: it has ${obstacles.join(' and ')}`,
+    'Use another connection for this transaction.',
+  )
+
 /** Why a statement must not run where its transaction is. */
-export function refusalAway({ tenancy, shared }: Line, statement: Statement): SqlError | undefined {
+export function refusalAway({ tenancy, destinations }: Line, statement: Statement): SqlError | undefined {
   if (!tenancy.isDiverted) return undefined
   if (statement.shape.afterEnd === 'work' && tenancy.isAwayFrom(tenancy.key))
     return new SqlError(
@@ -43,6 +51,6 @@ export function refusalAway({ tenancy, shared }: Line, statement: Statement): Sq
       'meridian: this text goes on after the end of a transaction that runs in another region',
       'Send what follows COMMIT or ROLLBACK as a query of its own.',
     )
-  const use = tenancy.isVisiting ? localUse(statement, shared.catalog.localTables) : undefined
+  const use = tenancy.isVisiting ? localUse(statement, destinations.catalog.forSessions.localTables) : undefined
   return use === undefined ? undefined : usesLocal(use)
 }

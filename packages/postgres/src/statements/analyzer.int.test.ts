@@ -12,7 +12,7 @@ import { Analyzer } from './analyzer.ts'
 import { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
 import type { Catalog } from './catalog.ts'
-import { needOf } from './need.ts'
+import { needsOf } from './need.ts'
 import { SeenStatements } from './seen.ts'
 import { namedBy } from './values.ts'
 import type { Bound } from './values.ts'
@@ -50,6 +50,9 @@ const CODE = `
   create trigger peek before delete on b for each row execute function peek();
   create trigger enqueue before insert on queued for each row execute function enqueue();
   alter table guarded enable row level security; create policy mine on guarded using (x in (select x from a));
+  create operator ### (function = step, leftarg = bigint, rightarg = int);
+  create function by_operator() returns bigint language sql as 'select 1###2';
+  create table compared (n bigint default 1 ### 2);
   create table counted (n bigint default f())`
 const TABLES = tablesFile.parse({
   keyspace: 'shop',
@@ -272,15 +275,26 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['select from v for update', 'locks tenant, one-owner'],
     ['select from a, g where a.t = 1 for update of a', 'locks tenant'],
     ['select from a, g where a.t = 1 for update', 'locks tenant, locks global, tenant-at-home'],
-    ['select from a, of_global o where a.t = 1 for update of o', 'locks global'],
+    ['select from a, of_global o where a.t = 1 for update of o', 'locks global, row-in-copy'],
     ['update of_global set x = 1', 'writes global'],
     ['update a set x = 1', 'writes tenant, rows-of-one-owner'],
     ['update a set t = 1 where id = 1', 'writes tenant, sets the tenant, row-in-copy'],
     ['select count(*) from a', 'complete-copy'],
     ['insert into queued (t) values (1)', 'writes tenant, writes local, uses the local table jobs, tenant-at-home'],
-    ['select pg_try_advisory_lock(1)', 'uses an advisory lock'],
-    [`notify news, 'x'`, 'uses NOTIFY'],
-    [`select nextval('a_id_seq')`, ''],
+    ['select pg_try_advisory_lock(1)', 'uses an advisory lock, at-home'],
+    ['select pg_advisory_unlock_all()', 'uses an advisory lock'],
+    [`notify news, 'x'`, 'uses NOTIFY, at-home'],
+    ['do $$ begin notify news; end $$', 'complete-copy, at-home'],
+    [`do $$ begin execute 'select 1'; perform pg_advisory_lock(1); end $$`, 'complete-copy, at-home'],
+    ['do $$ begin update g set notify = 1; end $$', 'complete-copy'],
+    ['prepare p as select pg_advisory_xact_lock(1)', 'at-home'],
+    [`select nextval('a_id_seq')`, 'one-owner'],
+    [`insert into a values (nextval('a_id_seq'), 1)`, 'writes tenant'],
+    ['select from a, jobs where t = 1', 'uses the local table jobs, row-in-copy'],
+    ['select 1 ### 2', 'complete-copy'],
+    ['select by_operator()', 'complete-copy'],
+    ['insert into compared default values', 'writes local, uses the local table compared, complete-copy'],
+    [`select x, '###' from a where t = 1`, ''],
   ])('knows what else this does: %s', (sql, expected) => {
     const { verdict } = analyzer.analyze(sql)
     const facts = [
@@ -288,7 +302,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       ...[...verdict.locks].map((kind) => `locks ${kind}`),
       verdict.regional,
       verdict.setsTenant && 'sets the tenant',
-      needOf(verdict),
+      ...needsOf(verdict).map(({ need }) => need),
     ]
     expect(facts.filter(Boolean).join(', ')).toBe(expected)
   })

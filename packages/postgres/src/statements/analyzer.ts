@@ -1,6 +1,6 @@
 import type { Catalog } from './catalog.ts'
 import { shapeOf } from './shape.ts'
-import { doubtOf, judge, unreadable } from './verdict.ts'
+import { doubtOf, judge, perDatabaseIn, unreadable } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 export interface Analysis {
@@ -15,6 +15,9 @@ const CACHE_BYTES = 8 * 2 ** 20
 /** What a verdict takes beside its text, and each of its values. */
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
+const HAS_CODE = /(?:^|;)\s*(?:(do)|prepare)\b/i
+/** A text without it uses no advisory lock, LISTEN or NOTIFY by itself. */
+export const WORD_OF_HOME = /advisory_(?:xact_)?lock|notify|listen/i
 
 const bytesOf = ({ shape, pins }: Verdict): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)
@@ -27,6 +30,8 @@ const NOT_UTF8 = unreadable('', 'is not in UTF-8')
 
 /** Judges statements by one version of a catalog. */
 export class Analyzer {
+  /** Some function, view or policy has a {@link WORD_OF_HOME}. */
+  readonly hasCodeOfHome: boolean
   readonly #catalog: Catalog
   readonly #standingDoubt: string | undefined
   readonly #cacheBytes: number
@@ -37,6 +42,10 @@ export class Analyzer {
     this.#catalog = catalog
     this.#standingDoubt = doubtOf(catalog)
     this.#cacheBytes = cacheBytes
+    const tables = [...catalog.tables.values()].flat()
+    const code = [...[...catalog.routines.values()].flat(), ...tables.flatMap(({ hooks }) => hooks)]
+    const sources = [...code.map(({ source }) => source), ...tables.map(({ stored }) => stored.view)]
+    this.hasCodeOfHome = sources.some((source) => WORD_OF_HOME.test(source ?? ''))
   }
 
   /**
@@ -58,8 +67,14 @@ export class Analyzer {
     const known = this.#verdicts.get(shape)
     if (known !== undefined) return { verdict: known, literals }
     const verdict = judge({ ...shaped, shape: copyOf(shape) }, this.#catalog, this.#standingDoubt)
-    this.#keep(verdict)
-    return { verdict, literals }
+    const code = HAS_CODE.exec(shape)
+    if (code === null) {
+      this.#keep(verdict)
+      return { verdict, literals }
+    }
+    // The code of DO is a literal, so this holds for no other statement of the shape.
+    const hidden = perDatabaseIn(code[1] === undefined ? [shape] : literals, this.#catalog)
+    return { verdict: { ...verdict, perDatabase: [...new Set([...verdict.perDatabase, ...hidden])] }, literals }
   }
 
   #keep(verdict: Verdict): void {

@@ -51,8 +51,8 @@ export interface StoredCatalog {
   readonly routines: readonly (QualifiedName & { readonly source: string | null })[]
   /** Relations and functions of PostgreSQL and Meridian. */
   readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
-  /** Operators, casts and checks of domains: any expression may run them. */
-  readonly everywhere: readonly Hook[]
+  /** Operators, casts and checks of domains: any expression may run them, unless they have a spelling that it lacks. */
+  readonly everywhere: readonly (Hook & { readonly spelling: string | null })[]
 }
 
 /** Lower OIDs are those of PostgreSQL itself. */
@@ -69,11 +69,13 @@ const columnsAt = (table: string, numbers: string): string =>
 const extensionOf = (catalog: string, id: string): string =>
   `(select extname from pg_depend join pg_extension e on e.oid = refobjid
     where classid = '${catalog}'::regclass and objid = ${id} and deptype = 'e' limit 1)`
-/** A source that calls the application's functions on which an object depends. */
+/** A source that calls the application's functions on which an object depends, also by an operator. */
 const callsOf = (catalog: string, id: string): string =>
   `(select coalesce(string_agg(format('%I.%I()', nspname, proname), ', '), '')
-    from pg_depend join pg_proc f on f.oid = refobjid join pg_namespace s on s.oid = pronamespace
-    where classid = '${catalog}'::regclass and objid = ${id} and refclassid = 'pg_proc'::regclass and nspname <> 'meridian')`
+    from pg_depend join pg_proc f on f.oid = case refclassid when 'pg_proc'::regclass then refobjid
+        when 'pg_operator'::regclass then (select oprcode::oid from pg_operator used where used.oid = refobjid) end
+      join pg_namespace s on s.oid = pronamespace
+    where classid = '${catalog}'::regclass and objid = ${id} and nspname <> 'meridian')`
 
 const COLUMNS = `
   select attname as name, attnotnull as "notNull",
@@ -128,12 +130,15 @@ const BUILT_IN = `
 const EVERYWHERE = `
   select 'the operator ' || oprname as name,
       -- It could take the place of PostgreSQL's own equality.
-      case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source
+      case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source,
+      -- PostgreSQL runs some without their name: for LIKE, BETWEEN, IN or an order, and in place of their opposite.
+      case when oprname not in ('=', '<>', '<', '>', '<=', '>=', '~~', '!~~', '~~*', '!~~*', '~', '!~') and oprnegate = 0
+        and oprcom in (0, o.oid) and not exists (select from pg_amop where amopopr = o.oid) then oprname end as spelling
     from pg_operator o where oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null
-  union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}
+  union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}, null
     from pg_cast k where oid >= ${FIRST_OID} and ${extensionOf('pg_cast', 'k.oid')} is null
-  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')} from pg_constraint k where contypid >= ${FIRST_OID}
-  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')} from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
+  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, null from pg_constraint k where contypid >= ${FIRST_OID}
+  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')}, null from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
 
 const catalogSql = (listed: string): string =>
   `select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},

@@ -35,7 +35,7 @@ export interface Catalog {
   readonly routines: ReadonlyMap<string, readonly Routine[]>
   /** Names by schema. */
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
-  readonly everywhere: readonly Hook[]
+  readonly everywhere: StoredCatalog['everywhere']
 }
 
 /** Those that a name may mean, whatever the search path is. */

@@ -3,12 +3,21 @@ import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table, TableKind } from './catalog.ts'
 import { shapeOf } from './shape.ts'
 
+/** What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, LISTEN and NOTIFY, and sequences. */
+export type PerDatabase = 'locks' | 'notify' | 'ids'
+
 /** Functions of PostgreSQL that read what an argument names. */
 const RUNS_SQL = /^(?:(?:query|table|cursor|schema|database)_to_xml|ts_stat$|ts_rewrite$)/
 const REGIONAL: readonly (readonly [RegExp, string])[] = [
   [/^pg_(?:try_)?advisory_/, 'uses an advisory lock'],
   [/^pg_notify$/, 'uses NOTIFY'],
   [/^(?:lo_[a-z]+(?:64|_bytea)?|loread|lowrite)$/, 'uses a large object'],
+]
+/** Giving up a lock is harmless, and pools do it whenever they reset a session. */
+const PER_DATABASE: readonly (readonly [RegExp, PerDatabase])[] = [
+  [/^pg_(?:try_)?advisory_(?:xact_)?lock/, 'locks'],
+  [/^pg_notify$/, 'notify'],
+  [/^nextval$/, 'ids'],
 ]
 const TOKEN = /"(?:[^"]|"")*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|\S/g
 const NAME_BYTES_MAX = 63
@@ -30,6 +39,7 @@ export class Effects {
   readonly locks = new Set<TableKind>()
   /** Those that its functions, views and triggers may take. */
   readonly locksOfCode = new Set<TableKind>()
+  readonly perDatabase = new Set<PerDatabase>()
   regional: string | undefined
   /** Why it may reach tenant rows that its text does not show. */
   doubt: string | undefined
@@ -86,14 +96,20 @@ export class Effects {
     this.#followed.add(code)
     const tokens = code.source === null ? undefined : (shapeOf(code.source)?.shape.match(TOKEN) ?? undefined)
     const text = ` ${tokens?.filter((token) => !token.startsWith('"')).join(' ')} `.toLowerCase()
-    if (tokens === undefined || / (?:execute|do '|do language) /.test(text)) {
-      this.doubt ??= `${cause}, which may use any table`
+    const isDynamic = tokens === undefined || / (?:execute|do '|do language) /.test(text)
+    if (isDynamic) this.doubt ??= `${cause}, which may use any table`
+    if (tokens === undefined) return
+    // As a command, and not as the name of a column.
+    if (/(?:^| ;| begin| then| else| loop) (?:notify|listen) (?![:=])/.test(text)) this.perDatabase.add('notify')
+    const names = tokens.map(nameOf)
+    if (isDynamic) {
+      for (const name of names) this.#notePerDatabase(name)
       return
     }
+    this.operators(tokens.join(''))
     const writes = isWritten || / (?:insert|delete|merge|truncate|copy|(?<! for | key )update) /.test(text)
     const locks = / for (?:no key |key )?(?:update|share) /.test(text)
     if (/ (?:notify|listen) /.test(text)) this.regional ??= 'uses NOTIFY'
-    const names = tokens.map(nameOf)
     for (const [at, name] of names.entries()) {
       const schema = tokens[at - 1] === '.' ? names[at - 2] : undefined
       this.#call(undefined, name, cause)
@@ -105,6 +121,16 @@ export class Effects {
           this.access(table, access, undefined, cause)
       }
     }
+  }
+
+  /** Follows the application's operators whose names are in a text without literals. */
+  operators(text: string): void {
+    for (const hook of this.#catalog.everywhere)
+      if (hook.spelling !== null && text.includes(hook.spelling)) this.follow(hook, `may run ${hook.name}`)
+  }
+
+  #notePerDatabase(name: string): void {
+    for (const [names, use] of PER_DATABASE) if (names.test(name)) this.perDatabase.add(use)
   }
 
   #touch(table: Table, isWritten: boolean, isLocked: boolean, cause: string): void {
@@ -126,6 +152,7 @@ export class Effects {
 
   #call(schema: string | undefined, name: string, cause: string): void {
     if (RUNS_SQL.test(name)) this.doubt ??= `${cause}, which may use any table`
+    this.#notePerDatabase(name)
     if (isBuiltIn(this.#catalog, 'pg_catalog', name))
       this.regional ??= REGIONAL.find(([names]) => names.test(name))?.[1]
     for (const routine of meanings(this.#catalog.routines.get(name), schema, (each) => each))

@@ -5,7 +5,7 @@ import { quoteName } from '../db/quoting.ts'
 import { Analyzer } from './analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
-import { needOf, reasonOf } from './need.ts'
+import { needsOf } from './need.ts'
 import type { Need } from './need.ts'
 import { shownText } from './seen.ts'
 import type { Verdict } from './verdict.ts'
@@ -31,6 +31,8 @@ export interface Forecast {
   readonly refusedAfterMove: readonly RankedStatement[]
   readonly refusedAfterRestriction: readonly RankedStatement[]
   readonly waitingInOutage: readonly RankedStatement[]
+  /** As for advisory locks, LISTEN and NOTIFY. They are also refused in a session whose tenant has left the home. */
+  readonly refusedAwayFromHome: readonly RankedStatement[]
   /** Updates that assign the tenant column. Only their values tell whether they change it. */
   readonly review: readonly RankedStatement[]
 }
@@ -104,37 +106,35 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
       const { verdict } = analyzer.analyze(query)
       if (CONTROL.test(verdict.shape) || KEY_CHECK.test(query)) continue
       const run = PREPARED.test(verdict.shape)
-        ? { ...analyzer.analyze('execute p').verdict, shape: verdict.shape }
+        ? { ...analyzer.analyze('execute p').verdict, shape: verdict.shape, perDatabase: verdict.perDatabase }
         : verdict
-      if (run.reach !== 'none') judged.push({ verdict: run, calls })
+      if (run.reach !== 'none' || run.perDatabase.length > 0) judged.push({ verdict: run, calls })
     }
   }
-  const ranked = (
-    describe: (verdict: Verdict) => Pick<RankedStatement, 'need' | 'why'> | undefined,
-  ): RankedStatement[] => {
+  const ranked = (describe: (verdict: Verdict) => Pick<RankedStatement, 'need' | 'why'>[]): RankedStatement[] => {
     const byText = new Map<string, RankedStatement>()
     for (const { verdict, calls } of judged) {
-      const [described, text] = [describe(verdict), shownText(verdict.shape)]
-      const key = `${described?.need} ${text}`
-      if (described) byText.set(key, { text, calls: calls + (byText.get(key)?.calls ?? 0), ...described })
+      const text = shownText(verdict.shape)
+      for (const described of describe(verdict)) {
+        const key = `${described.need} ${text}`
+        byText.set(key, { text, calls: calls + (byText.get(key)?.calls ?? 0), ...described })
+      }
     }
     return [...byText.values()].toSorted((a, b) => b.calls - a.calls || a.text.localeCompare(b.text))
   }
-  const needy = ranked((verdict) => {
-    const need = needOf(verdict)
-    return need && { need, why: reasonOf(verdict) }
-  })
+  const needy = ranked((verdict) => needsOf(verdict))
   const having = (...needs: (Need | null)[]): RankedStatement[] => needy.filter(({ need }) => needs.includes(need))
   const isIdle = since !== null && unknown.length === 0 && !judged.some(({ verdict }) => verdict.touches.has('tenant'))
   return {
     unknown: isIdle
       ? [`pg_stat_statements has no statement on a tenant table. Check pg_stat_statements.track, ${THEN_RUN}`]
       : unknown,
-    calls: judged.reduce((sum, { calls }) => sum + calls, 0),
+    calls: judged.reduce((sum, { verdict, calls }) => sum + (verdict.reach === 'none' ? 0 : calls), 0),
     since,
     refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
     refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy'),
     waitingInOutage: having('rows-of-one-owner', 'complete-copy'),
-    review: ranked(({ setsTenant }) => (setsTenant ? { need: null, why: 'assigns the tenant column' } : undefined)),
+    refusedAwayFromHome: having('at-home'),
+    review: ranked(({ setsTenant }) => (setsTenant ? [{ need: null, why: 'assigns the tenant column' }] : [])),
   }
 }

@@ -1,5 +1,5 @@
 /** @internal */
-export { Analyzer } from './analyzer.ts'
+export { Analyzer, WORD_OF_HOME } from './analyzer.ts'
 /** @internal */
 export type { Analysis } from './analyzer.ts'
 /** @internal */
@@ -9,9 +9,11 @@ export { parseCatalog } from './catalog.ts'
 /** @internal */
 export type { Catalog, TableKind } from './catalog.ts'
 /** @internal */
-export { needOf, reasonOf } from './need.ts'
+export { needsOf, USES } from './need.ts'
 /** @internal */
 export type { Need } from './need.ts'
+/** @internal */
+export type { PerDatabase } from './effects.ts'
 /** @internal */
 export { SeenStatements } from './seen.ts'
 /** @internal */

@@ -1,5 +1,6 @@
-import { needOf, reasonOf } from './need.ts'
-import type { Need } from './need.ts'
+import type { PerDatabase } from './effects.ts'
+import { needsOf } from './need.ts'
+import type { Need, Needed } from './need.ts'
 import type { Verdict } from './verdict.ts'
 
 /** A statement with a need. It has no literals and no comments, so it may leave its region. */
@@ -44,9 +45,12 @@ export class SeenStatements {
     this.#nowMs = nowMs
   }
 
-  note(verdict: Verdict): void {
-    const need = needOf(verdict)
-    if (need === undefined) return
+  /** See `needsOf`. */
+  note(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): void {
+    for (const needed of needsOf(verdict, hasTenant, regional)) this.#count(verdict, needed)
+  }
+
+  #count(verdict: Verdict, { need, why }: Needed): void {
     let text = this.#texts.get(verdict)
     if (text === undefined) this.#texts.set(verdict, (text = shownText(verdict.shape)))
     let entries = this.#byNeed.get(need)
@@ -55,7 +59,7 @@ export class SeenStatements {
     if (entry === undefined) {
       if (entries.size >= OF_ONE_NEED_MAX)
         entries.delete(entries.values().reduce((a, b) => (b.calls < a.calls ? b : a)).text)
-      entries.set(text, (entry = { text, need, why: reasonOf(verdict), calls: 0, lastMs: 0 }))
+      entries.set(text, (entry = { text, need, why, calls: 0, lastMs: 0 }))
     }
     entry.calls += 1
     entry.lastMs = this.#nowMs()

@@ -2,6 +2,7 @@ import { loadModule, parseSync } from 'libpg-query'
 import type { Catalog, TableKind } from './catalog.ts'
 import { Constants } from './constants.ts'
 import { Effects } from './effects.ts'
+import type { PerDatabase } from './effects.ts'
 import { pinsOf } from './pins.ts'
 import type { Pin } from './pins.ts'
 import type { Use } from './scope.ts'
@@ -33,6 +34,8 @@ export interface Verdict {
   readonly locks: ReadonlySet<TableKind>
   /** What binds it to one database. It continues "This statement", as in `uses NOTIFY`. */
   readonly regional: string | undefined
+  /** Ids count only if it writes nothing, so that they are drawn for a later statement. */
+  readonly perDatabase: readonly PerDatabase[]
   /** An update assigns the tenant column, perhaps the value that it has. */
   readonly setsTenant: boolean
   /** It is open because it may do more than its text shows. So it may also write and lock more than is said here. */
@@ -53,6 +56,7 @@ export const unreadable = (shape: string, why: string): Verdict => ({
   writes: NO_KINDS,
   locks: NO_KINDS,
   regional: undefined,
+  perDatabase: [],
   setsTenant: false,
   isOpaque: true,
   hasUnknownName: false,
@@ -62,8 +66,18 @@ export const unreadable = (shape: string, why: string): Verdict => ({
 /** Why every expression in this database is in doubt, if it is. */
 export function doubtOf(catalog: Catalog): string | undefined {
   const effects = new Effects(catalog)
-  for (const hook of catalog.everywhere) effects.follow(hook, `may run ${hook.name}`)
+  for (const hook of catalog.everywhere) if (hook.spelling === null) effects.follow(hook, `may run ${hook.name}`)
   return effects.doubt
+}
+
+const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
+  [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
+
+/** Of code whose statements no verdict shows, as that of DO and PREPARE. */
+export function perDatabaseIn(sources: readonly (string | undefined)[], catalog: Catalog): PerDatabase[] {
+  const effects = new Effects(catalog)
+  for (const source of sources) effects.follow({ source: source ?? null }, 'runs code')
+  return perDatabaseOf(effects)
 }
 
 function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
@@ -85,7 +99,9 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   } catch {
     return unreadable(shape, 'has a syntax error, or is nested too deeply')
   }
+  if (walk.hasExpressions) effects.operators(shape)
   const { touches, writes, regional, hasUnknownName } = effects
+  const perDatabase = perDatabaseOf(effects)
   // A write ends at the owner of its rows, and so do the locks of its triggers.
   const locks = writes.has('tenant') ? effects.locks : effects.locks.union(effects.locksOfCode)
   const { uses, setsTenant } = walk
@@ -99,5 +115,18 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   const confined = onlyAdds ? 'insert' : pins.some(({ key }) => key) ? 'keyed' : 'pinned'
   const reach = why === undefined ? (uses.length === 0 ? 'none' : confined) : 'open'
   const isOpaque = doubt !== undefined
-  return { shape, reach, pins, touches, writes, locks, regional, setsTenant, isOpaque, hasUnknownName, why }
+  return {
+    shape,
+    reach,
+    pins,
+    touches,
+    writes,
+    locks,
+    regional,
+    perDatabase,
+    setsTenant,
+    isOpaque,
+    hasUnknownName,
+    why,
+  }
 }

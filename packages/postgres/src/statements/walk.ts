@@ -66,9 +66,10 @@ export class Walk {
     this.hasExpressions ||= !WITHOUT_ROWS.has(kind)
     if (WALKED.has(kind)) this.#any(node, TOP)
     else if ('CallStmt' in node) this.#any({ FuncCall: node.CallStmt.funccall }, TOP)
-    else if ('NotifyStmt' in node) this.#effects.regional ??= 'uses NOTIFY'
-    else if ('ListenStmt' in node) this.#effects.regional ??= 'uses LISTEN'
-    else if ('DoStmt' in node || 'RefreshMatViewStmt' in node)
+    else if ('NotifyStmt' in node || 'ListenStmt' in node) {
+      this.#effects.regional ??= 'NotifyStmt' in node ? 'uses NOTIFY' : 'uses LISTEN'
+      this.#effects.perDatabase.add('notify')
+    } else if ('DoStmt' in node || 'RefreshMatViewStmt' in node)
       this.#effects.doubt ??= 'runs code that may use any table'
     else if (!WITHOUT_ROWS.has(kind)) this.#effects.regional ??= 'changes the schema'
   }

@@ -5,7 +5,7 @@ import type { Outcome } from '../home/home-copies.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { statementsOf } from './gather-statements.ts'
 import type { GatherParts } from './gather-statements.ts'
-import { lostNeeds } from './lost-needs.ts'
+import { lostNeeds, migrationWarnings } from './lost-needs.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 10
@@ -55,6 +55,7 @@ export async function brokenBy(
     warnings: [
       ...broken.slice(0, NAMED_MAX).map(lineOf),
       ...(more > 0 ? [`and ${counted(more, 'rarer statement')}, which --json lists`] : []),
+      ...migrationWarnings(ranges.list(keyspace), outcome),
       ...unknown.toSorted(),
       ...(young.size > 0 ? [age] : []),
     ],

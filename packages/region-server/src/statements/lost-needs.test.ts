@@ -1,7 +1,7 @@
 import { regionId } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import type { Placement } from '../tenants/placement.ts'
-import { lostNeeds } from './lost-needs.ts'
+import { lostNeeds, migrationWarnings } from './lost-needs.ts'
 
 /** The owner, and then the standbys. */
 function placed(regions: string): Placement {
@@ -10,8 +10,16 @@ function placed(regions: string): Placement {
 }
 
 it.each([
-  ['the first move', 'us', ['us eu'], 'us eu', 'eu us', 'one-owner rows-of-one-owner tenant-at-home'],
-  ['a later move', 'us', ['us eu', 'eu us'], 'us eu', 'eu us', 'tenant-at-home'],
+  ['the first move', 'us', ['us eu'], 'us eu', 'eu us', 'one-owner owner-at-home rows-of-one-owner tenant-at-home'],
+  [
+    'the first move, where it leads',
+    'eu',
+    ['us eu'],
+    'us eu',
+    'eu us',
+    'at-home one-owner owner-at-home rows-of-one-owner tenant-at-home',
+  ],
+  ['a later move', 'us', ['us eu', 'eu us'], 'us eu', 'eu us', 'owner-at-home tenant-at-home'],
   ['a move back', 'us', ['us eu'], 'eu us', 'us eu', ''],
   ['one more standby', 'us', ['us eu'], 'us eu', 'us eu ap', ''],
   ['a restriction', 'us', ['us eu'], 'eu us', 'eu', 'complete-copy row-in-copy rows-of-one-owner'],
@@ -32,10 +40,20 @@ it.each([
     ['us eu', 'eu us'],
     'us eu',
     'ap us',
-    'complete-copy row-in-copy rows-of-one-owner tenant-at-home',
+    'at-home complete-copy owner-at-home row-in-copy rows-of-one-owner tenant-at-home',
   ],
 ])('%s, seen from %s', (_, region, others, from, to, expected) => {
   const [staying, change] = [others.map(placed), { from: placed(from), to: placed(to) }]
   const lost = lostNeeds([...staying, change.from], { home: undefined, changes: [change], staying: () => staying })
   expect([...lost(regionId(region)).keys()].toSorted().join(' ')).toBe(expected)
+})
+
+it.each([
+  ['the first restriction', ['us eu'], 'eu', [expect.stringMatching(/refused without schema run --rows$/)]],
+  ['a second one', ['us eu', 'eu'], 'eu', []],
+  ['one to another region', ['us eu', 'eu'], 'us', [expect.stringMatching(/no database would hold every tenant$/)]],
+])('tells what %s does to migrations', (_, others, region, expected) => {
+  const [staying, from] = [others.map(placed), placed('us eu')]
+  const changes = [{ from, to: { ...placed(region), residency: [regionId(region)] } }]
+  expect(migrationWarnings([...staying, from], { home: undefined, changes, staying: () => staying })).toEqual(expected)
 })

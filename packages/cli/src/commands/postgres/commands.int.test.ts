@@ -218,6 +218,7 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     'REVIEW: refused if the new tenant has another owner: 1 statement',
     '       1  update checks set team_id = ?, name = ? where id = ?',
     'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
+    'After a restriction, a migration that reads rows of tenants needs schema run --rows.',
   ])
   expect((await inspect(...out, '--all')).stdout.match(/delete from flips/g)).toHaveLength(2)
   const json = (await inspect('--json')).stdout

@@ -17,17 +17,20 @@ function fitted(text: string, width: number): string {
 export function forecastLines(forecast: Forecast, width: number | undefined): string[] {
   const { unknown, calls, since, refusedAfterMove, refusedAfterRestriction, waitingInOutage, review } = forecast
   const gaps = unknown.map((text) => `It is unknown which statements would break: ${text}.`)
-  if (calls === 0) return gaps.map(printable)
+  const { refusedAwayFromHome } = forecast
+  if (calls + refusedAfterMove.length + refusedAwayFromHome.length === 0) return gaps.map(printable)
   const isKeyed = ({ need }: RankedStatement): boolean => need === 'row-in-copy'
   const sections = [
     ['Refused after the first move', refusedAfterMove],
     ['Refused after a restriction, and waiting while a region is down', waitingInOutage],
     ['Refused for a restricted tenant, outside its regions', refusedAfterRestriction.filter(isKeyed)],
+    ['Refused outside the home, also in sessions with a tenant', refusedAwayFromHome],
     ['REVIEW: refused if the new tenant has another owner', review],
   ] as const
   const fit = (text: string): string => (width === undefined ? text : fitted(text, Math.max(width - INDENT, 40)))
   const lines = sections.flatMap(([title, statements]) => {
-    if (statements.length === 0) return title.startsWith('REVIEW') ? [] : [`${title}: none seen`]
+    if (statements.length === 0)
+      return statements === review || statements === refusedAwayFromHome ? [] : [`${title}: none seen`]
     const shown = width === undefined ? statements : statements.slice(0, SHOWN_MAX)
     const more = statements.length - shown.length
     return [
@@ -44,6 +47,7 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
     `Of ${counted(calls, 'call')} on tenant tables since ${since?.slice(0, 10)}, if their sessions name no tenant:`,
     ...lines,
     'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
+    'After a restriction, a migration that reads rows of tenants needs schema run --rows.',
     ...gaps,
   ].map(printable)
 }
