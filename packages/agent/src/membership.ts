@@ -134,6 +134,7 @@ export class Membership {
   #digest = 0n
   /** When a renewal last brought a confirmation of the region lease, and from where. */
   #confirmedWithRenewal = { atMs: -Infinity, server: '' }
+  #confirmAt: string | undefined
   /** The controller extends the lease once this revision is applied. */
   #awaitedRevision: bigint | undefined
   /** The pairs of the last confirmation that have an active schema version. */
@@ -157,8 +158,9 @@ export class Membership {
     return this.#readLease.use(this.#options.clock.nowMs())
   }
 
-  /** The node leads a new shard: have the region lease confirmed at once. */
-  confirmRegionLease(): void {
+  /** The node leads a new shard: have the region lease confirmed at once. @param server is asked first, since it has just answered */
+  confirmRegionLease(server?: string): void {
+    this.#confirmAt = server ?? this.#confirmAt
     this.#confirmSleep.interrupt()
   }
 
@@ -412,6 +414,8 @@ export class Membership {
         await this.#confirmSleep.wait(Math.ceil(restMs), signal)
         continue
       }
+      if (this.#confirmAt !== undefined) api.use(this.#confirmAt)
+      this.#confirmAt = undefined
       let isPartial = false
       if (ends.length > 0) {
         try {

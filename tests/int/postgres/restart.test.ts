@@ -78,11 +78,14 @@ it('lets a waiting agent take over from one that goes silent, and from one that 
     await serves(second)
     expect(await regions.command('node list --json', [0, 6])).toContain(second.address)
 
-    await us.startAgent()
-    await waits(us.agent)
+    // The silent host has a server too.
+    await using lost = await startTcpCutter(regions.serverOf('us'))
+    lost.dropResponses(true)
+    const regionServers = [lost.address, regions.serverOf('us')]
+    await using third = await PostgresAgent.start({ ...us.config, regionServers })
+    await waits(third)
     way.dropResponses(true)
-    await serves(us.agent)
-    await renewed()
+    await serves(third)
   }))
 
 it('takes the lease from a database once another has registered in its place', async () => {

@@ -224,12 +224,13 @@ export class AgentRun {
   }
 
   async #inherit(signal: AbortSignal): Promise<void> {
-    const { nodeId: self, clock, log } = this.#parts.config
+    const { config, pool } = this.#parts
+    const { nodeId: self, regionServers: servers, clock, log } = config
     const { keyspace, fenceRows } = this.session.state
     const isWanted = (): boolean => fenceRows.length > 0 && this.#leased === undefined
-    const found = await askInheritance({ self, keyspace, api: this.#api(), clock, log }, isWanted, signal)
-    this.#inherited ??= found
-    this.#membership.confirmRegionLease()
+    const found = await askInheritance({ self, keyspace, pool, servers, clock, log }, isWanted, signal)
+    this.#inherited ??= found?.assignments
+    this.#membership.confirmRegionLease(found?.server)
   }
 
   #join(): Membership {

@@ -1,22 +1,32 @@
 import { MEMBERSHIP_LIMITS } from '@meridian/agent'
-import type { RegionApi } from '@meridian/agent'
-import { withTimeLimit } from '@meridian/loop'
+import { LinkedAbort, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
+import { NodeServiceDefinition } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
+import type { ChannelPool } from '@meridian/rpc'
 import { MeridianError, nodeEpoch } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { AssignmentSet } from '../streams/assignments.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 
-/** A large set of shards needs longer than one call. So each round of the servers waits longer, up to so many times. */
-const PATIENCE_MAX = 4
+/** A server may have gone silent with the host of the last agent, and the lease leaves no time to wait for it, ms. */
+const ASK_NEXT_MS = 100
+const ANSWER_MS_MAX = 10_000
 
 interface InheritanceParts {
   readonly self: NodeId
   readonly keyspace: string
-  readonly api: RegionApi
+  readonly pool: ChannelPool
+  readonly servers: readonly string[]
   readonly clock: Clock
   readonly log: Logger
+}
+
+interface Inheritance {
+  readonly assignments: readonly Assignment[] | undefined
+  /** It has just answered. */
+  readonly server: string
 }
 
 /**
@@ -26,31 +36,38 @@ interface InheritanceParts {
  * @returns undefined if they were no longer wanted before a server answered
  */
 export async function askInheritance(
-  { self, keyspace, api, clock, log }: InheritanceParts,
+  { self, keyspace, pool, servers, clock, log }: InheritanceParts,
   isWanted: () => boolean,
   signal: AbortSignal,
-): Promise<readonly Assignment[] | undefined> {
-  const ask = async (limited: AbortSignal): Promise<ShardRecord[]> => {
+): Promise<Inheritance | undefined> {
+  using over = new LinkedAbort(signal)
+  const ask = async (server: string, limited: AbortSignal): Promise<Inheritance> => {
+    const client = clientOf(NodeServiceDefinition, pool.channel(server))
     const shards: ShardRecord[] = []
-    for await (const message of api.client.watchAssignments({ nodeId: self, digest: 0n }, { signal: limited })) {
+    for await (const message of client.watchAssignments({ nodeId: self, digest: 0n }, { signal: limited })) {
       shards.push(...message.shards)
-      if (message.revision !== 0n) return shards
+      if (message.revision === 0n) continue
+      const set = new AssignmentSet({ self, life: nodeEpoch(0), keyspace, isLeased: () => false })
+      set.apply({ complete: true, shards, removed: [] })
+      return { assignments: set.all, server }
     }
     throw new MeridianError('UNAVAILABLE', 'the stream of assignments ended')
   }
-  for (let failures = 0; isWanted(); failures++) {
-    const patience = Math.min(PATIENCE_MAX, 1 + Math.floor(failures / api.servers))
-    try {
-      const shards = await withTimeLimit(clock, patience * MEMBERSHIP_LIMITS.regionCallMs, ask, signal)
-      const set = new AssignmentSet({ self, life: nodeEpoch(0), keyspace, isLeased: () => false })
-      set.apply({ complete: true, shards, removed: [] })
-      return set.all
-    } catch (error) {
-      signal.throwIfAborted()
-      log.debug({ err: error, server: api.address }, 'the ranges of the fence are not known yet')
-      api.next()
-      if ((failures + 1) % api.servers === 0) await clock.sleep(MEMBERSHIP_LIMITS.confirmRetryMs, signal)
+  const keepAsking = async (server: string, at: number): Promise<Inheritance | undefined> => {
+    for (let pauseMs = at * ASK_NEXT_MS; ; pauseMs = MEMBERSHIP_LIMITS.confirmRetryMs) {
+      await clock.sleep(pauseMs, over.signal)
+      if (!isWanted()) return undefined
+      try {
+        return await withTimeLimit(clock, ANSWER_MS_MAX, (limited) => ask(server, limited), over.signal)
+      } catch (error) {
+        over.signal.throwIfAborted()
+        log.debug({ err: error, server }, 'the ranges of the fence are not known yet')
+      }
     }
   }
-  return undefined
+  try {
+    return await Promise.race(servers.map(keepAsking))
+  } finally {
+    over.abort(new Error('the answer is no longer needed'))
+  }
 }
