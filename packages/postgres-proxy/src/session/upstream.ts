@@ -286,7 +286,10 @@ export class Upstream {
     if (this.isSettled) return server
     if (fence.failure instanceof SqlError) throw fence.failure
     if (fence.leaseOf(key)?.state === 'expired')
-      return { why: 'the database of its owner has no lease (see meridian status)', pauseMs: EXPIRED_EVERY_MS }
+      return {
+        why: 'the database of its owner has no lease (see meridian status, and meridian postgres force-open)',
+        pauseMs: EXPIRED_EVERY_MS,
+      }
     journey.failure = fence.failure ?? (fence.leaseOf(key) ? undefined : journey.failure)
     return { why: journey.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
   }

@@ -17,6 +17,7 @@ export const IMPAIRMENTS = {
   'shards-stopped': ['critical', runbook('replicasmissing')],
   'shards-leaderless': ['critical', runbook('shardsleaderless')],
   'owner-blocked': ['critical', runbook('postgresblocked')],
+  'forced-open': ['critical', runbook('forcedopen')],
   restoring: ['critical', 'operating/backup.md#everything'],
   'lease-late': ['warning', runbook('regionleaseshort')],
   'no-lease': ['warning', runbook('regionnotwriting')],
