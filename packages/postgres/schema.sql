@@ -873,6 +873,7 @@ begin
       'rows', array(select jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening, case when ends[lease] is null then 'closed' else state end, lease, shut)
                     from meridian.shard where since < f.version and version > since and version <= f.version),
       'leases', (select jsonb_object_agg(n, least(a, b)) from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)),
+      'forced', (select jsonb_build_object('untilMs', until_ms, 'reason', reason, 'openings', openings) from meridian.forced where ended_ms is null and until_ms > meridian.now_ms() limit 1),
       'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
     from meridian.fence f, meridian.installation i,
       lateral (select case when f.version - seen between 0 and 1000 then seen else 0 end as since) known);
@@ -1700,7 +1701,9 @@ CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
     AS $$
 begin
   raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
-    hint = 'Run the transaction again, in the region that owns the tenant.';
+    hint = case code when 'NO_REGION_LEASE'
+  then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
+  else 'Run the transaction again, in the region that owns the tenant.' end;
 end $$;
 
 CREATE FUNCTION meridian.refuse_tenant(code text, tenant text, has_written boolean) RETURNS void
@@ -1731,7 +1734,9 @@ begin
       hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
   end if;
   raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
-    hint = 'Run the transaction again, in the region that owns the tenant.';
+    hint = case code when 'NO_REGION_LEASE'
+  then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
+  else 'Run the transaction again, in the region that owns the tenant.' end;
 end $$;
 
 CREATE FUNCTION meridian.replay(target regclass, operation text, tenants text[]) RETURNS void
@@ -2209,6 +2214,15 @@ CREATE TABLE meridian.filter (
     settled json NOT NULL,
     version bigint NOT NULL,
     narrowed bigint DEFAULT 0 NOT NULL
+);
+
+CREATE TABLE meridian.forced (
+    since_ms bigint NOT NULL,
+    until_ms bigint NOT NULL,
+    ended_ms bigint,
+    reason text NOT NULL,
+    who text NOT NULL,
+    openings bigint[] NOT NULL
 );
 
 CREATE TABLE meridian.hidden (
@@ -2776,6 +2790,9 @@ ALTER TABLE ONLY meridian.filled_table
 
 ALTER TABLE ONLY meridian.filter
     ADD CONSTRAINT filter_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY meridian.forced
+    ADD CONSTRAINT forced_pkey PRIMARY KEY (since_ms);
 
 ALTER TABLE ONLY meridian.hidden
     ADD CONSTRAINT hidden_pkey PRIMARY KEY (relation, number);

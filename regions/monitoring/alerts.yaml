@@ -4,6 +4,12 @@
 groups:
   - name: meridian-region
     rules:
+      - alert: MeridianForcedOpen
+        expr: max(meridian_postgres_forced_open_seconds) > 0 or max(meridian_databases_forced_open) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A database is forced open. It writes without a lease, so no other region may take over.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianforcedopen'
       - alert: MeridianRegionNotWriting
         expr: max by (region) (meridian_region_ready) == 0
         for: 1m

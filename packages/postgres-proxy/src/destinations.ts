@@ -109,7 +109,10 @@ export class Destinations implements Disposable {
     if (this.#isUnmapped) return this.#inOwnFence(this.routedKey(key)) ?? NO_MAP
     const found = this.#routes.route(this.keyspace.name, this.routedKey(key))
     if (!found.ok) return WHY[found.reason]
-    return hasDatabase(found.route) ? found.route : 'its leader is no agent of a PostgreSQL database'
+    const { route } = found
+    if (!hasDatabase(route)) return 'its leader is no agent of a PostgreSQL database'
+    const isForced = route.frozen === true && this.#watches.get(route.clientAddress)?.isForced(this.routedKey(key))
+    return isForced ? { ...route, frozen: false } : route
   }
 
   routedKey(key: Key | undefined): Key {
@@ -157,6 +160,7 @@ export class Destinations implements Disposable {
     const lease = this.#watches.get(clientAddress)?.leaseOf(key)
     if (lease?.isOpen !== true || !isValid(lease)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
+    if (lease.token.generation === token.generation && this.#watches.get(clientAddress)?.isForced(key)) return lease
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }

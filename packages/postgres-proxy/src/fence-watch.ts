@@ -168,6 +168,22 @@ export class FenceWatch {
     return this.#fence?.shards.map(({ start }) => start) ?? []
   }
 
+  /** Its first look has neither an answer nor an error yet. */
+  get isUnread(): boolean {
+    return this.#fence === undefined && this.failure === undefined
+  }
+
+  /** The order of `force-open` that runs in the database. */
+  get forced(): FenceMirror['forced'] {
+    return this.#fence?.forced
+  }
+
+  /** Whether a person keeps the key open there. The map may then be ahead of a fence that no agent changes. */
+  isForced(key: Key): boolean {
+    const shard = this.forced ? this.#shardOf(key) : undefined
+    return shard?.state === 'open' && this.forced?.openings.includes(shard.opening) === true
+  }
+
   leaseOf(key: Key): ReadLease | undefined {
     const [fence, shard] = [this.#fence, this.#shardOf(key)]
     if (fence === undefined || shard === undefined) return undefined
@@ -313,7 +329,7 @@ export class FenceWatch {
   #note(fence: FenceMirror, sentAtMs: number): void {
     const nowMs = systemClock.nowMs()
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
-    let hasChanged = fence.shards !== this.#fence?.shards
+    let hasChanged = fence.shards !== this.#fence?.shards || fence.forced?.untilMs !== this.forced?.untilMs
     if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
     if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetStamp()
     this.#fence = fence

@@ -12,6 +12,7 @@ import { Destinations } from './destinations.ts'
 import type { Way } from './dial.ts'
 import { checkLogin } from './login/client-login.ts'
 import type { KeysFor } from './login/client-login.ts'
+import { forcedWarning } from './login/forced-warning.ts'
 import { readOpening } from './login/opening.ts'
 import type { Startup } from './login/opening.ts'
 import type { Users } from './login/users.ts'
@@ -212,13 +213,18 @@ export class PostgresProxy implements AsyncDisposable {
     client.socket.once('close', leave)
     this.#opening++
     const startMs = systemClock.nowMs()
-    const upstream = await Upstream.open({ destinations, login, key, holdMs }, wanted.signal).finally(() => {
+    const open = async () => {
+      const opened = await Upstream.open({ destinations, login, key, holdMs }, wanted.signal)
+      const ms = systemClock.nowMs() - startMs
+      return [opened, ms, await forcedWarning(destinations, opened.server.address, login, wanted.signal)] as const
+    }
+    const [upstream, ms, warning] = await open().finally(() => {
       this.#opening--
       client.socket.off('close', leave)
     })
     const { address, peer } = upstream.server
     const roundTrips = LOGIN_ROUND_TRIPS[peer.socket instanceof TLSSocket ? 'tls' : 'plain']
-    const counted = key === undefined ? undefined : { tenant: key, roundTrips, ms: systemClock.nowMs() - startMs }
+    const counted = key === undefined ? undefined : { tenant: key, roundTrips, ms }
     const session: Session = new Session(client, destinations, upstream, {
       meter: meter && new SessionMeter(meter, destinations.link(address), counted),
       onHeld: (ms) => observer?.onHeld(ms),
@@ -234,6 +240,7 @@ export class PostgresProxy implements AsyncDisposable {
     })
     const cancelKey = this.#cancels.add(session, upstream.server.processId)
     this.#sessions.add(session)
+    if (warning !== undefined) client.socket.write(warning)
     session.start(cancelKey)
     if (this.#stopping.signal.aborted) session.end(this.#stopping.signal.reason)
   }

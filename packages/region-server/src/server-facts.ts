@@ -44,6 +44,8 @@ export interface ServerFacts {
   readonly unreadable: number
   readonly failingDuties?: readonly FailingDuty[]
   readonly takeoversPaused?: boolean
+  /** Databases, of all regions. */
+  readonly forcedOpen?: number
   readonly webhooks?: readonly Pick<Webhook, 'name' | 'pending' | 'lateMs' | 'state'>[]
   /** Of the places with a schedule. */
   readonly backups?: readonly BackupAge[]

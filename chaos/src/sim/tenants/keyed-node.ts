@@ -23,7 +23,7 @@ const NO_ROWS = implement(TenantRowsServiceDefinition, {
   measureTenants: () => Promise.resolve({ tenants: [] }),
   expediteDeletion: () => Promise.resolve({}),
   measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
-  describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [] }),
+  describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
 })
 const ASYNCHRONOUS = implement(CommitModeServiceDefinition, {

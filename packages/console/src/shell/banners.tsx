@@ -9,7 +9,7 @@ import { useSession } from './session.tsx'
 
 /** What qualifies every screen: what this server cannot know, and how old the rest is. */
 export function Banners(): JSX.Element {
-  const { global, pause, server } = overview.value ?? {}
+  const { global, pause, server, problems = [] } = overview.value ?? {}
   const problem = overviewProblem.value
   const left = leftServer.value
   // It is asked while the server still answers.
@@ -31,6 +31,13 @@ export function Banners(): JSX.Element {
           {others}
         </Notice>
       )}
+      {problems
+        .filter(({ kind }) => kind === 'forced-open')
+        .map(({ text }) => (
+          <Notice key={text} tone="bad" title="A database is forced open.">
+            {sentence(text)}
+          </Notice>
+        ))}
       {global?.reachable === false && (
         <Notice tone="warn" title={`The global tier does not answer ${server}.`}>
           It is cut off, or the tier is down, so it cannot know how other regions are. Owners and operations are as of{' '}

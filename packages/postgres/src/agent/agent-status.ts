@@ -23,6 +23,8 @@ export interface AgentStatus {
   readonly slotBytesMax: number
   /** Shards that are led here and whose commits do not wait for the synchronous standby, though there is one. */
   readonly asynchronousShards: number
+  /** What is left of an order of `force-open`, ms. */
+  readonly forcedMs?: number
   /** By the agent of the source: the share of the recent time in which the apply worker was busy, if that is known. */
   readonly applyBusy?: ReadonlyMap<string, number>
 }
@@ -54,6 +56,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
         : 'the agent has not received its node epoch from the region yet'),
     run.life !== undefined && nodeLeaseMs === 0 && 'the node lease has ended: the region did not renew it',
     lacking > 0 && `${lacking} of ${counted(led.length, 'shard')} led here: no valid region lease`,
+    ...(local.forced ? [`the database is forced open until ${new Date(local.forced.untilMs).toISOString()}`] : []),
     ...run.foreignKeyspaces.map(
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
     ),
@@ -83,6 +86,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     slotBytes,
     slotBytesMax: limits.slotBytesMax,
     asynchronousShards: asynchronous.length,
+    forcedMs: Math.max(0, (local.forced?.untilMs ?? 0) - local.nowMs),
     applyBusy: run.applyLoad.shares,
   }
 }

@@ -9,3 +9,7 @@ export { recopy, standbyCopies } from '../streams/proof/recopy.ts'
 export type { StandbyCopy } from '../streams/proof/recopy.ts'
 /** @internal */
 export { shardsOfTenant } from './tenant-shards.ts'
+/** @internal */
+export { forceClose, forceOpen } from '../emergency/force-open.ts'
+/** @internal */
+export type { ForcedOpen } from '../emergency/force-open.ts'

@@ -21,6 +21,7 @@ import type { Reported } from '../streams/positions.ts'
 import { SILENT } from '../streams/stall/stalls.ts'
 import type { AgentRun } from './agent-run.ts'
 import { withTotalBytes } from './copy-progress.ts'
+import { withOwnerForced } from './forced-report.ts'
 import { holdingsOf } from './holdings.ts'
 
 const SHARDS_PER_QUESTION_MAX = 4_096
@@ -84,7 +85,12 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         }
         const facts = compareFor || awaited ? await forHome(run) : undefined
         const positions = told.map((plain) => {
-          const position = withTotalBytes(run, state, plain, clock.nowMs())
+          const position = withTotalBytes(
+            run,
+            state,
+            withOwnerForced(state, run.reconciler.peers, plain),
+            clock.nowMs(),
+          )
           const assignment = facts && assignmentsByShard(facts.assignments).get(parseShardId(position.shardId))
           const waiting = facts && assignment && heldForHome(facts, assignment, position)
           return waiting ?? (compareFor ? forTransfer(position, compareFor) : position)

@@ -19,6 +19,7 @@ import { measureDisk } from '../tenants/measure-disk.ts'
 import { measureTenants } from '../tenants/measure-tenants.ts'
 import { foldMixedWrites, KEPT_MS, readMixedWrites } from '../tenants/mixed-writes.ts'
 import type { AgentRun } from './agent-run.ts'
+import { ordersKnownTo } from './forced-report.ts'
 
 export function failed(error: unknown): never {
   throw isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `the database failed: ${messageOf(error)}`)
@@ -49,7 +50,8 @@ export function tenantService(current: () => AgentRun): Service {
       const cascades = await session.forSteps.use(stuckLines).catch(failed)
       const { keyspace } = session.state
       const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)
-      return { keyspace, ...tables, breaches: [...breaches, ...cascades, ...unchecked] }
+      const forced = await ordersKnownTo(current()).catch(failed)
+      return { keyspace, ...tables, forced, breaches: [...breaches, ...cascades, ...unchecked] }
     },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {

@@ -1,11 +1,13 @@
 import { keyOfHex, MeridianError } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
+import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { byStart, minus } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
 import { readFenceRows } from './fence/fence.ts'
 import type { FenceRow } from './fence/fence.ts'
+import { IS_RUNNING } from './fence/forced-sql.ts'
 import { SPARE_SQL } from './names.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
@@ -19,8 +21,14 @@ import { assertConverted } from './upgrade/old-state.ts'
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
+const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_ms, 'reason', reason, 'who', who, 'shards', ${all(`
+    select id as shard, encode(start_key, 'hex') as start, encode(end_key, 'hex') as end, state = 'frozen' as "isFrozen",
+      substring(token from '[0-9]+')::bigint as generation
+    from meridian.shard join unnest(openings) opening using (opening) order by start_key`)})
+  from meridian.forced where ${IS_RUNNING} limit 1)`
+
 /** One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known; an upper bound makes PostgreSQL use its index. */
-const STATE = `
+const stateSql = (forced: string): string => `
 with recursive listed as (
   select c.oid, format('%I.%I', n.nspname, c.relname) collate "C" as name, t.tenant_column
   from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
@@ -96,8 +104,14 @@ select json_build_object(
       array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
     from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
     where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
+  'forced', ${forced},
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
+
+const STATE = { name: 'meridian state', text: stateSql(FORCED) }
+/** Another database may still have the schema of 0.5.0. */
+const EARLIER_STATE = { name: 'meridian earlier state', text: stateSql('null') }
+const upgraded = new WeakSet<Database>()
 
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
@@ -114,10 +128,18 @@ type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 
 const known = new WeakMap<Database, Known>()
 
 async function read(db: Database, version: number): Promise<Reading> {
-  const { rows } = await db.query<{ state: Reading }>({ name: 'meridian state', text: STATE, values: [version] })
+  if (!upgraded.has(db) && (await value(db, `select to_regclass('meridian.forced')`))) upgraded.add(db)
+  const { rows } = await db.query<{ state: Reading }>({
+    ...(upgraded.has(db) ? STATE : EARLIER_STATE),
+    values: [version],
+  })
   const state = rows[0]?.state
   if (state === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
-  return { ...state, unclaimed: state.unclaimed.map(rangeOfHex) }
+  const forced = state.forced && {
+    ...state.forced,
+    shards: state.forced.shards.map((each) => ({ ...each, ...rangeOfHex(each) })),
+  }
+  return { ...state, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
 }
 
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)

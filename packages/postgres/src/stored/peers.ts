@@ -5,7 +5,7 @@ import type { NodeId } from '@meridian/topology'
 import type { DatabaseAddress } from '../db/address.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
 import { observe } from './observe.ts'
-import type { DatabaseState } from './state.ts'
+import type { DatabaseState, Forced } from './state.ts'
 
 const READ_EVERY_MS = 1_000
 const HURRIED_MS = 200
@@ -27,10 +27,13 @@ export class Peer {
   state: DatabaseState | string | undefined
   /** The system identifier of its server, when it last answered. */
   system: string | undefined
+  /** Its first reading has ended, with or without an answer. */
+  wasAsked = false
   readonly #options: PeerOptions
   readonly #sleep: InterruptibleSleep
   #readings = 0
   #primary = ''
+  #forced: { readonly order: Forced; readonly untilMs: number } | undefined
   /** Aborts when the database stops answering. */
   #answers = new AbortController()
 
@@ -45,6 +48,11 @@ export class Peer {
     const isPrimary = ({ host, port }: DatabaseAddress['hosts'][number]): number =>
       Number(`${host}:${port}` === this.#primary)
     return { ...address, hosts: address.hosts.toSorted((a, b) => isPrimary(b) - isPrimary(a)) }
+  }
+
+  /** Its order of `force-open`. That counts until its end, also if the database has stopped answering. */
+  get forced(): Forced | undefined {
+    return this.#forced && this.#options.clock.nowMs() < this.#forced.untilMs ? this.#forced.order : undefined
   }
 
   /** Aborts when the next reading fails. */
@@ -65,7 +73,7 @@ export class Peer {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { node, log, isAwaited, onRead } = this.#options
+    const { node, clock, log, isAwaited, onRead } = this.#options
     const options = {
       applicationName: 'meridian peer',
       connectTimeoutMs: ANSWER_MS_MAX,
@@ -83,6 +91,8 @@ export class Peer {
         if (state.node !== null && state.node !== node)
           throw new MeridianError('CONFIG_INVALID', `its URL leads to the database of ${state.node}`)
         this.system = state.system
+        const order = state.forced ?? undefined
+        this.#forced = order && { order, untilMs: clock.nowMs() + order.untilMs - state.nowMs }
         if (reading === this.#readings) this.state = state
       } catch (error) {
         signal.throwIfAborted()
@@ -91,6 +101,7 @@ export class Peer {
         this.#answers.abort(error)
         this.#answers = new AbortController()
       }
+      this.wasAsked = true
       onRead()
       await this.#sleep.wait(typeof this.state === 'object' && isAwaited() ? HURRIED_MS : READ_EVERY_MS, signal)
     }

@@ -1,6 +1,7 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { KeyType } from '../db/keys.ts'
 import type { FenceRow } from './fence/fence.ts'
+import type { ForcedOrder } from './fence/forced.ts'
 
 // What a database knows about itself. LSNs are counts of bytes. They, generations and epochs stay far below 2^53.
 
@@ -284,6 +285,17 @@ export interface SchemaState {
   readonly isPaused: boolean
 }
 
+/** A row of the fence that `force-open` has opened. */
+export interface ForcedShard extends KeyRange {
+  readonly shard: ShardId
+  readonly generation: number
+  readonly isFrozen: boolean
+}
+
+export interface Forced extends Omit<ForcedOrder, 'endedMs'> {
+  readonly shards: readonly ForcedShard[]
+}
+
 /** The part of the state that does not grow with the ranges. */
 export interface Overview {
   /** Whose agent runs here. Null before the first one. */
@@ -323,6 +335,8 @@ export interface Overview {
   readonly subscriptions: readonly Subscription[]
   readonly publications: readonly Publication[]
   readonly unclaimed: readonly KeyRange[]
+  /** The order of `force-open` that runs. */
+  readonly forced?: Forced | null
 }
 
 /** Each list stays the same object until it changes. */

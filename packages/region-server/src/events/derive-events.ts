@@ -12,6 +12,7 @@ import {
   RANGE_PREFIX,
 } from '@meridian/topology'
 import type { AuditChange, AuditFields, AuditRecord } from '@meridian/topology'
+import { FORCED_PREFIX } from '../home/forced-open.ts'
 import type { EventFacts } from './event-records.ts'
 import type { EventType } from './event-types.ts'
 
@@ -64,6 +65,8 @@ function eventsOf(change: AuditChange, record: AuditRecord, leases: Map<string, 
       return jobEvents(name, change)
     case NODE_PREFIX:
       return nodeEvents(name, change, record)
+    case FORCED_PREFIX:
+      return forcedEvents(name, change, record)
     case PAGE_PREFIX:
       return leaderEvents(change)
     default:
@@ -132,6 +135,13 @@ function nodeEvents(node: string, { before, after }: AuditChange, { call }: Audi
   if (status === undefined || before === undefined) return []
   const gone = call === 'endNodeLife' ? 'node.stopped' : 'node.dead'
   return [{ type: status === 'up' ? 'node.returned' : gone, count: 1, nodes: [node] }]
+}
+
+function forcedEvents(node: string, change: AuditChange, { why = '' }: AuditRecord): Derived[] {
+  const { since, until, ended, who } = fieldsOf(change)
+  return ended === undefined
+    ? [{ type: 'database.forced_open', subject: node, note: `from ${since} until ${until}, by ${who}: ${why}` }]
+    : [{ type: 'database.forced_ended', subject: node, note: `it ended at ${ended}` }]
 }
 
 function leaderEvents({ before, after }: AuditChange): Derived[] {

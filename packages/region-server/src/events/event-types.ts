@@ -30,6 +30,8 @@ export const EVENT_TYPES = [
   'node.dead',
   'node.stopped',
   'node.returned',
+  'database.forced_open',
+  'database.forced_ended',
   LOST,
 ] as const
 export type EventType = (typeof EVENT_TYPES)[number]

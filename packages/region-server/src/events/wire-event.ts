@@ -64,6 +64,10 @@ function summaryOf(facts: EventFacts): string {
       return `${who} shut down`
     case 'node.returned':
       return `${who} came back`
+    case 'database.forced_open':
+      return `the database of ${facts.subject} was forced open ${note}`
+    case 'database.forced_ended':
+      return `the database of ${facts.subject} is no longer forced open${why}`
     case 'operation.ended':
       return `${operationText(facts)} is done${left > 0 ? `, ${counted(left, 'range')} left` : ''}`
     case 'operation.failed':

@@ -17,6 +17,9 @@ export const tenants = feature<{ readonly tableWatch: TableWatch }>({
     }
   },
   notes: ({ tableWatch }) => tableWatch.findings.map(({ text }) => text),
+  metrics: ({ tableWatch }) => ({
+    forcedOpen: tableWatch.findings.filter(({ kind }) => kind === 'forced-open').length,
+  }),
   services: (parts) => [
     implement(TenantServiceDefinition, {
       listTenants: async (request, { signal }) => listTenants(parts(), request, signal),

@@ -1,17 +1,19 @@
 import { isMeridianError, poolCan, poolObjection } from '@meridian/topology'
-import type { GlobalTables } from '@meridian/protocol'
+import type { ForcedOpenOrder, GlobalTables } from '@meridian/protocol'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { agentIn } from '../tenants/ask-owners.ts'
 import type { AskParts } from '../tenants/ask-owners.ts'
 
 const ASK_MS = 3000
-const NONE = { tables: { global: [], nullable: [] }, unlisted: [], breaches: [] }
+const NONE = { tables: { global: [], nullable: [] }, unlisted: [], breaches: [], forced: [] }
 
 export interface DatabaseTables {
   readonly tables: GlobalTables
   readonly unlisted: readonly string[]
   /** What Meridian assumes of the database and does not find, for people. */
   readonly breaches: readonly string[]
+  /** The last uses of `force-open` there, and those that run in the other databases. */
+  readonly forced: readonly ForcedOpenOrder[]
 }
 
 /** The regions that are known to have a database in the pool of this range. */
@@ -29,11 +31,11 @@ export async function tablesIn(
 ): Promise<DatabaseTables> {
   if (!poolCan(server.nodesOf(region) ?? [], range, 'relabel')) return NONE
   try {
-    const { keyspace, tables, unlisted, breaches } = await agentIn(server, region, range).describeTables(
+    const { keyspace, tables, unlisted, breaches, forced } = await agentIn(server, region, range).describeTables(
       {},
       { timeoutMs: ASK_MS, signal },
     )
-    return keyspace === range.keyspace && tables !== undefined ? { tables, unlisted, breaches } : NONE
+    return keyspace === range.keyspace && tables !== undefined ? { tables, unlisted, breaches, forced } : NONE
   } catch (error) {
     if (isMeridianError(error, 'VERSION_MISMATCH')) return NONE
     throw error

@@ -1,4 +1,4 @@
-import { cutText, EMPTY_KEY } from '@meridian/topology'
+import { cutText, EMPTY_KEY, isMeridianError } from '@meridian/topology'
 import type { KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
 import { impairment } from '../region-health/impairments.ts'
 import type { Impairment } from '../region-health/impairments.ts'
@@ -6,6 +6,7 @@ import type { ServerParts } from '../server-parts.ts'
 import { standbyOf } from '../tenants/list-tenants.ts'
 import { databasesOf, hasGlobalRows, tablesIn } from './database-tables.ts'
 import type { DatabaseTables } from './database-tables.ts'
+import { auditOrders, forcedFindings } from './forced-open.ts'
 import { copyRemedy, regionsWithoutHome } from './home-copies.ts'
 
 const LOOK_EVERY_MS = 10_000
@@ -34,7 +35,7 @@ export class TableWatch {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, globalView, copies } = this.#server
+    const { clock, wallMs, globalView, copies } = this.#server
     for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
       const firsts = globalView.ranges
         .keyspaces()
@@ -45,9 +46,27 @@ export class TableWatch {
       const withGlobalRows = pooled.filter(({ keyspace }) => isGlobal(this.#told.get(keyspace)))
       if (withGlobalRows.length > 0) await copies.refresh?.(withGlobalRows, signal)
       const stateOf: StateOf = (first, region) => standbyOf(this.#server, first, region).state
-      this.#findings = [...this.#told].flatMap(([keyspace, told]) =>
-        findingsOf(globalView.ranges.list(keyspace), told, stateOf),
-      )
+      this.#findings = [...this.#told].flatMap(([keyspace, told]) => [
+        ...forcedFindings(
+          keyspace,
+          [...told.values()].flatMap(({ forced }) => forced),
+          wallMs(),
+        ),
+        ...findingsOf(globalView.ranges.list(keyspace), told, stateOf),
+      ])
+      await this.#audit(signal)
+    }
+  }
+
+  /** Each region records the orders of its own databases. They keep them, so a store that does not answer gets them later. */
+  async #audit(signal: AbortSignal): Promise<void> {
+    const { region, nodesOf } = this.#server
+    const orders = [...this.#told.values()].flatMap((told) => told.get(region)?.forced ?? [])
+    for (const [node, some] of Map.groupBy(orders, ({ nodeId }) => nodeId)) {
+      if (![...(nodesOf(region) ?? [])].some(({ nodeId }) => nodeId === node)) continue
+      await auditOrders(this.#server, some, signal).catch((error: unknown) => {
+        if (!isMeridianError(error)) throw error
+      })
     }
   }
 

@@ -55,6 +55,7 @@ export interface LogPosition {
   readonly behindMs?: number | undefined
   readonly synchronous?: boolean | undefined
   readonly steady?: boolean | undefined
+  readonly ownerForced?: string | undefined
   readonly obstacle?: string | undefined
 }
 

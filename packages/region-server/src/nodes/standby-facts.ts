@@ -80,6 +80,7 @@ export function standbyFactsOf(
       ...(lag === undefined ? {} : { lagging: lag > LAG_ENTRIES_MAX }),
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
       ...(recorded && stepOf(recorded, region, inTime)),
+      ...(inTime?.ownerForced !== undefined && { synchronous: false, outOfStep: forcedText(inTime.ownerForced) }),
       ...(unfit === undefined ? {} : { unfit }),
       ...(hasPage && isUnfinished?.(range, region, descriptor) === true ? { unfinished: true } : {}),
       ...(stopped === undefined ? {} : { stopped }),
@@ -87,6 +88,11 @@ export function standbyFactsOf(
     }
   }
 }
+
+const forcedText = (ownerForced: string): string =>
+  ownerForced === 'unread'
+    ? 'has not looked at the database of the owner yet'
+    : 'sees that the database of the owner is forced open, and may still take writes'
 
 /** The record vouches for the stream between two databases, and the standby for this range's part in it. */
 function stepOf(

@@ -25,6 +25,8 @@ interface CopyFreshness {
   readonly synchronous: boolean
   /** See `ShardPosition.steady`. */
   readonly isSteady?: boolean
+  /** See `ShardPosition.owner_forced`. */
+  readonly ownerForced?: string
 }
 
 /** @param askedMs read before the nodes were asked, so that a slow answer does not make a copy look fresher */
@@ -43,12 +45,21 @@ export function freshnessAfter(
     const quorums = replicas.map(slowestOfQuorum).filter((position) => position !== undefined)
     // What a silent node had, it still has. One that answers without a figure may be copying again.
     const known = replicas.flat().every((position) => position === undefined) ? before?.copies.get(region) : undefined
-    if (known !== undefined) copies.set(region, { upToMs: known.upToMs, toldMs: known.toldMs, synchronous: false })
+    const ownerForced = known?.ownerForced ?? replicas.flat().find((position) => position?.ownerForced)?.ownerForced
+    const forced = ownerForced === undefined ? {} : { ownerForced }
+    if (known !== undefined)
+      copies.set(region, { upToMs: known.upToMs, toldMs: known.toldMs, synchronous: false, ...forced })
     if (quorums.length < shards.length) continue
     const behindMs = Math.max(...quorums.map((position) => position.behindMs ?? Infinity))
     const synchronous = quorums.every((position) => position.synchronous === true)
     const isSteady = quorums.every(({ steady }) => steady === true)
-    copies.set(region, { upToMs: askedMs - behindMs, toldMs: askedMs, synchronous, ...(isSteady && { isSteady }) })
+    copies.set(region, {
+      upToMs: askedMs - behindMs,
+      toldMs: askedMs,
+      synchronous,
+      ...(isSteady && { isSteady }),
+      ...forced,
+    })
   }
   const leaders = shards.flatMap(({ shardId, leader }) => told(leader, shardId) ?? [])
   const commits = leaders.reduce((sum, { commitIndex }) => sum + commitIndex, 0n)
@@ -70,6 +81,7 @@ export interface StandbyLag {
   readonly lagMsMax: number
   readonly synchronous?: boolean
   readonly isSteady?: boolean
+  readonly ownerForced?: string
 }
 
 export interface LagSources {
@@ -105,6 +117,7 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
       lagMsMax: behind(Math.max(untilMs, endMs)),
       ...(copy.synchronous && { synchronous: true }),
       ...(copy.isSteady && { isSteady: true }),
+      ...(copy.ownerForced !== undefined && { ownerForced: copy.ownerForced }),
     }
   }
 }

@@ -68,6 +68,11 @@ export const AGENT_GAUGES: readonly GaugeRow<AgentStatus>[] = [
     help: 'With a synchronous standby: the shards led here whose commits do not wait for it.',
     read: ({ asynchronousShards }) => asynchronousShards,
   },
+  {
+    name: 'meridian_postgres_forced_open_seconds',
+    help: 'For how much longer `force-open` lets this database write without a lease. 0: it is not forced open.',
+    read: ({ forcedMs = 0 }) => forcedMs / 1000,
+  },
 ]
 
 /** Serves the metrics and the health of an agent. @throws MeridianError PORT_IN_USE */

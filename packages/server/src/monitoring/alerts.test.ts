@@ -67,6 +67,8 @@ const WELL: Readonly<Record<string, string>> = {
   'meridian_node_quarantined_entries{region="eu",id="n1"}': '0x1600',
   'meridian_records_unreadable{region="eu"}': '0x1600',
   'meridian_takeovers_paused{region="eu"}': '0x1600',
+  'meridian_databases_forced_open{region="eu"}': '0x1600',
+  'meridian_postgres_forced_open_seconds{region="eu",id="a"}': '0x1600',
   // The time of these tests begins at 0: eu rehearsed 88 days before, and us, where drills are off, 91 days before.
   'meridian_drills_allowed{region="eu"}': '1x1600',
   'meridian_drill_rehearsed_timestamp_seconds{region="eu"}': `-${88 * 86_400}x1600`,
@@ -135,6 +137,7 @@ const ILL: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   MeridianPostgresProxyNotReady: { 'meridian_postgres_proxy_ready{region="eu",id="p"}': '0x1600' },
   MeridianMovesFailing: { 'meridian_operations{region="eu",kind="transfer",outcome="aborted"}': '10x1600' },
   MeridianVersionsDiffer: { 'meridian_info{version="0.4.0",id="n2"}': '1x1600' },
+  MeridianForcedOpen: { 'meridian_postgres_forced_open_seconds{region="eu",id="a"}': '3600x1600' },
   MeridianTakeoversPaused: { 'meridian_takeovers_paused{region="eu"}': '1x1600' },
   MeridianRecordsUnreadable: { 'meridian_records_unreadable{region="eu"}': '1x1600' },
   MeridianNotRehearsed: { 'meridian_drill_rehearsed_timestamp_seconds{region="eu"}': `-${91 * 86_400}x1600` },

@@ -157,6 +157,11 @@ export const SERVER_GAUGES: readonly GaugeRow<ServerFacts>[] = [
     read: ({ takeoversPaused }) => (takeoversPaused === true ? 1 : 0),
   },
   {
+    name: 'meridian_databases_forced_open',
+    help: 'Databases of any region that are known to be forced open.',
+    read: ({ forcedOpen = 0 }) => forcedOpen,
+  },
+  {
     name: 'meridian_backup_age_seconds',
     help: 'Age of the last good backup of a place with a schedule. Without one: the age of the schedule.',
     labels: ['place'],

@@ -5,6 +5,7 @@ import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import { wholeNumber } from '../../input/whole-number.ts'
 import type { AdoptOptions } from './adopt.ts'
+import type { ForceOptions } from './force.ts'
 import type { InspectOptions } from './inspect.ts'
 import type { ReadChecksOptions } from './read-checks.ts'
 import type { RecopyOptions, RejoinOptions } from './repair.ts'
@@ -34,6 +35,7 @@ export function addPostgresCommands(program: Command): Command {
   addVerifyCommand(postgres)
   addRepairCommands(postgres)
   addReadChecksCommand(postgres)
+  addForceCommands(postgres)
   withExamples(postgres, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
   return postgres
 }
@@ -222,4 +224,34 @@ function addRepairCommands(postgres: Command): void {
       (await import('./repair.ts')).runRecopy(contextOf(self), named, options),
     )
   withExamples(recopy, 'meridian postgres recopy postgres://agent@db.eu-west/shop --tenant shop/42')
+}
+
+function addForceCommands(postgres: Command): void {
+  const url = "postgres://USER@HOST:PORT/DATABASE, with the agent's role"
+  const open = postgres
+    .command('force-open')
+    .summary('Let a database write while Meridian is down.')
+    .description(
+      'Opens the ranges that the database owned last, on your word that no other region writes them. It needs --reason, and no ' +
+        'cluster. Commits stop waiting for a synchronous standby. It ends by itself when the agent has a lease again.',
+    )
+    .argument('<database>', url)
+    .argument('[others...]', 'other databases of the keyspace: what they have taken over stays closed')
+    .option('--for <duration>', 'how long, from 1s to 24h', durationMs)
+    .option('--dry-run', 'only say what it would open')
+    .action(async (first: string, others: string[], options: ForceOptions, self: Command) =>
+      (await import('./force.ts')).runForceOpen(contextOf(self), [first, ...others], options),
+    )
+  withExamples(open, 'meridian postgres force-open postgres://agent@db.us/shop --for 1h --reason "etcd is down"')
+
+  const close = postgres
+    .command('force-close')
+    .summary('End a force-open early.')
+    .description('The database then writes only under a lease of its agent.')
+    .argument('<database>', url)
+    .option('--dry-run', 'only say what it would end')
+    .action(async (first: string, options: ForceOptions, self: Command) =>
+      (await import('./force.ts')).runForceClose(contextOf(self), first, options),
+    )
+  withExamples(close, 'meridian postgres force-close postgres://agent@db.us/shop')
 }

@@ -26,7 +26,7 @@ export function addStatus(program: Command): void {
       'Says whether all is well, and shows each region as it reports itself: what works and what is impaired, its ranges, ' +
         'lease, etcd leaders and nodes. A node is a PostgreSQL database with its agent, or a reference node; "leads" and ' +
         '"stores" count its shards. Then shows the running operations. Covers all regions, or the one of --region. --json ' +
-        'also has terms, epochs and revisions. Exits with 6 when a region gives no answer.',
+        'also has terms, epochs and revisions. Exits with 6 when a region gives no answer, or a database is forced open.',
     )
     .option('--watch', WATCH_HELP)
     .action(async (options: { watch?: boolean }, self: Command) => status(contextOf(self), options.watch ?? false))
@@ -48,7 +48,15 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
     ])
     const textsOf = (...kinds: string[]) => problems?.flatMap(({ kind, text }) => (kinds.includes(kind) ? text : []))
     const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'table-changed', 'home-copy-missing')]
-    world = { regions, operations, backups, halts, tables, strangers: textsOf('peer-unknown') }
+    world = {
+      regions,
+      operations,
+      backups,
+      halts,
+      tables,
+      strangers: textsOf('peer-unknown'),
+      forced: textsOf('forced-open'),
+    }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]
     const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]
     return { json: statusJson(world), lines }
@@ -61,6 +69,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
     }
     for (const [what, told] of Object.entries(parts)) if (told === undefined) terminal.note(`${what} are not known`)
   }
+  if ((world.forced ?? []).length > 0) context.exitWith(EXIT_CODES.findings)
   conclude(context, world.regions)
 }
 

@@ -6,7 +6,7 @@ import type { Layout } from '../../print/table.ts'
 
 /** One line that says whether all is well. A part that gave no answer is never well. */
 export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
-  const { regions, operations, backups, halts, tables = [], strangers = [] } = world
+  const { regions, operations, backups, halts, tables = [], strangers = [], forced = [] } = world
   const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
   const impaired = answers.filter(
     ({ status, health }) =>
@@ -18,6 +18,7 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const silent = regions.filter(({ answer }) => !answer.ok)
   const down = new Set(answers.flatMap(({ membersDown = [] }) => membersDown))
   const problems = [
+    forced.length > 0 && 'a database is forced open',
     named('no answer from', silent),
     named('problems in', impaired),
     down.size > 0 && `etcd is down at ${[...down].join(', ')}`,

@@ -47,9 +47,11 @@ export interface WorldStatus {
   readonly tables?: readonly string[] | undefined
   /** One text for each agent that does not know a database of its pool. */
   readonly strangers?: readonly string[] | undefined
+  /** One text for each database that is forced open. */
+  readonly forced?: readonly string[] | undefined
 }
 
-export function statusJson({ regions, operations, backups, halts, tables, strangers }: WorldStatus) {
+export function statusJson({ regions, operations, backups, halts, tables, strangers, forced }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
@@ -58,6 +60,7 @@ export function statusJson({ regions, operations, backups, halts, tables, strang
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
     ...(strangers && { unknownPeers: strangers }),
+    ...(forced && { forcedOpen: forced }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
@@ -117,7 +120,7 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 
 /** @param wallMs current time, for the ages of operations */
 export function statusLines(
-  { regions, operations = [], backups = [], halts = [], tables = [], strangers = [] }: WorldStatus,
+  { regions, operations = [], backups = [], halts = [], tables = [], strangers = [], forced = [] }: WorldStatus,
   wallMs: number,
   layout: Layout,
 ): string[] {
@@ -132,7 +135,7 @@ export function statusLines(
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
-  for (const [title, texts] of Object.entries({ tables, agents: strangers })) {
+  for (const [title, texts] of Object.entries({ 'forced open': forced, tables, agents: strangers })) {
     if (texts.length > 0)
       lines.push('', layout.paint('bad', title), ...texts.flatMap((text) => complaintLines(text, layout.width)))
   }

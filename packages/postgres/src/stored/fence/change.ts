@@ -35,10 +35,13 @@ export type Loss = 'narrowed' | 'revoked' | 'replaced'
 
 export const END_CALM = `select setval('meridian.calm', 0, false);`
 
-/** Begins a transaction that changes rows. They must get this version. */
-export const versionSql = (version: number, losses: readonly Loss[]): string => `${END_CALM}
+/** {@link versionSql} that tells no proxy. A commit that has notified, and waits for a standby, blocks all others that notify. */
+export const silentVersionSql = (version: number, losses: readonly Loss[]): string => `${END_CALM}
   ${losses.map((loss) => `select setval('meridian.${loss}', ${version});`).join('')}
-  update meridian.fence set version = ${version}, changed_ms = meridian.now_ms(), is_compiled = false;
+  update meridian.fence set version = ${version}, changed_ms = meridian.now_ms(), is_compiled = false;`
+
+/** Begins a transaction that changes rows. They must get this version. */
+export const versionSql = (version: number, losses: readonly Loss[]): string => `${silentVersionSql(version, losses)}
   notify ${READ_LEASE.channel}, 'changed';`
 
 export const openingsSql = (shards: readonly Pick<ShardRow, 'opening'>[]): string =>

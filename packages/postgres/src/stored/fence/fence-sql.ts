@@ -5,6 +5,7 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
+import { FORCED_SQL, hintSql } from './forced-sql.ts'
 import { globalSql } from './global-sql.ts'
 import { LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
@@ -88,7 +89,7 @@ create unlogged sequence if not exists meridian.recalls;
 create unlogged sequence if not exists meridian.paused_until minvalue 0;
 grant usage on schema meridian to public;
 grant select on meridian.installation, meridian.listed_table, meridian.tenant_setting, meridian.shard, meridian.fence, meridian.removed_shards,
-  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;
+  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;${FORCED_SQL}
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
@@ -99,7 +100,7 @@ create or replace function meridian.lease_end(lease integer) returns bigint lang
 create or replace function meridian.refuse(code text, detail text) returns void language plpgsql as $$
 begin
   raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail,
-    hint = 'Run the transaction again, in the region that owns the tenant.';
+    hint = ${hintSql('code')};
 end $$;
 ${lookUpSql(type)}
 ${globalSql(type)}

@@ -7,6 +7,7 @@ import { changing, openingsSql, readFence, removeSql, versionSql } from './chang
 import { compile } from './compile.ts'
 import { drain, giveNotice } from './drain.ts'
 import type { DrainOptions } from './drain.ts'
+import { withForced } from './forced.ts'
 import { LEASES } from './lease-groups.ts'
 import { wantedFor, writeLeases } from './leases.ts'
 import { parseToken } from './mirror.ts'
@@ -122,6 +123,7 @@ export function openShard(
 /**
  * Sets the end of the lease of every shard that is open or frozen; undefined leaves one as it is. A lease may be set shorter
  * than it is, to share a sequence: call this every second. It also compiles a fence that has been unchanged for `quietMs`.
+ * A shard that is forced open keeps its lease until the end of that order.
  */
 export function renewLeases(
   db: Database,
@@ -129,12 +131,15 @@ export function renewLeases(
   quietMs = QUIET_MS,
 ): Promise<void> {
   return changing(db, async (before) => {
-    const renew = (fence: FenceMirror): Promise<void> =>
-      writeLeases(
+    const renew = (fence: FenceMirror): Promise<void> => {
+      const leftMs = withForced(fence, leaseLeft)
+      const leased = fence.shards.filter(({ state }) => state !== 'closed')
+      return writeLeases(
         db,
         fence,
-        fence.shards.filter(({ state }) => state !== 'closed').map((row) => wantedFor(fence, [row], leaseLeft(row.id))),
+        leased.map((row) => wantedFor(fence, [row], leftMs(row))),
       )
+    }
     const isDue = (fence: FenceMirror): boolean =>
       !fence.isCompiled && Math.abs(fence.nowMs - fence.changedMs) >= quietMs
     await renew(before)
@@ -206,8 +211,9 @@ export function closeShard(db: Database, id: ShardId): Promise<void> {
   return closeShards(db, [id])
 }
 
+/** It spares those that are forced open: the order may have come after the agent's plan. */
 export async function closeShards(db: Database, ids: readonly ShardId[]): Promise<void> {
-  await shut(db, ids, 'closed')
+  await shut(db, ids, 'closed', true)
 }
 
 /** Closes the shard, waits as {@link freezeShard} does, and forgets it. Its keys stay closed, and its rows stay. */
@@ -235,9 +241,17 @@ function named({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {
 }
 
 /** @returns the fence afterwards */
-function shut(db: Database, ids: readonly ShardId[], state: 'frozen' | 'closed'): Promise<FenceMirror> {
+function shut(
+  db: Database,
+  ids: readonly ShardId[],
+  state: 'frozen' | 'closed',
+  sparesForced = false,
+): Promise<FenceMirror> {
   return changing(db, async (fence) => {
-    const shards = named(fence, ids).filter((row) => row.state !== state && row.state !== 'closed')
+    const spared = new Set(sparesForced ? fence.forced?.openings : [])
+    const shards = named(fence, ids).filter(
+      (row) => row.state !== state && row.state !== 'closed' && !spared.has(row.opening),
+    )
     if (shards.length === 0) return fence
     const version = fence.version + 1
     const revokes = state === 'closed' && (await mayHaveWriters(db, fence, shards))

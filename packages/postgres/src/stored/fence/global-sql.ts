@@ -1,6 +1,7 @@
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING, NOTE_ROW } from './migrating.ts'
 
@@ -68,7 +69,7 @@ begin
       hint = format('Run the transaction again. If the proxy cannot lead it to the home, begin it with: SET LOCAL meridian.key = %L', tenant);
   end if;
   raise exception using errcode = '40001', message = 'meridian: ' || code, column = tenant, table = relation, detail = detail,
-    hint = 'Run the transaction again, in the region that owns the tenant.';
+    hint = ${hintSql('code')};
 end $$;
 
 -- Returns whether it is the first global write of the transaction.

@@ -3,6 +3,7 @@ import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { byStart } from '../../db/key-sets.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { endsSql } from './endless.ts'
+import { IS_RUNNING } from './forced-sql.ts'
 import { LEASES } from './lease-groups.ts'
 
 /** A mirror that is further behind reads all rows again. */
@@ -30,6 +31,8 @@ interface Head {
   readonly isPaused: boolean
   /** See `Tables.setting`. */
   readonly setting?: string | null
+  /** The order of `force-open` that runs. A fence of 0.5.0 tells none. */
+  readonly forced?: { readonly untilMs: number; readonly reason: string; readonly openings: readonly number[] } | null
   /** These three are by the database's clock. A lease is 0 if it was given up, and null after a crash. */
   readonly nowMs: number
   readonly changedMs: number
@@ -64,6 +67,7 @@ begin
       'rows', array(select jsonb_build_array(${ROW_FIELDS}, case when ends[lease] is null then 'closed' else state end, lease, shut)
                     from meridian.shard where since < f.version and version > since and version <= f.version),
       'leases', (select jsonb_object_agg(n, least(a, b)) from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)),
+      'forced', (select jsonb_build_object('untilMs', until_ms, 'reason', reason, 'openings', openings) from meridian.forced where ${IS_RUNNING} limit 1),
       'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
     from meridian.fence f, meridian.installation i,
       lateral (select case when f.version - seen between 0 and ${VERSIONS_KEPT} then seen else 0 end as since) known);

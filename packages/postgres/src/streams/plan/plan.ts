@@ -5,6 +5,7 @@ import { hasStream, isKept, isOwnership, ownMark } from '../../stored/state-quer
 import type { Copy, DatabaseState } from '../../stored/state.ts'
 import { needsGlobalRows, splitAtHome } from '../home/home-copy.ts'
 import { planFilters } from './filters.ts'
+import { isForced, planForced } from './forced.ts'
 import { planList } from './former-owner.ts'
 import { planHandovers } from './handover.ts'
 import { planLastCopy, planSaved, waitForPerson } from './last-copy.ts'
@@ -15,7 +16,7 @@ import { planFollow } from './standby.ts'
 import { reachable, ownershipsIn, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStreams } from './streams.ts'
-import { planSynchronous } from './synchronous.ts'
+import { mayOpen, planSynchronous } from './synchronous.ts'
 
 /** What is to be done next, the most urgent first. Pure. Of two steps on the same keys, the first one counts. */
 export function plan(facts: Facts): Planned[] {
@@ -26,6 +27,7 @@ export function plan(facts: Facts): Planned[] {
   return [
     ...planBoot(facts),
     ...planPause(local),
+    ...planForced(facts, mayOpen(facts)),
     ...owned.flatMap((each) => (each.role === 'leader' ? planLead(facts, each) : planClosed(facts, each))),
     ...followed.flatMap((each) => within(local.copies, each).flatMap((copy) => planFormer(facts, copy) ?? [])),
     ...leftovers(facts.assignments, local.copies).flatMap(
@@ -86,7 +88,9 @@ function planPause(local: DatabaseState): Step[] {
 /** The region owns the shard, but this life of the node does not lead it. */
 const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
   overlapping(local.fenceRows, assignment).flatMap((row) =>
-    row.isOpen && assignment.isInherited !== true ? [{ kind: 'close-fence', on: row, shard: row.shard }] : [],
+    row.isOpen && assignment.isInherited !== true && !isForced(local, row.shard)
+      ? [{ kind: 'close-fence', on: row, shard: row.shard }]
+      : [],
   )
 
 /** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */

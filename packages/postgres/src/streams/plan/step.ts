@@ -164,6 +164,8 @@ export type Action =
     }
   // The database as a whole
   | { readonly kind: 'set-standing'; readonly standing: Standing }
+  /** For each shard that leaves the order of `force-open`: the assignments whose lease it gets instead. */
+  | { readonly kind: 'release-forced'; readonly released: ReadonlyMap<ShardId, readonly Assignment[]> }
   | { readonly kind: 'pause-writes' | 'resume-writes' }
   | {
       readonly kind: 'widen-filter'

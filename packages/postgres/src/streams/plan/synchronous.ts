@@ -4,6 +4,7 @@ import { signatureOf } from '../../stored/names.ts'
 import { markOf, steadyFrom, usableSlot } from '../../stored/state-queries.ts'
 import type { Overview } from '../../stored/state.ts'
 import { ownOwnerships } from './copy-index.ts'
+import { isForced } from './forced.ts'
 import { peerState } from './step.ts'
 import type { Facts, Recorded, Step } from './step.ts'
 
@@ -31,7 +32,10 @@ export const canSynchronize = (local: Overview): boolean =>
  */
 export function planSynchronous(facts: Facts): Step[] {
   const { recorded, synchronousStandby, local } = facts
-  const closes = facts.isStrict && !isSynchronous(local) ? local.fenceRows.filter(({ isOpen }) => isOpen) : []
+  const closes =
+    facts.isStrict && !isSynchronous(local)
+      ? local.fenceRows.filter(({ isOpen, shard }) => isOpen && !isForced(local, shard))
+      : []
   const steps = closes.map((fenceRow): Step => ({ kind: 'close-fence', on: fenceRow, shard: fenceRow.shard }))
   if (recorded?.state === 'unknown') return [...steps, { kind: 'read-record', on }]
   const change = nextSetting(facts)
@@ -77,7 +81,8 @@ function awaitedSlot(facts: Facts, standby: NodeId): Overview['slots'][number] |
 
 function nextSetting(facts: Facts): Step | undefined {
   const { local, synchronousStandby: standby, isStrict, awaited, limits } = facts
-  if (!canSynchronize(local) || (isSynchronous(local) && !mayRelease(facts))) return undefined
+  // In a database that is forced open, commits must not begin a wait that nobody may end.
+  if (!canSynchronize(local) || ((isSynchronous(local) || local.forced) && !mayRelease(facts))) return undefined
   const set = (names: string): Step => ({ kind: 'set-synchronous', on, names })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
   const stream = joiningStream(facts)

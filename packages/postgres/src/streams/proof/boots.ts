@@ -38,6 +38,13 @@ function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted
   return isUpgraded ? 'resumed' : 'started'
 }
 
+/** What {@link recordBoot} has found, or would find now. */
+export async function presentStanding(db: Database): Promise<Standing> {
+  const [signs] = await rows<Signs>(db, SIGNS)
+  if (signs !== undefined) return standingOf(signs)
+  return (await value<Standing>(db, 'select standing from meridian.boot where ended_ms is null')) ?? 'unrecorded'
+}
+
 /** Records where the last boot ended, unless this start of the server has its row. Call it before any mark is written. */
 export function recordBoot(db: Database): Promise<void> {
   return durably(db, async () => {

@@ -1,5 +1,6 @@
 import { quoteName } from '../../db/quoting.ts'
 import { closeShards, removeShards } from '../../stored/fence/fence.ts'
+import { releaseForced } from '../../stored/fence/forced.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
@@ -74,6 +75,11 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'settle-saved': ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
 
   'set-standing': ({ db }, [{ standing }]) => setStanding(db, standing),
+  'release-forced': ({ db, leaseLeft }, [{ released }]) =>
+    releaseForced(db, (shard) => {
+      const leases = released.get(shard)?.map((assignment) => leaseLeft(assignment))
+      return leases && (leases.length === 0 ? 0 : Math.min(...leases))
+    }),
   'pause-writes': pause,
   'resume-writes': ({ db }) => beat(db, { barrier: null }),
   'widen-filter': ({ db }, [step]) => widen(db, step),

@@ -110,6 +110,9 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
     disk.slots.set(SPARE, lsn)
   },
   'drop-slot': ({ db }, [{ name }]) => void db.disk.slots.delete(name),
+  'release-forced': () => {
+    throw new Error('no simulated database is forced open')
+  },
   'set-synchronous': ({ db }, [{ names }]) => void (db.disk.synchronousNames = names),
   *'stop-writes'({ db }) {
     drain(db, db.disk.fenceRows)

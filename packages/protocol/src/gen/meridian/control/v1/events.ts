@@ -14,7 +14,8 @@ export interface ClusterEvent {
   /**
    * "region.lost", "region.failed_over", "region.returned", "region.removed", "takeover.braked", "takeover.ended",
    * "owner.changed", "leader.changed", "node.dead", "node.stopped", "node.returned", "operation.ended", "operation.failed",
-   * "rollout.halted", "region.global_lost", "region.global_returned" or "events.lost". Later versions may add types.
+   * "rollout.halted", "region.global_lost", "region.global_returned", "database.forced_open", "database.forced_ended" or
+   * "events.lost". Later versions may add types.
    */
   type: string;
   /** When it happened, in RFC 3339. For several changes, the time of the last one. */
@@ -34,7 +35,7 @@ export interface ClusterEventData {
   kind: string;
   /** Of that operation, such as "done", "failed" or "aborted". */
   phase: string;
-  /** What a job works on, for people. */
+  /** What a job works on, for people. Of a database, its agent. */
   subject: string;
   /** Why an operation ended or waits, for people. */
   note: string;

@@ -240,6 +240,20 @@ export interface DescribeTablesResponse {
   unlisted: string[];
   /** What Meridian assumes of the tables and sequences, does not find, and cannot mend. For people, with the remedy. */
   breaches: string[];
+  /** The last orders of this database, oldest first, and those that run in the others. */
+  forced: ForcedOpenOrder[];
+}
+
+/** A use of `meridian postgres force-open`. Times are by the clock of the database. */
+export interface ForcedOpenOrder {
+  /** The agent of the database. */
+  nodeId: string;
+  sinceWallMs: number;
+  untilWallMs: number;
+  /** Absent while it runs. */
+  endedWallMs?: number | undefined;
+  reason: string;
+  who: string;
 }
 
 export interface CountMixedWritesRequest {
@@ -2106,7 +2120,7 @@ export const DescribeTablesRequest: MessageFns<DescribeTablesRequest> = {
 };
 
 function createBaseDescribeTablesResponse(): DescribeTablesResponse {
-  return { keyspace: "", tables: undefined, unlisted: [], breaches: [] };
+  return { keyspace: "", tables: undefined, unlisted: [], breaches: [], forced: [] };
 }
 
 export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
@@ -2122,6 +2136,9 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
     }
     for (const v of message.breaches) {
       writer.uint32(34).string(v!);
+    }
+    for (const v of message.forced) {
+      ForcedOpenOrder.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -2169,6 +2186,115 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
             }
 
             message.breaches.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.forced.push(ForcedOpenOrder.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseForcedOpenOrder(): ForcedOpenOrder {
+  return { nodeId: "", sinceWallMs: 0, untilWallMs: 0, endedWallMs: undefined, reason: "", who: "" };
+}
+
+export const ForcedOpenOrder: MessageFns<ForcedOpenOrder> = {
+  encode(message: ForcedOpenOrder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.sinceWallMs !== 0) {
+      writer.uint32(17).double(message.sinceWallMs);
+    }
+    if (message.untilWallMs !== 0) {
+      writer.uint32(25).double(message.untilWallMs);
+    }
+    if (message.endedWallMs !== undefined) {
+      writer.uint32(33).double(message.endedWallMs);
+    }
+    if (message.reason !== "") {
+      writer.uint32(42).string(message.reason);
+    }
+    if (message.who !== "") {
+      writer.uint32(50).string(message.who);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForcedOpenOrder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForcedOpenOrder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.sinceWallMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.untilWallMs = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.endedWallMs = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.who = reader.string();
             continue;
           }
         }

@@ -445,7 +445,14 @@ export interface ShardPosition {
    * From a standby: it follows the present generation by the stream that the owner's commits may wait for. In synchronous
    * mode, no other replica takes over without an operator.
    */
-  steady?: boolean | undefined;
+  steady?:
+    | boolean
+    | undefined;
+  /**
+   * From a standby. "open": a person has forced the owner's database open, so it may write without a lease. "unread": the node
+   * has just started, and has not looked yet. In both cases, this replica does not take over without an operator.
+   */
+  ownerForced?: string | undefined;
 }
 
 /** How far a node is with the list of the writes that takeovers left behind in one log. */
@@ -3900,6 +3907,7 @@ function createBaseShardPosition(): ShardPosition {
     totalBytes: undefined,
     synchronous: undefined,
     steady: undefined,
+    ownerForced: undefined,
   };
 }
 
@@ -3973,6 +3981,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.steady !== undefined) {
       writer.uint32(112).bool(message.steady);
+    }
+    if (message.ownerForced !== undefined) {
+      writer.uint32(122).string(message.ownerForced);
     }
     return writer;
   },
@@ -4132,6 +4143,14 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.steady = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.ownerForced = reader.string();
             continue;
           }
         }

@@ -1,0 +1,26 @@
+import { systemClock } from '@meridian/loop'
+import type { Destinations } from '../destinations.ts'
+import type { ServerLogin } from '../server-connection.ts'
+import { errorResponse } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+
+/** How long the first login to a database waits for a look at its fence, ms. Its first statement would wait for that anyway. */
+const LOOK_MS_MAX = 2_000
+
+/** For the login of a client whose database is forced open. Undefined: it is not, or its fence cannot be read. */
+export async function forcedWarning(
+  destinations: Destinations,
+  address: string,
+  login: ServerLogin,
+  signal: AbortSignal,
+): Promise<Buffer | undefined> {
+  const watch = destinations.watch(address, login)
+  const endMs = systemClock.nowMs() + LOOK_MS_MAX
+  while (watch.isUnread && systemClock.nowMs() < endMs && !signal.aborted)
+    await destinations.changed(endMs - systemClock.nowMs(), signal)
+  const { forced } = watch
+  if (!forced) return undefined
+  const text = `meridian: this database is forced open until ${new Date(forced.untilMs).toISOString()}: ${forced.reason}`
+  const hint = 'If another region has taken over, what you write here ends in the quarantine.'
+  return errorResponse('WARNING', new SqlError(SQLSTATE.warning, text, hint))
+}

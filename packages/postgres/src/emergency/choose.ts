@@ -1,0 +1,66 @@
+import { MeridianError } from '@meridian/topology'
+import { holds, overlapping } from '../db/key-sets.ts'
+import type { ShardRow } from '../stored/fence/mirror.ts'
+import { ownMark, positionOf, stillKnows } from '../stored/state-queries.ts'
+import type { DatabaseState, Standing } from '../stored/state.ts'
+
+/**
+ * Why a shard stays closed.
+ *
+ * - `frozen`: a transfer has stopped its writes, and may have committed.
+ * - `not-owned`: this database has given it up, or has not begun with it.
+ * - `taken`: another database has it in a later generation.
+ */
+export type Hindrance = 'frozen' | 'not-owned' | 'taken'
+
+const RESTORED =
+  'Other databases may have later rows. To accept that, first run: meridian postgres rejoin URL --accept-loss'
+
+/** @param others by their names for people @throws MeridianError if no shard of this database may open */
+export function assertForcible(
+  local: DatabaseState,
+  standing: Standing,
+  others: ReadonlyMap<string, DatabaseState>,
+): void {
+  if (standing === 'restored' || standing === 'behind')
+    throw new MeridianError('CONFIG_INVALID', `this database was restored from a backup. ${RESTORED}`)
+  if (local.schema.isPaused || typeof ownMark(local)?.barrier === 'string')
+    throw new MeridianError(
+      'RANGE_BUSY',
+      'a change of the schema has paused all writes, and other databases may have made it already. Start the agent: it ends the change',
+    )
+  for (const [name, other] of others) {
+    if (other.keyspace !== local.keyspace || other.node === local.node)
+      throw new MeridianError('INVALID_ARGUMENT', `${name} is no other database of the keyspace ${local.keyspace}`)
+    const positions = other.copies.flatMap((copy) => (copy.state === 'void' ? [] : [positionOf(other, copy)]))
+    const isAhead = positions.some((at) => at.node === local.node && hasForgotten(local, at))
+    if (isAhead && standing !== 'resumed')
+      throw new MeridianError('CONFIG_INVALID', `${name} has writes that this database has lost. ${RESTORED}`)
+  }
+}
+
+/** No agent may have recorded this start of the server, so its own last mark tells how far the database has come. */
+function hasForgotten(local: DatabaseState, at: Parameters<typeof stillKnows>[1]): boolean {
+  const known = stillKnows(local, at)
+  return known === undefined ? at.wallMs > (ownMark(local)?.wallMs ?? 0) : !known
+}
+
+/** Undefined: the last that anybody here knows is that this database owns the shard, and takes its writes. */
+export function hindranceOf(
+  row: ShardRow,
+  local: DatabaseState,
+  others: readonly DatabaseState[],
+): Hindrance | undefined {
+  const generation = Number(row.token.generation)
+  const isTaken = others.some(({ copies }) =>
+    overlapping(copies, row).some(
+      (copy) => copy.state !== 'void' && copy.position.generation > generation && copy.position.node !== local.node,
+    ),
+  )
+  if (isTaken) return 'taken'
+  const led = overlapping(local.copies, row).flatMap((copy) =>
+    copy.state === 'leading' && copy.position.generation === generation ? [copy] : [],
+  )
+  if (!holds(led, row)) return 'not-owned'
+  return row.state === 'frozen' || led.some(({ position }) => position.barrier !== undefined) ? 'frozen' : undefined
+}

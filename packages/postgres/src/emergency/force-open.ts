@@ -1,0 +1,185 @@
+import { MeridianError } from '@meridian/topology'
+import type { KeyRange, ShardId } from '@meridian/topology'
+import { isLockTimeout, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteText } from '../db/quoting.ts'
+import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
+import { openingsSql, readFence, silentVersionSql } from '../stored/fence/change.ts'
+import { IS_RUNNING } from '../stored/fence/forced-sql.ts'
+import { END_FORCED, forcedOrders } from '../stored/fence/forced.ts'
+import type { ForcedOrder } from '../stored/fence/forced.ts'
+import { LEASES } from '../stored/fence/lease-groups.ts'
+import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
+import { readInstallation } from '../stored/installation.ts'
+import { observe } from '../stored/observe.ts'
+import { readChecks } from '../stored/read-checks.ts'
+import type { DatabaseState } from '../stored/state.ts'
+import { isSynchronous } from '../streams/plan/synchronous.ts'
+import { presentStanding } from '../streams/proof/boots.ts'
+import { assertForcible, hindranceOf } from './choose.ts'
+import type { Hindrance } from './choose.ts'
+import { countWaiting, exclusively, interruptAgent, stopWaiting } from './sessions.ts'
+
+const FOR_MS = { min: 1_000, max: 24 * 3_600_000 }
+const ORDERS_KEPT = 10
+/** `statement_timeout` does not end a wait for a standby, so no commit of ours may begin one. */
+const SETTINGS = `set synchronous_commit = local; set lock_timeout = '1s'`
+
+export interface ForceOrder {
+  /** From 1 s to 24 h. */
+  readonly forMs: number
+  readonly reason: string
+  /** The account that runs the command. */
+  readonly account: string
+  /** Other databases of the keyspace, by their names for people. What they have taken over stays closed. */
+  readonly others?: ReadonlyMap<string, Database>
+  readonly dryRun?: boolean
+}
+
+export interface ForcedOpen {
+  readonly keyspace: string
+  /** By the database's clock. */
+  readonly untilMs: number
+  readonly shards: readonly (KeyRange & { readonly shard: ShardId; readonly hindrance: Hindrance | undefined })[]
+  /** Undefined unless commits waited for a standby in another region. They no longer do. */
+  readonly endedSessions: number | undefined
+  /** `synchronous_standby_names`, if that is not Meridian's. */
+  readonly foreignStandbys: string | undefined
+  /** WAL that may still be written before PostgreSQL gives up the slot that lists lost transactions. Undefined: no limit. */
+  readonly walRoomBytes: number | undefined
+  /** An agent of 0.5.0, which takes the lease back. */
+  readonly hasOldAgent: boolean
+}
+
+/**
+ * Gives the shards that this database owned last a lease without asking anybody. It takes no lock that a waiting commit may
+ * hold, so it neither alters a table nor notifies: proxies look twice a second. A second order replaces the first.
+ *
+ * @throws MeridianError INVALID_ARGUMENT, CONFIG_INVALID or RANGE_BUSY if no shard may open. Nothing has changed then
+ */
+export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> {
+  const { forMs, dryRun = false } = order
+  return inEmergency(db, async () => {
+    if (!(forMs >= FOR_MS.min && forMs <= FOR_MS.max))
+      throw new MeridianError(
+        'INVALID_ARGUMENT',
+        '--for: from 1s to 24h. For longer, run the command again before the end',
+      )
+    if (!dryRun) await db.query(REPAIR_SEQUENCES)
+    const others = new Map<string, DatabaseState>()
+    for (const [name, other] of order.others ?? [])
+      others.set(name, await readInstallation(other).then(() => observe(other)))
+    const first = await judge(db, others)
+    const { local } = first
+    const endedSessions = isSynchronous(local) ? await (dryRun ? countWaiting(db) : stopWaiting(db)) : undefined
+    const { fence, hindrances } = dryRun
+      ? first
+      : await exclusively(db, async () => {
+          // A freeze of a closed shard changes no row, so its barrier could follow our opening.
+          if ((await readFence(db)).shards.some(({ state }) => state === 'closed')) await interruptAgent(db)
+          const judged = await judge(db, others)
+          await open(db, judged, order)
+          return judged
+        })
+    return {
+      keyspace: local.keyspace,
+      untilMs: fence.nowMs + Math.ceil(forMs),
+      shards: fence.shards.map((row) => ({
+        shard: row.id,
+        start: row.start,
+        end: row.end,
+        hindrance: hindrances.get(row),
+      })),
+      endedSessions,
+      foreignStandbys: isSynchronous(local) ? undefined : local.synchronousNames || undefined,
+      walRoomBytes: await value<number>(
+        db,
+        `select min(safe_wal_size)::float8 from pg_replication_slots where database = current_database() and slot_name ~ '^meridian_'`,
+      ),
+      hasOldAgent: (await readChecks(db)).hasOldAgent,
+    }
+  })
+}
+
+/** Ends the running order. Writes go on only under a lease of the agent. @returns that order, if there was one */
+export function forceClose(db: Database, dryRun = false): Promise<ForcedOrder | undefined> {
+  return inEmergency(db, async () => {
+    const running = (await forcedOrders(db)).find(({ endedMs }) => endedMs === null)
+    if (running !== undefined && !dryRun) await exclusively(db, () => db.query(END_FORCED))
+    return running
+  })
+}
+
+async function inEmergency<T>(db: Database, work: () => Promise<T>): Promise<T> {
+  await db.query(SETTINGS)
+  try {
+    if (await value<boolean>(db, 'select pg_is_in_recovery()'))
+      throw new MeridianError(
+        'UNAVAILABLE',
+        'the database is a standby. Name the primary, or all members of its cluster',
+      )
+    await readInstallation(db)
+    return await work()
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error
+    const advice = 'Look in pg_locks for the session that holds it, end that one, and run the command again'
+    throw new MeridianError('RANGE_BUSY', `a lock on the schema meridian is taken. ${advice}`, { cause: error })
+  }
+}
+
+interface Judged {
+  readonly local: DatabaseState
+  readonly fence: FenceMirror
+  /** Undefined for the rows that open. */
+  readonly hindrances: ReadonlyMap<ShardRow, Hindrance | undefined>
+}
+
+async function judge(db: Database, others: ReadonlyMap<string, DatabaseState>): Promise<Judged> {
+  const [local, fence] = [await observe(db), await readFence(db)]
+  assertForcible(local, await presentStanding(db), others)
+  const hindrances = new Map(fence.shards.map((row) => [row, hindranceOf(row, local, [...others.values()])]))
+  const found = new Set(hindrances.values())
+  if (found.has(undefined)) return { local, fence, hindrances }
+  if (found.has('taken'))
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      'another of these databases has taken the ranges over. Send the writes there',
+    )
+  if (found.has('frozen'))
+    throw new MeridianError(
+      'RANGE_BUSY',
+      'its ranges are frozen for a transfer, which may have committed. Start Meridian: it finishes or aborts the transfer',
+    )
+  const advice = local.unclaimed.length > 0 ? 'It takes writes without a lease' : 'Name the database of the owner'
+  throw new MeridianError('INVALID_ARGUMENT', `this database owns no range. ${advice}`)
+}
+
+async function open(
+  db: Database,
+  { fence, hindrances }: Judged,
+  { forMs, reason, account }: ForceOrder,
+): Promise<void> {
+  const [version, untilMs] = [fence.version + 1, fence.nowMs + Math.ceil(forMs)]
+  const forced = fence.shards.filter((row) => hindrances.get(row) === undefined)
+  const closed = forced.filter(({ state }) => state === 'closed')
+  const endOf = (lease: number): number => fence.leases[lease] ?? 0
+  // The former group of a closed shard may have a longer lease by now.
+  const groups = Array.from({ length: LEASES }, (_, at) => at + 1)
+  const spare = groups.reduce((a, b) => (endOf(b) < endOf(a) ? b : a))
+  const hasOthers = forced.length < fence.shards.length
+  // A lease is shared, so what must not open with it is closed.
+  await db.query(`${silentVersionSql(version, hasOthers ? ['narrowed', 'revoked'] : [])}
+    update meridian.shard set state = 'closed', version = ${version}, shut = coalesce(shut, ${version})
+      where state = 'open' and id is not null and opening <> all(${openingsSql(forced)});
+    update meridian.shard set state = 'open', version = ${version}, shut = null, lease = ${spare}
+      where opening = any(${openingsSql(closed)});
+    update meridian.forced set ended_ms = ${fence.nowMs} where ${IS_RUNNING};
+    insert into meridian.forced (since_ms, until_ms, reason, who, openings)
+      select greatest(${fence.nowMs}, max(since_ms) + 1), ${untilMs}, ${quoteText(reason)},
+        format('%s as %s', ${quoteText(account)}::text, session_user), ${openingsSql(forced)} from meridian.forced;
+    delete from meridian.forced where since_ms not in (select since_ms from meridian.forced order by 1 desc limit ${ORDERS_KEPT})`)
+  // After the commit, because a sequence changes at once. A longer lease that the agent has given stays.
+  const leases = new Set(forced.map((row) => (row.state === 'closed' ? spare : row.lease)))
+  const given = [...leases].filter((lease) => endOf(lease) <= Math.max(untilMs, fence.forced?.untilMs ?? 0))
+  await db.query(`select setval('meridian.lease_' || n, ${untilMs}) from unnest('{${given.join()}}'::integer[]) n`)
+}

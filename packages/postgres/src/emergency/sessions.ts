@@ -1,0 +1,78 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { MeridianError } from '@meridian/topology'
+import { isLockTimeout, rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { CHANGE_LOCK } from '../stored/fence/locks.ts'
+import { AGENT_LOCK } from '../streams/agent-lock.ts'
+import { synchronize } from '../streams/steps/synchronize.ts'
+
+const LOOK_EVERY_MS = 20
+const LOOKS_MAX = 250
+
+const HERE = 'datname = current_database() and pid <> pg_backend_pid()'
+/** Only a superuser may end the session of a superuser. */
+const MAY_END = `(current_setting('is_superuser')::boolean or usesysid not in (select oid from pg_roles where rolsuper))`
+/** Without `pg_read_all_stats`, a session of another role shows only that it has written. */
+const MAY_WAIT = `(wait_event = 'SyncRep' or backend_type is null and backend_xid is not null)`
+/** The connection that has the agent's lock only pings. */
+const AGENT_AT_WORK = `application_name = 'meridian agent'
+  and pid not in (select pid from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and pid is not null)`
+
+async function until(isDone: () => Promise<boolean | undefined>, otherwise: string): Promise<void> {
+  for (let looks = 0; (await isDone()) !== true; looks++) {
+    if (looks === LOOKS_MAX) throw new MeridianError('UNAVAILABLE', `${otherwise}. Run the command again`)
+    await delay(LOOK_EVERY_MS)
+  }
+}
+
+/** Resolves when they are gone. @returns how many there were */
+async function endSessions(db: Database, condition: string): Promise<number> {
+  const ended = await rows<{ pid: number }>(
+    db,
+    `select pid, pg_terminate_backend(pid) from pg_stat_activity where ${HERE} and ${MAY_END} and ${condition}`,
+  )
+  const pids = ended.map(({ pid }) => pid)
+  const areGone = 'select not exists (select from pg_stat_activity where pid = any($1))'
+  await until(() => value(db, areGone, [pids]), `the processes ${pids.join(', ')} of PostgreSQL do not end`)
+  return pids.length
+}
+
+/** How many sessions {@link stopWaiting} would end. */
+export const countWaiting = async (db: Database): Promise<number> =>
+  (await value<number>(
+    db,
+    `select count(*)::int from pg_stat_activity where ${HERE} and ${MAY_END} and ${MAY_WAIT}`,
+  )) ?? 0
+
+/**
+ * Lets commits go on without the synchronous standby. The reset alone would acknowledge those that wait, although that standby
+ * may have taken over without them.
+ *
+ * @returns how many sessions it has ended
+ */
+export async function stopWaiting(db: Database): Promise<number> {
+  const ended = await endSessions(db, MAY_WAIT)
+  await synchronize(db, '')
+  const isReset = `select strpos(current_setting('synchronous_standby_names'), 'meridian_') = 0`
+  await until(() => value(db, isReset), 'the server has not reset synchronous_standby_names')
+  return ended
+}
+
+/** Each step of an agent may be stopped anywhere. It plans the next one by the state that it finds then. */
+export const interruptAgent = (db: Database): Promise<number> => endSessions(db, AGENT_AT_WORK)
+
+/** Runs `work` while nobody else changes the fence. An agent that hangs with that lock loses its connection. */
+export async function exclusively<T>(db: Database, work: () => Promise<T>): Promise<T> {
+  const lock = (): Promise<unknown> => db.query(`select pg_advisory_lock(${CHANGE_LOCK})`)
+  await lock().catch(async (error: unknown) => {
+    if (!isLockTimeout(error)) throw error
+    await interruptAgent(db)
+    await lock()
+  })
+  try {
+    return await work()
+  } finally {
+    // A broken connection has lost the lock.
+    await db.query(`select pg_advisory_unlock(${CHANGE_LOCK})`).catch(() => {})
+  }
+}
