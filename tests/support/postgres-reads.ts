@@ -7,6 +7,7 @@ import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
 import { PostgresProxy, routesOf, Users } from '../../packages/postgres-proxy/src/index.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
+import type { Name, RegionsOptions } from './postgres-regions.ts'
 
 export const SCHEMA = `
   create table people (id bigint primary key);
@@ -17,11 +18,16 @@ export const SCHEMA = `
 export const CODE = { 1: '00000000-0000-4000-8000-000000000001', 57: '00000000-0000-4000-8000-000000000057' }
 
 /** Two regions with real streams, and the proxy of `us`. That is the home, and owns the tenants 1 and 57. */
-export async function startReading(stack: AsyncDisposableStack, servers: readonly PostgresServer[]) {
+export async function startReading(
+  stack: AsyncDisposableStack,
+  servers: readonly PostgresServer[],
+  { standbys, ...options }: Pick<RegionsOptions, 'database' | 'agent'> & { readonly standbys?: readonly Name[] } = {},
+) {
+  const { database = 'reads' } = options
   const tables = { tables: ['accounts', 'members'], global: ['people'], local: ['jobs'] }
-  const regions = stack.use(await startPostgresRegions({ servers, schema: SCHEMA, ...tables, database: 'reads' }))
-  await regions.open()
-  await regions.settled()
+  const regions = stack.use(await startPostgresRegions({ servers, schema: SCHEMA, ...tables, ...options, database }))
+  await regions.open(standbys)
+  await regions.settled(standbys?.length)
   await regions.us.sql(`insert into people values (1), (2); insert into members values (1, 1), (57, 2);
     insert into accounts values (1, '${CODE[1]}', 0), (57, '${CODE[57]}', 1000)`)
   const region = regionId('us')
@@ -32,7 +38,7 @@ export async function startReading(stack: AsyncDisposableStack, servers: readonl
   const { server } = stack.use(
     new PostgresProxy({
       routes: routesOf(router, region),
-      keyspace: { name: keyspaceName('shop'), database: 'reads', keyType: 'bigint' },
+      keyspace: { name: keyspaceName('shop'), database, keyType: 'bigint' },
       users: () => users,
       limits: { holdMs: 60_000, drainMs: 0 },
       log: silentLogger,
@@ -40,8 +46,8 @@ export async function startReading(stack: AsyncDisposableStack, servers: readonl
   )
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const login = { host: '127.0.0.1', port: server.address().port, user: 'app', password: TEST_PASSWORD }
-  const connect = async (database = 'shop', options = '') => {
-    const client = new pg.Client({ ...login, database, options })
+  const connect = async (name = 'shop', settings = '') => {
+    const client = new pg.Client({ ...login, database: name, options: settings })
     await client.on('error', () => {}).connect()
     return client
   }

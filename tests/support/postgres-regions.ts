@@ -68,8 +68,8 @@ export interface Site {
   /** Of its agent. */
   readonly config: PostgresAgentConfig
   startAgent(): Promise<void>
-  /** Its connections are cut at once, in the middle of whatever they do. */
-  stopAgent(): Promise<void>
+  /** Its connections are cut at once, in the middle of whatever they do. `planned` is as SIGTERM. */
+  stopAgent(how?: 'planned'): Promise<void>
   /** The steps that its agents have done. */
   readonly steps: string[]
   /** Called when a step begins. */
@@ -103,6 +103,9 @@ export interface PostgresRegions extends AsyncDisposable {
   cutOff(name: Name, isCut: boolean): void
   /** Cuts a region's server off from the region's own store, or lets it through again. */
   cutStore(name: Name, isCut: boolean): void
+  /** As `Site.stopAgent`. The stores of the region stay. */
+  stopServer(name: Name, how?: 'planned'): Promise<void>
+  startServer(name: Name): Promise<void>
   /** Until a note of the agent's health matches. */
   noted(site: Site, note: RegExp): Promise<void>
   /** Until the quarantine is complete. @returns the transactions of all shards */
@@ -198,6 +201,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     const others = placed.filter((other) => other.name !== name)
     const peers = others.map(async (to) => [nodeOf(to.name), await addressOf(to.name, to.database, name)] as const)
     const own = await addressOf(name, database, name)
+    let isStopPlanned = false
     const config: PostgresAgentConfig = {
       nodeId: nodeOf(name),
       zone: zoneId('a'),
@@ -214,6 +218,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
         if (event === 'step done') site.steps.push(stepOf(fields))
       }),
       onBroken: (error) => void broken.push(messageOf(error)),
+      isStopPlanned: () => isStopPlanned,
       ...options.agent?.(name),
     }
     const sessions = reconnecting(() => connectDirectly(own))
@@ -226,7 +231,10 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       sql: sessions.sql,
       connectApp: () => connectDirectly({ ...own, user: 'app' }),
       startAgent: async () => void (site.agent = await PostgresAgent.start(config)),
-      stopAgent: (): Promise<void> => site.agent[Symbol.asyncDispose](),
+      stopAgent(how?: 'planned'): Promise<void> {
+        isStopPlanned = how === 'planned'
+        return site.agent[Symbol.asyncDispose]()
+      },
       steps: [] as string[],
       onStep: undefined as Site['onStep'],
       onStepDone: undefined as Site['onStepDone'],
@@ -318,6 +326,8 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     settled,
     cutStreams,
     cutStore: control.cutStore,
+    stopServer: control.stop,
+    startServer: control.start,
     async open(standbys = sites.slice(1).map(({ name }) => name)) {
       const create = `keyspace create shop --owner us --standbys ${standbys.join(',') || 'none'} --pool shop`
       await until('the keyspace is created', () => command(create))
@@ -367,8 +377,12 @@ async function startControlPlane(
   const agentOf = (name: Name): string => agents.get(name) ?? ''
   const global = stack.use(new MemoryCluster({ members: NAMES }))
   const bus = stack.use(new MemoryBus())
-  const stores = new Map(NAMES.map((name) => [name, new MemoryStore(global)]))
-  const regionalStores = new Map(NAMES.map((name) => [name, new MemoryStore(stack.use(new MemoryCluster()))]))
+  const regional = new Map(NAMES.map((name) => [name, stack.use(new MemoryCluster())]))
+  const [stores, regionalStores] = [new Map<Name, MemoryStore>(), new Map<Name, MemoryStore>()]
+  const stops = new Map<Name, (how?: 'planned') => PromiseLike<void>>()
+  const stop = async (name: Name, how?: 'planned'): Promise<void> => await stops.get(name)?.(how)
+  // A server may start again when `stack` has been moved.
+  const running = stack.use(new AsyncDisposableStack())
   const start = async (name: Name): Promise<void> => {
     const place = { id: nodeId(`${name}-s1`), listen: addressOf(name), advertise: addressOf(name) }
     const config: ProcessConfig = {
@@ -388,13 +402,15 @@ async function startControlPlane(
       leader: DEFAULT_LEADER_SETTINGS,
     }
     const dataDir = join(path, name)
-    await mkdir(dataDir)
+    await mkdir(dataDir, { recursive: true })
+    stores.set(name, new MemoryStore(global))
+    regionalStores.set(name, new MemoryStore(regional.get(name) as MemoryCluster))
     const log = logger(place.id)
     const onFailure = (loop: string, error: unknown): void => void broken.push(`${loop}: ${messageOf(error)}`)
     const dials = new Map<string, string>()
     for (const to of NAMES.filter((other) => other !== name)) {
       for (const address of [addressOf(to), agentOf(to)]) {
-        const cutter = stack.use(await startTcpCutter(address))
+        const cutter = running.use(await startTcpCutter(address))
         cutter.onBytes('upstream', () => ([name, to].some((end) => stores.get(end)?.faults.isolated) ? 'cut' : 'pass'))
         dials.set(address, cutter.address)
       }
@@ -411,13 +427,20 @@ async function startControlPlane(
           [Symbol.asyncDispose]: () => Promise.resolve(),
         }),
     }
-    stack.use(await startRegionServer({ config, place, ports, log, onFailure, release }))
+    let isPlanned = false
+    const isStopPlanned = (): boolean => isPlanned
+    const server = await startRegionServer({ config, place, ports, log, onFailure, release, isStopPlanned })
+    running.use(server)
+    stops.set(name, (how) => {
+      isPlanned = how === 'planned'
+      return server[Symbol.asyncDispose]()
+    })
   }
   // The first one becomes the authority, and no test cuts it off.
   for (const name of NAMES.toReversed()) await start(name)
   const isolate = (name: Name, isCut: boolean): void => stores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
   const cutStore = (name: Name, isCut: boolean): void => regionalStores.get(name)?.faults[isCut ? 'isolate' : 'heal']()
-  return { addressOf, agentOf, isolate, cutStore, bus }
+  return { addressOf, agentOf, isolate, cutStore, bus, start, stop }
 }
 
 function stepOf(fields: object): string {

@@ -8,3 +8,7 @@ export { fromWireRecord } from './wire-record.ts'
 export { RolloutTarget } from './rollout-target.ts'
 export { ShardsFailed } from './subject-worker.ts'
 export type { Observation, Order, SubjectHandler } from './subject-worker.ts'
+/** @internal */
+export { StopLeases } from './stop-leases.ts'
+/** @internal */
+export type { StopLeaseOptions } from './stop-leases.ts'

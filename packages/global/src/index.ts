@@ -51,6 +51,10 @@ export {
   RegionLease,
 } from './region-lease/region-lease.ts'
 export type { Bar, RegionLeaseRecord, Renewal } from './region-lease/region-lease.ts'
+/** @internal */
+export { usualLeaseMsOf } from './region-lease/region-lease.ts'
+/** @internal */
+export { STOP_LEASE_MS } from './region-lease/planned-stops.ts'
 export { RegionRemoval } from './membership/region-removal.ts'
 export { registerRegion, removedIn, removedText, wasRemoved } from './region-lease/region-registry.ts'
 export { raiseGenerations } from './restore/raise.ts'

@@ -28,6 +28,7 @@ import { askCopyProgress, leaderServes, nodePositions } from './nodes/node-posit
 import { heirObjection } from './nodes/schema-gate.ts'
 import { composeOperations } from './operations.ts'
 import { ownedRanges } from './owned-ranges.ts'
+import { announceStop } from './planned-stop.ts'
 import type { OperationMetrics, RegionServerPorts } from './ports.ts'
 import { readiness } from './region-health/handlers.ts'
 import { currentPage, regionSights } from './region-sights.ts'
@@ -58,6 +59,8 @@ export interface RegionServerOptions {
   readonly log: Logger
   /** Called when a loop failed without which the server is unsafe. The process should then end and be started again. */
   readonly onFailure: (loop: string, error: unknown) => void
+  /** Asked when the server ends. If so, it first lets its nodes begin planned stops. Default: no. */
+  readonly isStopPlanned?: () => boolean
   /** Called when a side duty has thrown. The server goes on. A simulation takes it for a bug. */
   readonly onSideFailure?: (duty: string, error: unknown) => void
   /** Called when it serves. A simulation plays a job with these parts. */
@@ -78,7 +81,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   const ports = { ...given.ports, transport: gated(transport, gate, clock) }
   const options = { ...given, ports }
   const clocks = await openClocks(ports, place.id, config.timing.maxClockOffsetMs, log)
-  // Disposed in reverse order: the elections, so that others lead at once, the nodes, the API, the loops, then what they use.
+  // Disposed in reverse order: the notice of a stop, the elections, so that others lead at once, the nodes, the API, the loops, then what they use.
   await using started = new AsyncDisposableStack()
   started.use(gate)
   // Streams of assignments never end by themselves, so the server ends them when it stops.
@@ -136,6 +139,9 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   const elections = started.use(new LoopScope(log, options.onFailure))
   // The nodes leave before the controller changes. A new one renews no lease of a node that is between two streams.
   started.defer(() => (serversOfRegion(config).length > 1 ? parts?.dismissNodes() : undefined))
+  started.defer(() =>
+    parts !== undefined && options.isStopPlanned?.() === true ? announceStop(parts, log) : undefined,
+  )
   server.setServing(false)
   log.info({ address: server.address }, 'listening')
   scope.start('clock guard', (abort) => clocks.guard.run(abort))
@@ -204,6 +210,8 @@ async function open(
   const positions = nodePositions(pool)
   const startedWallMs = wallMs()
   const stopped = (): boolean =>
+    // A database takes writes without its agent during a planned stop.
+    agent.record?.plannedStops === undefined &&
     hasStopped({
       region,
       ranges: globalView.ranges.list(),

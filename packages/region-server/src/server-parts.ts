@@ -8,6 +8,7 @@ import type { BackupJobParts } from './jobs/backup-handlers.ts'
 import type { LedgerParts } from './ledger/handlers.ts'
 import type { NodeParts } from './nodes/node-parts.ts'
 import type { MapParts } from './map/handlers.ts'
+import type { StopParts } from './planned-stop.ts'
 import type { HealthParts } from './region-health/handlers.ts'
 import type { ReportParts } from './residency/handlers.ts'
 import type { RolloutParts } from './rollouts/start-rollout.ts'
@@ -42,5 +43,6 @@ export type ServerParts = GlobalParts &
   SchemaParts &
   SightParts &
   StatusParts &
+  StopParts &
   TaxParts &
   ViewParts

@@ -51,6 +51,7 @@ export async function startPostgresAgent(start: ProcessStart<AgentPlace>): Promi
       authorize: withLimits(access.authorize, () => systemClock.nowMs(), undefined, config.callsPerSecond),
     }),
     crash,
+    isStopPlanned: start.isStopPlanned,
     onBroken: (error) => onFailure('agent', error),
   })
   started.use(agent)

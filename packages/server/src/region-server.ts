@@ -36,6 +36,8 @@ export interface ServerProcessOptions {
   readonly log: Logger
   /** Called when a loop ends with an unexpected error: the process should end and be restarted. */
   readonly onFailure: (loop: string, error: unknown) => void
+  /** See `RegionServerOptions`. */
+  readonly isStopPlanned?: () => boolean
 }
 
 /** Starts a region server with the real clocks, etcd, NATS and gRPC. */

@@ -25,7 +25,8 @@ export interface Release {
  * - Format 4: a keyspace may have a tombstone; nodes and ranges may name a pool; a range may limit the lag of its successor,
  *   and name the regions that may hold it.
  * - Format 5: PostgreSQL agents share their streams among ranges; events and the state of webhooks are in the regions' stores.
- * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself.
+ * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself; a region's
+ *   lease may have planned stops.
  */
 export const RELEASE: Release = { version: '0.6.0', format: 6, oldestFormat: 1 }
 
@@ -48,6 +49,9 @@ export const SHARED_STREAMS_VERSION = 5
 
 /** The cluster version from which on synchronous standbys are recorded. Older servers would take over without regard to that. */
 export const IN_STEP_VERSION = 6
+
+/** The cluster version from which on stops can be planned. The next renewal of an older server would forget their leases. */
+export const PLANNED_STOP_VERSION = 6
 
 /** The first version that writes each format, from format 1 on. */
 const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']

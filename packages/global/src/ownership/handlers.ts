@@ -316,8 +316,8 @@ function placesUpTo(ranges: readonly RangeDescriptor[], keyspace: KeyspaceName, 
  *
  * @throws MeridianError RANGE_BUSY when the range is not lost, or may still be written
  */
-function checkLost({ globalView, wallMs }: OwnershipParts, range: RangeDescriptor): Company {
-  const { owner, rangeId, failover, budgetMs } = range
+function checkLost({ region, globalView, regionView, wallMs }: OwnershipParts, range: RangeDescriptor): Company {
+  const { owner, rangeId, failover, budgetMs, pool } = range
   const lease = globalView.record(regionLeaseKey(owner))
   const { leaseMs, bar } = lease === undefined ? { leaseMs: 0 } : decodeRegionLease(lease.value)
   // An operator attests that nothing of the region runs, and no other region has the data.
@@ -328,6 +328,15 @@ function checkLost({ globalView, wallMs }: OwnershipParts, range: RangeDescripto
     throw new MeridianError(
       'RANGE_BUSY',
       `Range ${rangeId} is not lost: ${owner} knows its shards. To give it to another region: meridian range transfer`,
+    )
+  }
+  // A database may have an endless lease. Its agent ends that when it has registered in the new store.
+  const isBack = region === owner && regionView.nodeRecords().some((node) => node.pool === pool && node.status === 'up')
+  if (pool !== undefined && !isBack && bar?.poweredOff !== true) {
+    throw new MeridianError(
+      'RANGE_BUSY',
+      `The database of ${owner} may still take writes for range ${rangeId}. Start its agent, and ask a server of ${owner}. ` +
+        `Or stop the database for good, and run: meridian region failover ${owner} --powered-off --even-stranded`,
     )
   }
   // Nodes that were cut off when the store was lost may still lead until their last confirmation ends.

@@ -4,6 +4,7 @@ import type { Store, StoreRecord } from '@meridian/store'
 import {
   decodeSettings,
   isLostRange,
+  MeridianError,
   POOLS_VERSION,
   regionLeaseKey,
   SETTINGS_KEY,
@@ -13,8 +14,10 @@ import type { Generation, Grant, KeyspaceSchema, RangeId, RegionId, Revision } f
 import type { GlobalView } from '../global-view.ts'
 import { unmetered } from '../ownership/operation-meter.ts'
 import type { OperationMeter } from '../ownership/operation-meter.ts'
+import { PlannedStops } from './planned-stops.ts'
+import type { StopChange } from './planned-stops.ts'
 import { decodeRegionLease, encodeRegionLease, RegionLease, renewed } from './region-lease.ts'
-import type { RegionLeaseRecord } from './region-lease.ts'
+import type { PlannedStop, RegionLeaseRecord } from './region-lease.ts'
 import type { Moratorium } from '../moratorium/moratorium.ts'
 
 /**
@@ -114,6 +117,7 @@ export interface Confirmation {
 export class RegionAgent {
   readonly #options: RegionAgentOptions
   readonly #lease: RegionLease
+  readonly #stops = new PlannedStops()
   #term: bigint | undefined
   /** Mod revision of the newest stored lease in the view whose term was checked. */
   #heeded = 0n as Revision
@@ -155,9 +159,29 @@ export class RegionAgent {
     return this.#known?.record
   }
 
+  /** As this server's view of G shows them. */
+  get plannedStops(): readonly PlannedStop[] {
+    const stored = this.#options.view.record(regionLeaseKey(this.#options.region))
+    return (stored && decodeRegionLease(stored.value).plannedStops) ?? []
+  }
+
+  /**
+   * Commits the change with a renewal, and resolves when the view includes it. So what `confirm` confirms after a stop has
+   * begun stays with the region for the lease of that stop.
+   *
+   * @throws MeridianError as `renew`; OVERLOADED
+   */
+  async changeStops(change: StopChange, signal: AbortSignal): Promise<void> {
+    const revision = await this.#renew(signal, change)
+    if (revision === undefined)
+      throw new MeridianError('UNAVAILABLE', 'this server could not renew the region lease; try again')
+    await this.#options.view.mirror.waitFor(revision, signal)
+  }
+
   /** A clock is wrong, so no lease that was counted on it is valid any more. The next renewal grants a new one. */
   clockJumped(): void {
     this.#granting = { ...this.#granting, sinceMs: Math.max(this.#granting.sinceMs, this.#options.clock.nowMs()) }
+    this.#stops.clockJumped()
     this.#revoke()
   }
 
@@ -242,7 +266,8 @@ export class RegionAgent {
     this.#unanswered = false
   }
 
-  async #renew(signal: AbortSignal): Promise<void> {
+  /** @returns the revision of its commit; undefined if there was none */
+  async #renew(signal: AbortSignal, change?: StopChange): Promise<Revision | undefined> {
     const { store, clock, log, region, guard, moratorium, meter = unmetered, serving } = this.#options
     const key = regionLeaseKey(region)
     if (this.#known === undefined) {
@@ -254,13 +279,14 @@ export class RegionAgent {
       // It shows that G answers, and whether the authority was taken.
       this.#adopt(await store.get(key, { signal }))
       this.#answeredMs = clock.nowMs()
-      return
+      return undefined
     }
     for (let attempt = 0; attempt < SIBLING_ATTEMPTS_MAX; attempt += 1) {
       this.#learnSettings(this.#options.view.record(SETTINGS_KEY))
       const { leaseMs, modRevision, sinceMs } = this.#granting
       const sentMs = clock.nowMs()
-      const next = this.#next({ leaseMs, knownForMs: sentMs - sinceMs })
+      const usual = this.#next({ leaseMs, knownForMs: sentMs - sinceMs })
+      const next = this.#stops.carry(this.#known?.record, usual, sentMs, change)
       const { jumps } = guard
       // Without an answer, `#known` stays as it is. If this renewal was committed, the next one is refused and gets the
       // new record.
@@ -288,13 +314,14 @@ export class RegionAgent {
           moratorium?.renewed(sentMs + leaseMs)
         }
         meter('renew-region-lease', clock.nowMs() - sentMs)
-        return
+        return outcome.revision
       }
       this.#adopt(outcome.records.find((record) => record.key === key))
       const settings = outcome.records.find((record) => record.key === SETTINGS_KEY)
       if (settings === undefined) this.#granting = { leaseMs, modRevision: NONE, sinceMs: Infinity }
       else this.#learnSettings(settings)
     }
+    return undefined
   }
 
   /**

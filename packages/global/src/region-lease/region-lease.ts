@@ -3,14 +3,18 @@ import {
   counter,
   flag,
   integer,
+  list,
   longestLeaseMs,
   MeridianError,
+  nodeId,
+  object,
   oneOf,
   optional,
   RecordCodec,
+  text,
   UNRECORDED_LEASE_MS,
 } from '@meridian/topology'
-import type { Field, Grant, Revision } from '@meridian/topology'
+import type { Field, Grant, NodeId, Revision } from '@meridian/topology'
 
 /**
  * - `live`: the region's agents renew it.
@@ -33,6 +37,14 @@ export interface Bar {
   readonly poweredOff: boolean
 }
 
+/** A node's fence has a longer lease, so that it takes writes while processes of the region are stopped on purpose. */
+export interface PlannedStop {
+  readonly node: NodeId
+  readonly id: string
+  /** When that lease ends, by the wall clock of a server, ms. For people: no lease depends on it. */
+  readonly untilWallMs: number
+}
+
 /** The region's lease in G. Its counter rises with each committed renewal, its term with each loss of authority. */
 export interface RegionLeaseRecord {
   readonly term: bigint
@@ -40,6 +52,10 @@ export interface RegionLeaseRecord {
   readonly status: RegionLeaseStatus
   /** The longest lease of the region that may still run, ms. A taker waits for this length. */
   readonly leaseMs: number
+  /** Never empty. `leaseMs` covers their leases. From format 6 on. */
+  readonly plannedStops?: readonly PlannedStop[]
+  /** With `plannedStops`: what `leaseMs` would be without them. */
+  readonly usualLeaseMs?: number
   /** Present only while barred. */
   readonly bar?: Bar
   /** True: a server that does not serve yet renewed it. Absent: a server that serves. */
@@ -69,6 +85,8 @@ const regionLeases = new RecordCodec<RegionLeaseRecord>(
     counter: counter(),
     status: oneOf(REGION_LEASE_STATUSES),
     leaseMs: absentAs(UNRECORDED_LEASE_MS, integer()),
+    plannedStops: optional(list(object<PlannedStop>({ node: text(nodeId), id: text(), untilWallMs: integer() }))),
+    usualLeaseMs: optional(integer()),
     bar: optional(barField),
     starting: optional(flag),
     renewedWallMs: optional(integer()),
@@ -84,8 +102,11 @@ export const encodeRegionLease = (record: RegionLeaseRecord): Uint8Array => regi
 /** @throws Error on bytes that this version cannot read */
 export const decodeRegionLease = (bytes: Uint8Array): RegionLeaseRecord => regionLeases.decode(bytes)
 
+/** The length by which a region is expected to renew, ms. Who waits for its leases to end must use `leaseMs`. */
+export const usualLeaseMsOf = (record: RegionLeaseRecord): number => record.usualLeaseMs ?? record.leaseMs
+
 /**
- * What the next renewal writes.
+ * What the next renewal writes, before `PlannedStops` adds to it.
  *
  * @param serving false for a server that is still starting
  * @throws MeridianError NO_REGION_LEASE while the region is barred
@@ -94,7 +115,7 @@ export function renewed(record: RegionLeaseRecord | undefined, grant: Grant, ser
   if (record?.status === 'barred') {
     throw new MeridianError('NO_REGION_LEASE', `an operator has fenced the region: ${record.bar?.reason ?? ''}`)
   }
-  const leaseMs = longestLeaseMs(record?.leaseMs, grant)
+  const leaseMs = longestLeaseMs(record && usualLeaseMsOf(record), grant)
   const next = { term: record?.term ?? 1n, counter: (record?.counter ?? 0n) + 1n, status: 'live', leaseMs } as const
   return serving ? next : { ...next, starting: true }
 }

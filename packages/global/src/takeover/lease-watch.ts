@@ -1,7 +1,7 @@
 import type { Store } from '@meridian/store'
 import { UnreadableRecords, waitMsOf } from '@meridian/topology'
 import type { RegionId, Revision } from '@meridian/topology'
-import { decodeRegionLease, REGION_LEASE_PREFIX } from '../region-lease/region-lease.ts'
+import { decodeRegionLease, REGION_LEASE_PREFIX, usualLeaseMsOf } from '../region-lease/region-lease.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 
 /** A region's lease as a linearizable read of G showed it. */
@@ -76,7 +76,7 @@ export type RegionVerdict = (typeof REGION_VERDICTS)[number]
 
 /**
  * - `renewing`: nothing happens.
- * - `late`: no renewal for half of W_R. The region gets no ranges.
+ * - `late`: no renewal for half of the usual W_R, also in a planned stop. The region gets no ranges.
  * - `overdue`: no renewal for W_R. Its authority is taken, unless the brake holds.
  * - `silent`: some server waited W_R and took its authority. Its ranges are taken.
  * - `barred`: an operator took its authority, and its leases may still run.
@@ -88,7 +88,7 @@ export function verdictOf({ record, sinceMs }: LeaseWatch, nowMs: number): Regio
   const waitMs = waitMsOf(record.leaseMs)
   switch (record.status) {
     case 'live':
-      return stillMs >= waitMs ? 'overdue' : stillMs >= waitMs / 2 ? 'late' : 'renewing'
+      return stillMs >= waitMs ? 'overdue' : stillMs >= waitMsOf(usualLeaseMsOf(record)) / 2 ? 'late' : 'renewing'
     case 'silent':
       return 'silent'
     case 'barred':

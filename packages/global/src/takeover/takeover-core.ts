@@ -4,7 +4,7 @@ import type { BudgetHold } from '../region-lease/budget-hold.ts'
 import { hasEnded, takeoverOperation } from '../journal/journal.ts'
 import type { JournalEntry, TakeoverEntry, TakeoverPhase } from '../journal/journal.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
-import { passedOn } from '../region-lease/region-lease.ts'
+import { passedOn, usualLeaseMsOf } from '../region-lease/region-lease.ts'
 import { NOTHING_WATCHED, verdictOf, watchLeases } from './lease-watch.ts'
 import type { LeaseLook, LeaseWatch, LeaseWatches } from './lease-watch.ts'
 import { planTakes } from './takeover-plan.ts'
@@ -344,7 +344,7 @@ function endedBy(
 
 /** Uses `movedMs`, because `sinceMs` also changes when the wait starts over. */
 function hasRenewed({ movedMs, record }: LeaseWatch, nowMs: number): boolean {
-  return movedMs !== undefined && nowMs - movedMs < waitMsOf(record.leaseMs) / 2
+  return movedMs !== undefined && nowMs - movedMs < waitMsOf(usualLeaseMsOf(record)) / 2
 }
 
 /** Why nothing may be taken now, or undefined. */

@@ -48,6 +48,8 @@ export interface RestoreOptions {
   readonly manifest: Manifest
   /** Regions of the backup that this world does not have. */
   readonly without: readonly RegionId[]
+  /** An operator attests that the databases whose agents cannot learn of the restore do not run. */
+  readonly poweredOff?: boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal
   readonly onProgress: (text: string) => void
@@ -76,13 +78,14 @@ interface Planned {
  * Replaces everything in a running world by a backup. Clients wait meanwhile, and go on afterwards. Nothing from before is valid
  * again: both tiers get new incarnations, and every range gets a new id and a higher generation.
  *
- * @throws MeridianError REGION_UNKNOWN if the world lacks a region of the backup
+ * @throws MeridianError REGION_UNKNOWN if the world lacks a region of the backup; REGION_BUSY without `poweredOff`, if that is needed
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoredWorld> {
   const { client, clock, files, manifest, without, onProgress, signal } = options
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
+  checkDatabases(options, world)
   const before = await presentRecords(options)
   const restricted = restrictedRanges(before)
   // A refusal must come before anything is written.
@@ -124,6 +127,7 @@ export async function planRestore(options: RestoreOptions): Promise<RestorePlan>
   const world = await BackupWorld.read(files, manifest)
   await regionsOf(options, world)
   await checkPools(options, world)
+  checkDatabases(options, world)
   // From the map, because a cut of the global tier is a commit. So it lacks the rules that an interrupted restore has kept.
   const restricted = options.client.router.map.global.ranges.list().filter(allowedRegions)
   return outcomeOf(world, manifest, plan(world, restricted, options, incarnation(1)))
@@ -143,6 +147,26 @@ async function checkPools({ client, timeoutMs, signal }: RestoreOptions, world: 
       'VERSION_MISMATCH',
       'The backup has node pools, schemas, parameters or residency rules. Finalize the upgrade of this cluster first: meridian upgrade status',
     )
+}
+
+/** @throws MeridianError REGION_BUSY if a database may have an endless lease, and no agent that would end it */
+function checkDatabases({ client, without, poweredOff = false }: RestoreOptions, world: BackupWorld): void {
+  if (poweredOff) return
+  const { map } = client.router
+  const isGone = (region: RegionId): boolean =>
+    world.ranges.some(({ pool, owner, standbys }) => pool !== undefined && [owner, ...standbys].includes(region))
+  const unattended = map.global.ranges.list().filter((range) => {
+    if (range.pool === undefined || !rangeIsOpen(range)) return false
+    const agents = [...map.region(range.owner).nodes.values()].filter(({ pool }) => pool === range.pool)
+    return agents.length > 0 && agents.every(({ status }) => status !== 'up')
+  })
+  const regions = new Set([...without.filter(isGone), ...unattended.map(({ owner }) => owner)])
+  if (regions.size === 0) return
+  throw new MeridianError(
+    'REGION_BUSY',
+    `A database of ${[...regions].join(', ')} may still take writes, and has no agent that would learn of the restore. ` +
+      'Start the agent. Or stop the database, and add --powered-off.',
+  )
 }
 
 /** Resolves when every region of the backup takes part in this world: after a loss, they start one after the other. */

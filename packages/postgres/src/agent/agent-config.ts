@@ -26,6 +26,8 @@ export interface PostgresAgentConfig extends PoolMember {
   readonly authorize?: Authorize
   /** Ends the process as SIGKILL does, for a drill. Absent: the agent refuses that fault. */
   readonly crash?: () => void
+  /** Asked when the agent ends. If so, it first gets a longer lease for its fence. Default: no. */
+  readonly isStopPlanned?: () => boolean
   /** The agent cannot go on, and its process should end. */
   readonly onBroken: (error: unknown) => void
 }

@@ -95,7 +95,12 @@ export class AgentRun {
       session,
       guard: parts.guard,
       clock,
+      log,
+      nodeId: config.nodeId,
+      pool: parts.pool,
+      servers: config.regionServers,
       assignments: () => this.#leased,
+      facts: () => this.reconciler.factsOf(session.state, this.#leased ?? []),
       onChange: () => this.reconciler.wake(),
     })
     this.reconciler = new Reconciler({
@@ -109,6 +114,7 @@ export class AgentRun {
       record: new StandbyRecord(config.nodeId, parts.pool, config.regionServers),
       limits,
       leaseLeft: (assignment) => this.#leases.forOpening(assignment),
+      publishing: (keys, publish) => this.#leases.publishing(keys, publish),
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
       log,
@@ -162,6 +168,7 @@ export class AgentRun {
       (signal) => this.session.watch(this.#parts.config.clock, signal),
       (signal) => this.#membership.run(signal),
       (signal) => this.#leases.run(signal),
+      (signal) => this.#leases.stops.run(signal),
       (signal) => this.#inherit(signal).then(() => aborted(signal)),
       ...this.#features.flatMap(({ loops }) => loops),
     ]
@@ -169,8 +176,13 @@ export class AgentRun {
 
   clockJumped(): void {
     this.nodeLease.drop()
-    this.#leases.drop()
+    this.#leases.clockJumped()
     this.#membership.clockJumped()
+  }
+
+  /** See `StopLeases.begin`. */
+  beginStop(who: 'node' | 'server'): Promise<void> {
+    return this.#leases.stops.begin(who)
   }
 
   /** See `FaultGateOptions.hold`. */

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { LagMeter } from '@meridian/agent'
 import { ClockGuardLoop, HybridClock, procUptimeClock, systemPhysicalClock } from '@meridian/hlc'
 import { aborted, backoffMs, LinkedAbort, LoopScope } from '@meridian/loop'
-import { CommitModeServiceDefinition } from '@meridian/protocol'
+import { CommitModeServiceDefinition, StopNoticeServiceDefinition } from '@meridian/protocol'
 import { ChannelPool, FaultGate, gated, grpcTransport, implement } from '@meridian/rpc'
 import type { RpcServer, Transport } from '@meridian/rpc'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
@@ -122,6 +122,7 @@ export class PostgresAgent implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
+    if (this.#config.isStopPlanned?.() === true) await this.#run?.beginStop('node')
     await this.#loops[Symbol.asyncDispose]()
     await this.#server?.[Symbol.asyncDispose]()
     this.#gate[Symbol.dispose]()
@@ -138,11 +139,18 @@ export class PostgresAgent implements AsyncDisposable {
     const commitMode = implement(CommitModeServiceDefinition, {
       getCommitMode: () => Promise.resolve({ synchronousStandby: this.#config.synchronousStandby ?? '' }),
     })
+    const stopNotice = implement(StopNoticeServiceDefinition, {
+      announceStop: async () => {
+        await this.#run?.beginStop('server')
+        return {}
+      },
+    })
     this.#server = await this.#transport.serve({
       listen,
       services: [
         ...services,
         commitMode,
+        stopNotice,
         shardService(() => this.#current(), clock),
         tenantService(() => this.#current()),
         takeoverRecordService(() => this.#current()),

@@ -1,5 +1,5 @@
 import type { ShardPosition } from '@meridian/protocol'
-import type { NodeId, ShardId } from '@meridian/topology'
+import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { overlapping } from '../../src/db/key-sets.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
 import { FenceAssignments } from '../../src/streams/fence-assignments.ts'
@@ -11,6 +11,7 @@ import type { Assignment, Facts, Planned, Step } from '../../src/streams/plan/st
 import { positionsOf } from '../../src/streams/positions.ts'
 import { Schedule } from '../../src/streams/schedule.ts'
 import type { Batch } from '../../src/streams/schedule.ts'
+import { publishedBy, SoleKeys } from '../../src/streams/sole-keys.ts'
 import { KnownRecord } from '../../src/streams/standby-record.ts'
 import type { Database } from './database.ts'
 import { OUTDATED, StepFailure } from './steps/context.ts'
@@ -49,7 +50,9 @@ export class Agent {
   readonly #running = new Map<Batch, Work>()
   readonly #leases = new Map<string, number>()
   readonly #fenceAssignments = new FenceAssignments()
+  readonly #sole = new SoleKeys()
   readonly #record = new KnownRecord()
+  readonly #withheld = new WeakMap<Batch, Disposable>()
   #told = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
@@ -59,6 +62,7 @@ export class Agent {
     this.#schedule = new Schedule(() => world.random.next())
     for (const other of world.databases) if (other !== db) this.#peers.set(other.node, undefined)
     db.recordBoot()
+    this.#sole.inherit(db.disk.fenceRows.filter(({ shard, isOpen }) => isOpen && db.leases.get(shard) === Infinity))
   }
 
   facts(): Facts {
@@ -92,10 +96,23 @@ export class Agent {
     this.renewLeases([], 0)
   }
 
-  renewLeases(granted: readonly Assignment[], untilMs: number): void {
+  /** As `FenceLeases`. @returns false if a row has kept the lease of an earlier life */
+  renewLeases(granted: readonly Assignment[], untilMs: number): boolean {
+    const [{ disk, leases }, { flaw }] = [this.#db, this.#world.mutant]
     for (const assignment of granted) this.#leases.set(pairOf(assignment), untilMs)
-    for (const [shard, assignment] of this.#fenceAssignments.of(this.#db.disk.fenceRows, this.assignments))
-      this.#db.leases.set(shard, assignment ? this.#leaseEnd(assignment) : 0)
+    // Most traces have standbys everywhere, and facts take time.
+    const looks = this.#sole.hasHadAny
+      ? flaw !== 'no shortening'
+      : this.assignments?.some(({ role, learners }) => role === 'leader' && learners.length === 0)
+    if (looks) this.#sole.look({ ...this.facts(), ...(flaw === 'copies overlooked' && { peers: new Map() }) })
+    const byShard = this.#fenceAssignments.of(disk.fenceRows, this.assignments)
+    const ends = disk.fenceRows.map((row) => {
+      const assignment = byShard.get(row.shard)
+      const endMs = assignment === null ? 0 : this.#leaseEnd(assignment, row)
+      if (endMs !== undefined) leases.set(row.shard, endMs)
+      return row.isOpen ? endMs : 0
+    })
+    return !ends.includes(undefined)
   }
 
   read(peer: Database): void {
@@ -112,10 +129,24 @@ export class Agent {
     this.planned = (world.mutant.plan ?? plan)(facts)
     const steps = this.planned.filter((each) => each.kind !== 'wait').map(hurried)
     world.ledger.checkPlan(db, facts, steps)
-    const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment)
+    const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment, assignment) ?? 0
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
+      this.#running.set(
+        batch,
+        this.#publishing(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch)),
+      )
+  }
+
+  *#publishing(batch: Batch, work: Work): Work {
+    const keys = this.#world.mutant.flaw === 'no shortening' ? [] : publishedBy(batch)
+    if (keys.length === 0) return yield* work
+    this.#withheld.set(batch, this.#sole.withhold(keys))
+    const { disk, leases } = this.#db
+    for (const { shard } of keys.flatMap((each) => overlapping(disk.fenceRows, each)))
+      if (leases.get(shard) === Infinity) leases.set(shard, 0)
+    this.renewLeases([], 0)
+    yield* work
   }
 
   /** Each running step does up to two transactions. */
@@ -143,14 +174,16 @@ export class Agent {
     return this.#world.mutant.flaw !== 'no call-off' && batch.some((step) => isCalledOff(step, this.assignments ?? []))
   }
 
-  #leaseEnd(assignment: Assignment): number {
+  #leaseEnd(assignment: Assignment | undefined, keys: KeyRange): number | undefined {
     if (this.#world.mutant.flaw === 'endless leases') return Infinity
-    const leads = overlapping(this.assignments ?? [], assignment).some(({ role }) => role === 'leader')
-    return leads && this.#db.disk.boot.standing === 'resumed' ? (this.#leases.get(pairOf(assignment)) ?? 0) : 0
+    const leads = !assignment || overlapping(this.assignments ?? [], assignment).some(({ role }) => role === 'leader')
+    if (!leads || this.#db.disk.boot.standing !== 'resumed') return 0
+    return this.#sole.has(keys) ? Infinity : assignment && this.#leases.get(pairOf(assignment))
   }
 
   #end(batch: Batch, failure?: string): void {
     this.#running.delete(batch)
+    this.#withheld.get(batch)?.[Symbol.dispose]()
     this.#schedule.ended(batch, this.#db.clock.nowMs, failure === OUTDATED ? undefined : failure)
     for (const step of batch) {
       const on = typeof step.on === 'string' ? step.on : `[${step.on.start},${step.on.end})`

@@ -99,6 +99,7 @@ const EVENTS = {
   lag: ({ lagsUntilMs, ranges, clock }, { node }, tenant) =>
     void lagsUntilMs.set(`${node} ${ranges.of(tenant).owner}`, clock.nowMs + LAG_MS),
   kill: (world, db) => void world.agents.delete(db.node),
+  leave: (world, db) => world.stopAsPlanned(db),
   stop,
   cut,
   /** Only its link to the owner fails. */

@@ -16,6 +16,10 @@ export type Flaw =
   | 'any handover'
   | 'no versions'
   | 'endless leases'
+  | 'no shortening'
+  | 'copies overlooked'
+  | 'stop not recorded'
+  | 'stop ended first'
   | 'no home at the barrier'
   | 'no trial commit'
   | 'no revision'
@@ -37,6 +41,10 @@ const doing = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mu
 /** Agents with one fault each, and the rule that must catch it. */
 export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Mutant])[] = [
   ['lets no lease end', 'one fence', { flaw: 'endless leases' }],
+  ['keeps an endless lease for keys that it publishes', 'one fence', { flaw: 'no shortening' }],
+  ['overlooks the rows of a removed standby', 'one fence', { flaw: 'copies overlooked' }],
+  ['takes a longer lease that the global tier does not know', 'one fence', { flaw: 'stop not recorded' }],
+  ['ends a planned stop before it has shortened the lease', 'one fence', { flaw: 'stop ended first' }],
   ['admits the rows of every stream', 'last copy', { flaw: 'no guard' }],
   ['lets a new filter tear a transaction', 'complete copy', { flaw: 'no outwait' }],
   ['does not wait for the stream of the old owner', 'no needless stream', { flaw: 'no patience' }],

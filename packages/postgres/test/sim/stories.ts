@@ -138,6 +138,17 @@ const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   ]),
 ]
 
+/** `us` begins without a standby. */
+const LEASE_STORIES: readonly (readonly Event[])[] = [
+  ['kill us', REST, 'serves us', 'cut us', 'start us', 'cut us', REST, 'serves us'],
+  ['kill us', 'standby eu', REST, 'takeover eu', REST],
+  ['standby eu', REST, 'kill us', 'takeover eu', REST],
+  // The standby is removed, and is back before it has given up its rows.
+  ['standby eu', REST, 'kill eu', 'standby eu', REST, 'kill us', 'standby eu', 'start eu', 'takeover eu', REST],
+  ['standby eu', REST, 'leave us', 'wait us 16', 'serves us', 'takeover eu', REST],
+  ['standby eu', REST, 'leave us', 'start us', 'deaf us', 'wait us 1', 'takeover eu', REST],
+]
+
 export const STORY_TRACES: readonly Trace[] = [
   ...Object.values(STORIES).map((events) => ({
     seed: 0,
@@ -170,6 +181,7 @@ export const STORY_TRACES: readonly Trace[] = [
     isSynchronous: true,
     events: [REST, 'freeze eu', 'lag eu', 'abort eu', 'wait us 6', 'kill us', 'seize eu', REST],
   })),
+  ...LEASE_STORIES.map((events): Trace => ({ seed: 0, majors: [17, 17], standbys: [], events: [REST, ...events] })),
   ...SYNCHRONOUS_STORIES.flatMap((events) =>
     [false, true].map((isStrict): Trace => ({ seed: 0, majors: [17, 17, 17], isSynchronous: true, isStrict, events })),
   ),

@@ -67,8 +67,35 @@ function busyTraceOf(seed: number): Trace {
   }
 }
 
+/** Ranges often have no standby, and agents stop as planned. */
+function leaseTraceOf(seed: number): Trace {
+  const random = seededRandom(~seed)
+  const kinds: Kind[] = [
+    'standby',
+    'standby',
+    'standby',
+    'leave',
+    'kill',
+    'deaf',
+    'cut',
+    'seize',
+    'takeover',
+    'transfer',
+    'split',
+  ]
+  const nodes = NODES.slice(0, random.pick([2, 2, 3]))
+  const next = (): Event[] => [
+    `${random.pick(kinds)} ${random.pick(nodes)} ${random.pick(TENANTS)}`,
+    `wait us ${random.pick([0, 1, 3, 8, 16, 30])}`,
+    ...(random.int(2) === 0 ? nodes.map((node): Event => `start ${node}`) : []),
+  ]
+  const events: Event[] = ['wait us 20', ...Array.from({ length: 20 }, next).flat()]
+  return { seed, majors: nodes.map(() => 17), standbys: [], hasGlobalRows: seed % 4 === 0, events }
+}
+
 export const tracesOf = (seed: number): Trace[] => [
   traceOf(seed),
   ...(seed % 3 === 0 ? [globalTraceOf(seed)] : []),
   ...(seed % 6 === 1 ? [busyTraceOf(seed)] : []),
+  ...(seed % 6 === 2 ? [leaseTraceOf(seed)] : []),
 ]

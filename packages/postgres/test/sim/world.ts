@@ -4,6 +4,7 @@ import type { SeededRandom } from '@meridian/testkit'
 import { nodeId } from '@meridian/topology'
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { overlapping } from '../../src/db/key-sets.ts'
+import type { Assignment } from '../../src/streams/plan/step.ts'
 import { Agent } from './agent.ts'
 import { Applications } from './applications.ts'
 import { compareUnasked } from './comparer.ts'
@@ -22,6 +23,7 @@ import type { Transfer } from './transfer.ts'
 export const NODES = [nodeId('us'), nodeId('eu'), nodeId('ap')] as const
 const TICK_MS = 500
 const LEASE_MS = 2_000
+const STOP_LEASE_MS = 12_000
 const COMPARE_TICKS = 12
 /** A reading of another database, an assignment and a healthy stream are at most so many ticks behind. */
 export const STALE_TICKS = 3
@@ -61,6 +63,8 @@ export class World {
   readonly mutant: Mutant
   readonly #isSynchronous: boolean
   readonly #leasedUntilMs = new Map<NodeId, number>()
+  /** The end of each region's planned stop, as the global tier has it. */
+  readonly #stoppedUntilMs = new Map<NodeId, number>()
   #ticks = 0
 
   constructor(setup: Setup, mutant: Mutant = {}) {
@@ -108,7 +112,20 @@ export class World {
   }
 
   hasLease(node: NodeId): boolean {
-    return (this.#leasedUntilMs.get(node) ?? 0) > this.clock.nowMs
+    return [this.#leasedUntilMs, this.#stoppedUntilMs].some((ends) => (ends.get(node) ?? 0) > this.clock.nowMs)
+  }
+
+  /** The agent ends as after SIGTERM. */
+  stopAsPlanned({ node, isCut }: Database): void {
+    const [agent, untilMs] = [this.agents.get(node), this.clock.nowMs + STOP_LEASE_MS]
+    this.agents.delete(node)
+    if (agent === undefined || isCut) return
+    if (this.mutant.flaw !== 'stop not recorded') this.#stoppedUntilMs.set(node, untilMs)
+    agent.renewLeases(this.#ledBy(node), untilMs)
+  }
+
+  #ledBy(node: NodeId): Assignment[] {
+    return this.ranges.assignmentsOf(node).filter(({ role }) => role === 'leader')
   }
 
   lags(reader: Database, source: NodeId): boolean {
@@ -166,10 +183,10 @@ export class World {
   #heartbeat(db: Database, agent: Agent): void {
     const [{ disk, node }, { nowMs }] = [db, this.clock]
     if (this.random.int(2) === 0) disk.probedMs = nowMs
+    const isShortened = agent.renewLeases(db.isCut ? [] : this.#ledBy(node), nowMs + LEASE_MS)
     if (!db.isCut) {
       this.#leasedUntilMs.set(node, nowMs + LEASE_MS)
-      const led = this.ranges.assignmentsOf(node).filter(({ role }) => role === 'leader')
-      agent.renewLeases(led, nowMs + LEASE_MS)
+      if (isShortened || this.mutant.flaw === 'stop ended first') this.#stoppedUntilMs.delete(node)
     }
     const synchronous = disk.synchronousNames === '' ? null : (this.synchronousStandbyOf(node) ?? null)
     if (disk.boot.standing === 'resumed' && nowMs >= agent.muteUntilMs) db.sendMark({ ...db.nextMark(), synchronous })

@@ -7,6 +7,7 @@ import type { Feature } from './feature.ts'
 import { maintenance } from './maintenance.ts'
 import { nodes } from './nodes.ts'
 import { outages } from './outages.ts'
+import { plannedStops } from './planned-stops.ts'
 import { previews } from './previews.ts'
 import { ranges } from './ranges.ts'
 import { regions } from './regions.ts'
@@ -23,6 +24,7 @@ export const FEATURES: readonly Feature[] = [
   regions,
   topology,
   nodes,
+  plannedStops,
   previews,
   takeoverPause,
   outages,

@@ -45,6 +45,7 @@ export const IMPAIRMENTS = {
   'table-changed': ['warning', 'postgres/tables.md#what-the-agent-watches'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],
   'peer-unknown': ['warning', 'operating/regions.md#add-a-region'],
+  'planned-stop': ['notice', 'operating/failover.md#planned-stops'],
   'versions-differ': ['notice', runbook('versionsdiffer')],
   'ranges-frozen': ['notice', 'operating/failover.md#planned-switchover'],
   drained: ['notice', 'operating/failover.md#failback'],

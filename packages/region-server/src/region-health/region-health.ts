@@ -1,3 +1,4 @@
+import { usualLeaseMsOf } from '@meridian/global'
 import type { RegionSight, SynchronousRecord } from '@meridian/global'
 import type { RegionHealth } from '@meridian/protocol'
 import { STOPPED_ADVICE } from '@meridian/region'
@@ -181,9 +182,21 @@ export function regionWords(facts: WordFacts): Words {
     impaired.push(
       impairment('region-taken', 'an operator failed it over: it renews no lease until meridian region return'),
     )
-  impaired.push(...lagLimitWords(facts, lagLimited), ...troubleWords(facts, pooled))
+  impaired.push(...stopWords(facts), ...lagLimitWords(facts, lagLimited), ...troubleWords(facts, pooled))
   if (facts.synchronousOf) impaired.push(...synchronousWords(region, open, facts.synchronousOf))
   return { works, impaired }
+}
+
+/** One line for each node, with its latest stop. */
+function stopWords({ sight }: WordFacts): Impairment[] {
+  const stops = sight?.record.status === 'live' ? (sight.record.plannedStops ?? []) : []
+  return [...new Map(stops.map(({ node, untilWallMs }) => [node, untilWallMs]))].map(([node, untilWallMs]) => {
+    const until = `${new Date(untilWallMs).toISOString().slice(0, 19)}Z`
+    return impairment(
+      'planned-stop',
+      `planned stop: the database of ${node} may write until ${until}, and nothing is taken over before`,
+    )
+  })
 }
 
 const TROUBLE_TEXTS = {
@@ -379,7 +392,7 @@ function globalWords({ sight, isRestoring }: WordFacts, own: OwnRegion): Words {
     return fails('stamps-refused', `this server changes no owners or bounds: ${refusal}; ${CLOCK_ADVICE}`)
   // Other lines tell why the region does not renew.
   if (isRestoring || own.hasStopped || sight === undefined || sight.record.status === 'barred') return NO_WORDS
-  if (sight.stillMs > Math.max(TIER_SILENT_MS, sight.record.leaseMs / 2)) {
+  if (sight.stillMs > Math.max(TIER_SILENT_MS, usualLeaseMsOf(sight.record) / 2)) {
     return fails(
       'lease-late',
       `the global tier answers, but has shown no renewal of the lease for ${formatMs(sight.stillMs)}: changes of owners and bounds may fail`,

@@ -37,6 +37,8 @@ export interface ProcessStart<Place> {
   readonly services: readonly Service[]
   /** Closes everything, then ends the process with the exit code of the error. */
   readonly onFailure: (loop: string, error: unknown) => void
+  /** Whether it ends because somebody has asked for that, and not after a failure. */
+  readonly isStopPlanned: () => boolean
 }
 
 /**
@@ -85,6 +87,7 @@ export async function runProcess<Place extends { readonly id: string }>(
     log.error({ loop, err: error }, 'process ends')
     failed.abort(error)
   }
+  const isStopPlanned = (): boolean => (signal.aborted || asked.signal.aborted) && !failed.signal.aborted
   // For all connections of this process. grpc-js has no setting for it.
   nodeTls.DEFAULT_MIN_VERSION = 'TLSv1.3'
   log.info({ config: options.config, data: dataDir, timing: config.timing, node: process.version }, 'configured')
@@ -97,7 +100,7 @@ export async function runProcess<Place extends { readonly id: string }>(
         : error
     })
     const tls = config.tls === undefined ? undefined : await openTls(tlsFolder(config.tls, options.id), log)
-    return start({ config: reloaded.config, reloaded, place, dataDir, log, tls, services, onFailure })
+    return start({ config: reloaded.config, reloaded, place, dataDir, log, tls, services, onFailure, isStopPlanned })
   })
   await aborted(AbortSignal.any([signal, failed.signal, asked.signal]))
   log.info({}, 'draining')

@@ -92,6 +92,8 @@ const UNTOLD = new Set([
   'updatedWallMs',
   'counter',
   'leaseMs',
+  'usualLeaseMs',
+  'plannedStops',
   'starting',
   'renewedWallMs',
   'losslessFrom',

@@ -227,6 +227,7 @@ interface RestoreOptions {
   readonly dryRun?: boolean
   readonly yes?: boolean
   readonly without?: readonly string[]
+  readonly poweredOff?: boolean
   readonly keyFile?: string
 }
 
@@ -244,9 +245,10 @@ function addRestore(backup: Command): void {
     .option('--dry-run', 'only check the backup and the regions, and show what would be deleted and restored')
     .option('--yes', 'do not ask before ranges are deleted')
     .option('--without <region...>', 'regions of the backup that are gone: the first standby gets their ranges')
+    .option('--powered-off', 'attest that the databases of those regions, and any whose agent is down, do not run')
     .addOption(keyOption())
     .action(async (path: string, given: RestoreOptions, self: Command) => {
-      const { dryRun = false, yes = false, without = [], keyFile } = given
+      const { dryRun = false, yes = false, without = [], poweredOff = false, keyFile } = given
       const context = contextOf(self)
       const { terminal, clock, signal, options } = context
       const onProgress = (text: string): void => terminal.progress(text)
@@ -261,6 +263,7 @@ function addRestore(backup: Command): void {
         files,
         manifest,
         without: without.map(regionId),
+        poweredOff,
         timeoutMs: options.timeoutMs,
         signal,
         onProgress,

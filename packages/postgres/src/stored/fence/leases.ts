@@ -2,10 +2,14 @@ import type { Database } from '../../db/connection.ts'
 import { CALM_STEP_MS } from './admit-sql.ts'
 import { END_CALM, openingsSql, versionSql } from './change.ts'
 import type { Loss } from './change.ts'
+import { ENDLESS_MS, ENDLESS_TAG } from './endless.ts'
 import { groupLeases } from './lease-groups.ts'
 import type { Leased } from './lease-groups.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { mayHaveWriters } from './writers.ts'
+
+/** `calm` does not end with a start of the server, so it stands for only so much of an endless lease, ms. */
+const ENDLESS_CALM_MS = 3_000
 
 /** A shard, and the lease that it is to have. */
 export interface Wanted extends Leased {
@@ -13,12 +17,14 @@ export interface Wanted extends Leased {
   readonly from: readonly ShardRow[]
 }
 
-/** @param leftMs undefined leaves it as it is */
+/** @param leftMs undefined leaves it as it is, and Infinity makes it endless */
 export const wantedFor = (fence: FenceMirror, from: readonly ShardRow[], leftMs: number | undefined): Wanted => ({
   from,
   lease: from[0]?.lease,
   untilMs:
-    leftMs === undefined ? (fence.leases[from[0]?.lease ?? 0] ?? 0) : fence.nowMs + Math.floor(Math.max(0, leftMs)),
+    leftMs === undefined
+      ? (fence.leases[from[0]?.lease ?? 0] ?? 0)
+      : Math.min(ENDLESS_MS, fence.nowMs + Math.floor(Math.max(0, leftMs))),
 })
 
 /**
@@ -35,10 +41,13 @@ export async function writeLeases(
   const { ends, moved } = groupLeases(wanted, fence.nowMs)
   const setSql = (which: (lease: number, untilMs: number) => boolean): string =>
     [...ends]
-      .map(([lease, ms]) => (which(lease, ms) ? `select setval('meridian.lease_${lease}', ${ms});` : ''))
+      .map(([lease, ms]) =>
+        which(lease, ms) ? `select setval('meridian.lease_${lease}', ${ms < ENDLESS_MS ? ms : ENDLESS_TAG});` : '',
+      )
       .join('')
   if (moved.size === 0 && moreSql === undefined) {
-    const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...ends.values()) - fence.version * CALM_STEP_MS
+    const calmEnds = ends.values().map((ms) => (ms < ENDLESS_MS ? ms : fence.nowMs + ENDLESS_CALM_MS))
+    const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...calmEnds) - fence.version * CALM_STEP_MS
     await db.query((fence.isCompiled ? `select setval('meridian.calm', ${calm});` : END_CALM) + setSql(() => true))
     return
   }
