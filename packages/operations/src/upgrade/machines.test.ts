@@ -1,7 +1,7 @@
 import type { Member, NodeStatus, ProcessRelease, ShardPosition } from '@meridian/protocol'
 import { expect, it } from 'vitest'
 import type { Positions } from '../restart/whole-region.ts'
-import { etcdAlone, goesOnWithout, hostOf, machinesOf } from './machines.ts'
+import { etcdAlone, goesOnWithout, hostOf, machinesOf, stopsGlobalTier } from './machines.ts'
 import type { Machine } from './machines.ts'
 
 const release = (kind: string, name: string, region = 'us'): ProcessRelease => ({
@@ -81,4 +81,16 @@ it('members of etcd that are alone on their machine are named', () => {
   // Its own members may listen on loopback.
   expect(etcdAlone([machine('x')], members)).toEqual([])
   expect(etcdAlone([], members.slice(2))).toEqual(['c (c)'])
+})
+
+it.each([
+  ['us', true],
+  ['eu', false],
+  ['us eu', true],
+  ['us eu ap', false],
+])('with the voters %s, a machine of us stops the global tier: %s', (names, stops) => {
+  const voters = names
+    .split(' ')
+    .map((name) => ({ name, peerUrl: `https://${name}:24001`, hasVote: true, works: true }))
+  expect(stopsGlobalTier({ region: 'us', address: 'us', processes: [] }, voters)).toBe(stops)
 })

@@ -68,6 +68,12 @@ export function goesOnWithout(
   })
 }
 
+/** Whether the global tier has no majority while the machine is down. A voter is named after its region. */
+export function stopsGlobalTier({ region, address }: Machine, members: readonly Member[]): boolean {
+  const voters = members.filter(({ hasVote }) => hasVote)
+  return voters.length < 3 && voters.some(({ name, peerUrl }) => name === region && hostOf(peerUrl) === address)
+}
+
 /** Members of etcd on machines that run nothing else, as `name (address)`. A region of one machine has none. */
 export const etcdAlone = (machines: readonly Machine[], members: readonly Member[]): string[] =>
   machines.length === 1

@@ -8,7 +8,7 @@ import type { OperationContext } from '../context.ts'
 import { positionsOf, untilWhole, WHOLE_MS_MAX } from '../restart/whole-region.ts'
 import type { Positions } from '../restart/whole-region.ts'
 import { forbids, lacksWith, membersOf, unlessSilent } from './gates.ts'
-import { etcdAlone, goesOnWithout, machinesOf } from './machines.ts'
+import { etcdAlone, goesOnWithout, machinesOf, stopsGlobalTier } from './machines.ts'
 import type { Machine } from './machines.ts'
 
 /** How long the processes of a machine may take until they say the new version, ms. */
@@ -38,6 +38,8 @@ export interface RegionPlan {
   readonly evacuates: boolean
   /** How many of these ranges cannot leave. */
   readonly staying: number
+  /** One of them has a voter that the global tier cannot do without, so other regions may stop writing too. */
+  readonly stopsOthers: boolean
   /** Members of etcd on machines where nothing tells a version. */
   readonly byHand: readonly string[]
 }
@@ -87,6 +89,8 @@ export class UpgradeRun {
       kept: machines.filter((machine) => !due.includes(machine)),
       evacuates,
       staying: leaving.filter(({ target, obstacles }) => target === '' || obstacles.length > 0).length,
+      stopsOthers:
+        processes.some((each) => each.region !== region) && due.some((each) => stopsGlobalTier(each, voters)),
       // A voter is named after its region.
       byHand: etcdAlone(machines, [...voters.filter(({ name }) => name === region), ...members]),
     }
@@ -98,10 +102,17 @@ export class UpgradeRun {
    * @throws MeridianError UNAVAILABLE when the cluster is not healthy, or if ranges cannot leave and `acceptsSilence` is false
    */
   async prepare(
-    { region, evacuates, staying }: RegionPlan,
+    { region, evacuates, staying, stopsOthers }: RegionPlan,
     acceptsSilence: boolean,
     tools: UpgradeTools,
   ): Promise<void> {
+    if (stopsOthers && !acceptsSilence) {
+      const advice = 'let regions or a witness join until there are three voters, or accept it with --accept-silence'
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `writes may stop in all regions while the voter of ${region} restarts: ${advice}`,
+      )
+    }
     if (!evacuates) return
     if (!(await this.#hasEvacuated(region))) {
       await this.#untilAllowed()

@@ -20,12 +20,13 @@ export function upgradePlanJson(plan: UpgradePlan) {
   })
   return {
     version,
-    regions: regions.map(({ region, due, kept, evacuates, staying }) => ({
+    regions: regions.map(({ region, due, kept, evacuates, staying, stopsOthers }) => ({
       region,
       due: due.map(machineJson),
       kept: kept.map(machineJson),
       evacuates,
       staying,
+      ...(stopsOthers && { stopsOthers }),
     })),
     forbids,
     byHand: byHandIn(plan),
@@ -63,6 +64,11 @@ export function upgradePlanLines(plan: UpgradePlan, layout: Layout): string[] {
   return [
     ...(due.length === 0 ? [`everything there runs ${version} already`] : table),
     ...leaving,
+    ...regions.flatMap(({ region, stopsOthers }) =>
+      stopsOthers
+        ? `writes may stop in all regions while the voter of ${region} restarts: there are fewer than three`
+        : [],
+    ),
     ...byHandIn(plan).map((member) => printable(`by hand: etcd member ${member} is alone on its machine`)),
     ...forbids.map((reason) => layout.paint('bad', printable(`first: ${reason}`))),
   ]

@@ -33,7 +33,7 @@ export function addUpgradeRun(group: Command): void {
     .argument('[regions...]', 'only these regions; default: all')
     .option('--install <command>', 'upgrades one machine; a shell runs it, and it must not ask for anything')
     .option('--to <version>', 'the version that it installs', RELEASE.version)
-    .option('--accept-silence', 'go on if ranges cannot leave: they take no writes while their region restarts')
+    .option('--accept-silence', 'go on if ranges cannot leave, or there are fewer than three voters: writes may stop')
     .option('--dry-run', 'only show the machines and their order; exits with 6 if something prevents the upgrade now')
     .action(async (regions: string[], options: RunOptions, self: Command) => {
       const context = contextOf(self)
