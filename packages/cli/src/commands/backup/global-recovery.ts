@@ -23,7 +23,7 @@ import type { BackupFiles, Manifest } from '@meridian/operations'
 import { ReadTierResponse } from '@meridian/protocol'
 import type { Store } from '@meridian/store'
 import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
-import { AUDIT_KEY, codeOf, decodeStamp, MeridianError, STAMP_KEY } from '@meridian/topology'
+import { AUDIT_KEY, codeOf, decodeStamp, MeridianError, STAMP_KEY, TOPOLOGY_KEY } from '@meridian/topology'
 import type { AuditRecord } from '@meridian/topology'
 import { etcdBinary, etcdutlBinary } from '../region/binaries.ts'
 
@@ -51,6 +51,8 @@ export async function recoverGlobal(
 ): Promise<void> {
   const raise = async (store: Store): Promise<void> => {
     await raiseGenerations(store, signal)
+    // It may be older than the files of the machines, which would follow it and forget the regions that came later.
+    await store.txn({ guards: [], operations: [{ kind: 'delete', key: TOPOLOGY_KEY }] }, signal)
     await recordRecovery(store, source, by, signal)
   }
   await makeFolder(dirname(resolve(to)))
