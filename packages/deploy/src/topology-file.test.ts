@@ -288,7 +288,41 @@ describe('a topology that does not say `tls`', () => {
   })
 })
 
+describe('a topology without `name` or `wan`', () => {
+  const short = (keys: string) => `regions:\n  - { id: a, zones: [z]${keys} }\n`
+
+  it('has the name meridian, and no round trips', () => {
+    const topology = parseTopology(short(', address: 10.0.0.1, listen: 0.0.0.0'), 't.yaml')
+    expect([topology.name, topology.wan]).toEqual(['meridian', undefined])
+    expect(warnings(topology)).toEqual([
+      'a has the only voter of the global tier: without it, nothing can be taken over',
+    ])
+  })
+
+  it.each([
+    [short(''), 't.yaml:2:5 regions[0]: say where it runs'],
+    [`name: w\n${short('')}`, 'say where it runs'],
+    [short(', address: db.example.org'), 'give it "listen"'],
+    [`tls: insecure\n${short(', address: 127.0.0.1')}`, 'name: missing: without TLS'],
+  ])('never falls back to loopback, or to a name without TLS (%#)', (text, words) => {
+    expect(problems(text).join()).toContain(words)
+  })
+
+  it('is refused where it was rendered with another name', async () => {
+    await using folder = await tempDir()
+    const [text, file] = [short(', address: 127.0.0.1'), join(folder.path, 'topology.yaml')]
+    await writeRendered(folder.path, render(parseTopology(`name: shop\n${text}`, file)))
+    await writeFile(file, text)
+    await expect(loadDeployedTopology(file)).rejects.toThrow('write "name: shop"')
+  })
+})
+
 describe('the warnings about addresses', () => {
+  it('say that a topology with databases and no address is on loopback', () => {
+    const text = THREE.replace('id: a,', 'id: a, postgres: [{ pool: shop, url: "postgres://m@db.a/shop" }],')
+    expect(warnings(parseTopology(text, 't.yaml')).join()).toContain('all regions are on loopback')
+  })
+
   const placed = (...places: [address: string, listen: string][]): Topology => {
     const topology = parseTopology(`${THREE}tls: insecure\n`, 't.yaml')
     const regions = topology.regions.map((each, i) => {

@@ -32,8 +32,8 @@ export function addRegionJoin(group: Command): void {
       const context = contextOf(self)
       const { etcdMembersIn, loadDeployedTopology, regionOf } = await import('@meridian/deploy')
       const topology = await loadDeployedTopology(options.topology)
-      const { witness } = regionOf(topology, region)
-      const voters = etcdMembersIn(topology, region).filter(({ tier }) => tier === 'global')
+      const { witness, voter } = regionOf(topology, region)
+      const voters = etcdMembersIn(topology, region).filter(({ tier }) => tier === 'global' && voter)
       const dryRun = options.dryRun ?? false
       await using connection = await connect(context, { need: 'nothing', awayFrom: region })
       const { joinRegion } = await import('@meridian/operations')
