@@ -58,6 +58,12 @@ export async function lockWorld(folder: string): Promise<WorldLock> {
   throw new MeridianError('WORLD_IN_USE', `${folder}: other processes keep taking its lock; try again`)
 }
 
+/** The id of the running process that has locked the folder, if there is one. */
+export async function lockHolder(folder: string): Promise<number | undefined> {
+  const holder = parseHolder((await readLock(join(folder, LOCK_FILE))) ?? '')
+  return holder !== undefined && isAlive(holder) ? holder.pid : undefined
+}
+
 export const leftoverNote = (ended: readonly number[]): string =>
   `stopped leftovers of a killed run: ${ended.length === 1 ? 'process' : 'processes'} ${ended.join(', ')}`
 
