@@ -105,3 +105,9 @@ export { plannedMembers, serverAddresses } from './planned-members.ts'
 export type { PlannedMember } from './planned-members.ts'
 /** @internal */
 export type { OpenTopologySource } from './follow-record.ts'
+/** @internal */
+export { machineUnit } from './formats/machine-unit.ts'
+/** @internal */
+export { openLog } from './log-file.ts'
+/** @internal */
+export { lockHolder } from './world-lock.ts'
