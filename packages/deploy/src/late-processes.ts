@@ -74,7 +74,7 @@ export class LateProcesses implements AsyncDisposable {
         : await memberVariables(spec.env, dataDir, (why) => note(`waiting: ${why}`), signal)
     await beforeStart(spec.name, folder)
     signal.throwIfAborted()
-    // With none needed, a start that fails is tried again.
-    await supervisor.start([{ ...spec, env, stageEnough: 0 }], signal)
+    // With none needed, a start that fails is tried again. Agents and servers need etcd to announce their stop.
+    await supervisor.start([{ ...spec, env, stageEnough: 0, stopsLast: dataDir !== undefined }], signal)
   }
 }

@@ -20,6 +20,8 @@ export interface ProcessSpec {
   readonly stage?: string
   /** The next stage starts when this many processes of the stage are ready; failed ones are retried. Default: all. */
   readonly stageEnough?: number
+  /** Its stage is stopped after those that were started before it. */
+  readonly stopsLast?: boolean
   /** Called repeatedly until it returns true. An exception means "not yet". */
   readonly ready: () => Promise<boolean>
   /** A start fails when it has not advanced for so long, ms. Default 90 000. */

@@ -64,7 +64,8 @@ export class Supervisor implements AsyncDisposable {
         throw new MeridianError('INTERRUPTED', 'stopped before everything was started')
       }
       const processes = stage.map((spec) => this.#process(spec.name))
-      this.#stages.push(processes)
+      if (stage[0]?.stopsLast === true) this.#stages.unshift(processes)
+      else this.#stages.push(processes)
       await this.#startStage(processes, stage[0]?.stageEnough ?? stage.length, signal)
     }
   }

@@ -142,5 +142,9 @@ regions:
     await command('region remove b')
     await voters('a c d')
     expect(await command('topology show')).toContain('removed: true')
+
+    // Its voter was started last.
+    await machines.get('d/h1')?.stop()
+    expect(said.findLast((line) => line.startsWith('d/h1'))).toContain('"stopped","name":"d-etcd-global"')
   },
 )
