@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { addBackupCommand } from './commands/backup/commands.ts'
 import { addCertsCommand } from './commands/certs/commands.ts'
+import { addClusterCommands } from './commands/cluster/commands.ts'
 import { addConfigCommand } from './commands/config/commands.ts'
 import { addFenceCheckCommand } from './commands/node/fence-check.ts'
 import { addGlobalCommand } from './commands/backup/global.ts'
@@ -15,6 +16,7 @@ import { addTaxPlanCommand } from './commands/tax/plan-command.ts'
  * @param main the program that runs servers and nodes
  */
 export function addMachineCommands(program: Command, main: string): void {
+  addClusterCommands(program, main)
   addRegionCommands(program, main)
   addConfigCommand(program)
   addCertsCommand(program)

@@ -1,14 +1,21 @@
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** The checkout or the installed program, from the launcher or else from the location of this file. */
 export const HOME = process.env['MERIDIAN_HOME'] ?? fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Has `topology.yaml`, the rendered region folders and `wan`. An installed program has it in /etc/meridian. */
-export const REGIONS = process.env['MERIDIAN_REGIONS'] ?? join(HOME, 'regions')
-
 /** For data. An installed program has it in /var/lib/meridian. */
 export const STATE = process.env['MERIDIAN_STATE'] ?? join(HOME, '.meridian')
+
+/** Says which machine of a cluster this is. `init` and `join` write it. */
+export const MACHINE_FILE = join(STATE, 'machine.json')
+
+/** Where such a machine keeps the topology that it follows. */
+export const FOLLOWED = join(STATE, 'cluster')
+
+/** Has `topology.yaml`, the rendered region folders and `wan`. An installed program has it in /etc/meridian. */
+export const REGIONS = existsSync(MACHINE_FILE) ? FOLLOWED : (process.env['MERIDIAN_REGIONS'] ?? join(HOME, 'regions'))
 
 /** The authorities that sign certificates, and what they issued. */
 export const CERTS = join(STATE, 'certs')

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 /** What somebody with PostgreSQL needs on most days. */
 const GROUPS = {
   'Try it on one machine:': ['demo', 'up', 'lab'],
+  'Deploy it:': ['init', 'join', 'token'],
   'Adopt and change databases:': ['postgres', 'keyspace', 'schema'],
   'Place tenants:': ['tenant', 'tax', 'home', 'replication', 'residency'],
   'Watch the cluster:': ['status', 'console', 'range', 'ops'],

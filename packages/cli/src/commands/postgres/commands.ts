@@ -1,10 +1,10 @@
-import { Option } from 'commander'
 import type { Command } from 'commander'
 import { durationMs, keyspaceName, parseShardId } from '@meridian/topology'
 import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import { wholeNumber } from '../../input/whole-number.ts'
 import type { AdoptOptions } from './adopt.ts'
+import { duration, lockTimeout, statementTimeout } from './duration-options.ts'
 import type { ForceOptions } from './force.ts'
 import type { InspectOptions } from './inspect.ts'
 import type { ReadChecksOptions } from './read-checks.ts'
@@ -15,12 +15,6 @@ import type { VerifyOptions } from './verify.ts'
 const NO_STREAMS = ['--no-streams', 'try no stream: the servers reach each other by other URLs than these'] as const
 const TABLES = ['--tables <file>', 'the tables file; default: the tables that are installed'] as const
 const DRY_RUN = ['--dry-run', 'only print the SQL'] as const
-
-const duration = (flags: string, description: string, initial: string): Option =>
-  new Option(flags, description).argParser(durationMs).default(durationMs(initial), initial)
-const statementTimeout = (): Option =>
-  duration('--statement-timeout <duration>', 'how long one statement may run', '10m')
-const lockTimeout = (): Option => duration('--lock-timeout <duration>', 'how long it tries to lock one table', '60s')
 
 /** @returns the group, to which `server` adds the commands that run processes */
 export function addPostgresCommands(program: Command): Command {

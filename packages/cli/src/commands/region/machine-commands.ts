@@ -1,14 +1,12 @@
 import { join } from 'node:path'
-import { aborted } from '@meridian/loop'
 import { EXIT_CODES } from '@meridian/protocol'
 import { MeridianError } from '@meridian/topology'
 import type { Command } from 'commander'
-import { regionBinaries } from './binaries.ts'
-import { progressLine } from './progress-line.ts'
-import { regionData, REGIONS } from '../../paths.ts'
+import { REGIONS } from '../../paths.ts'
 import { contextOf } from '../../program/program.ts'
 import { addRegionCheck } from './check.ts'
 import { addRegionJoin, addRegionReplace } from './join.ts'
+import { addRegionUp } from './up.ts'
 
 /** Adds commands below `meridian region`, which the client commands have added. */
 export function addRegionCommands(program: Command, main: string): void {
@@ -29,6 +27,7 @@ export function addRegionCommands(program: Command, main: string): void {
     .action(async (options: { topology: string; out: string; format?: string; check?: boolean }, command: Command) => {
       const {
         checkRendered,
+        followsRecord,
         loadDeployedTopology,
         refusePortMoves,
         render,
@@ -40,6 +39,10 @@ export function addRegionCommands(program: Command, main: string): void {
       // In the usual folder, the next `region render` would remove these files.
       if (format !== undefined && command.getOptionValueSource('out') !== 'cli') {
         throw new MeridianError('INVALID_ARGUMENT', '--format needs --out DIR, a folder of its own')
+      }
+      if (options.check !== true && followsRecord(options.out)) {
+        const advice = 'Change that with "meridian topology apply FILE", or render elsewhere with --out'
+        throw new MeridianError('INVALID_ARGUMENT', `${options.out} follows the topology of its cluster. ${advice}`)
       }
       const topology = await loadDeployedTopology(options.topology, options.out)
       if (topology.tls === undefined)
@@ -77,44 +80,5 @@ export function addRegionCommands(program: Command, main: string): void {
   addRegionCheck(region, main)
   addRegionJoin(region)
   addRegionReplace(region)
-  region
-    .command('up')
-    .summary('Run all processes of one region on this machine.')
-    .description(
-      "Runs a region's etcd members, NATS, servers and nodes on this machine until you stop it. With --host, runs what " +
-        'the topology file says for that host of the region.',
-    )
-    .argument('<id>', 'the region')
-    .option('--host <name>', 'which of its hosts this machine is, if the region has several')
-    .option('--regions <dir>', 'folder that has the region folders', REGIONS)
-    .addHelpText(
-      'after',
-      '\nData goes to --data; the default is .meridian/regions/<id> in the checkout, or <id>/<host> there.\n\nExample:\n  meridian region up us-east --data /srv/meridian/us-east',
-    )
-    .action(async (id: string, _: unknown, command: Command) => {
-      const options = command.optsWithGlobals<{ regions: string; host?: string; data?: string }>()
-      const { host } = options
-      const { signal } = contextOf(command)
-      const { regionUp } = await import('@meridian/deploy')
-      const started = performance.now()
-      const say = (text: string) =>
-        process.stdout.write(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${text}\n`)
-      const running = await regionUp({
-        regionsDir: options.regions,
-        region: id,
-        host,
-        dataDir: options.data ?? regionData(id, host),
-        binaries: regionBinaries(main),
-        signal,
-        onProgress: (progress) => {
-          const line = progressLine(progress)
-          if (line !== undefined) say(line)
-        },
-      })
-      say(`${host === undefined ? '' : `host ${host} of `}region ${id} is up; Ctrl-C stops it`)
-      await aborted(signal)
-      say('stopping')
-      await running.stop()
-      say('stopped')
-    })
+  addRegionUp(region, main)
 }

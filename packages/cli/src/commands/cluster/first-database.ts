@@ -1,0 +1,122 @@
+import { existsSync } from 'node:fs'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseYaml, PRIVATE_FILE, readConfig, replaceFile } from '@meridian/deploy'
+import { findInstallation, formatAddress, formatTable, tablesFile, value, withDatabase } from '@meridian/postgres'
+import type { Database, DatabaseAddress } from '@meridian/postgres'
+import { inspect, planAdoption, proposeTenants, reviewsIn, tablesFileText } from '@meridian/postgres/adopt'
+import type { Adoption } from '@meridian/postgres/adopt'
+import { MeridianError, poolName } from '@meridian/topology'
+import type { KeyspaceName, PoolName } from '@meridian/topology'
+import { STATE } from '../../paths.ts'
+import { shellWord } from '../../program/advice.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { fence } from '../postgres/adopt-steps.ts'
+import type { Outcome } from '../postgres/adopt-steps.ts'
+import { awaitsKeyspace } from '../postgres/open-keyspace.ts'
+import type { Proposal } from '../postgres/plan-lines.ts'
+import { agentAddress, agentUrl, newPassword, passwordFile, writeLogins } from './pool.ts'
+import { adoptionLimits, misused } from './setup.ts'
+import type { SetupOptions } from './setup.ts'
+import { asStateOwner } from './this-machine.ts'
+
+export interface FirstDatabaseOptions extends SetupOptions {
+  readonly tenant?: string
+  readonly tables?: string
+  readonly role?: string
+}
+
+/** The database that `init` adopts. */
+export interface FirstDatabase {
+  readonly keyspace: KeyspaceName
+  readonly pool: PoolName
+  /** For the topology. */
+  readonly url: string
+  readonly agent: DatabaseAddress
+  /** Undefined once its keyspace is open. */
+  readonly plan: Proposal | undefined
+  /** Carries the plan out. @returns why it has stopped, if it has */
+  readonly adopt: () => Promise<Outcome | undefined>
+}
+
+/** The names of processes contain the pool's, and have at most 32 characters. */
+const POOL_CHARS = 8
+
+/** Changes nothing. @param typed the URL of `admin` */
+export async function planFirstDatabase(
+  context: CommandContext,
+  typed: string,
+  admin: DatabaseAddress,
+  options: FirstDatabaseOptions,
+): Promise<FirstDatabase> {
+  const limits = adoptionLimits(context, options)
+  const asAdmin = <T>(work: (db: Database) => Promise<T>): Promise<T> => withDatabase(admin, work, limits.connecting)
+  const installed = await asAdmin(findInstallation)
+  const kept = (keyspace: string): string => join(STATE, 'tables', `${keyspace}.yaml`)
+  if (installed !== undefined && !existsSync(kept(installed.keyspace))) {
+    throw new MeridianError(
+      'KEYSPACE_EXISTS',
+      `${formatAddress(admin)} is behind Meridian already, and not by this machine. To add this machine to that cluster, ` +
+        'use "meridian join". To begin anew, run "meridian postgres uninstall" first',
+    )
+  }
+  // A part of the fence changes what the catalog shows, so the first guesses stay.
+  const file = options.tables ?? (installed && kept(installed.keyspace))
+  const text = file === undefined ? await asAdmin((db) => guessedTables(db, options.tenant)) : await readConfig(file)
+  const tables = parseYaml(tablesFile, text, file ?? 'the tables')
+  const { keyspace } = tables
+  const pool = options.pool ?? poolName(keyspace.slice(0, POOL_CHARS).replace(/-+$/, ''))
+  const role = options.role ?? `meridian_${pool.replaceAll('-', '_')}`
+  const url = agentUrl(typed, role)
+  const agent = agentAddress(pool, url)
+  const hasPassword = existsSync(passwordFile(pool))
+  // Another cluster may use the role, so its password is never replaced.
+  if (!hasPassword && (await asAdmin((db) => value(db, 'select true from pg_roles where rolname = $1', [role]))))
+    misused(`the role ${role} exists, and this machine does not have its password. Name a new role with --role`)
+  const logins = (): Promise<undefined> => writeLogins(pool, admin, role).then(() => undefined)
+  if (installed?.complete === true && !(await awaitsKeyspace(admin)))
+    return { keyspace, pool, url, agent, plan: undefined, adopt: logins }
+
+  const adoption: Adoption = {
+    ...limits,
+    tables,
+    addresses: [agent],
+    admin: { user: admin.user, passwordFile: admin.passwordFile },
+  }
+  const found = hasPassword ? await planAdoption(adoption) : await planWithoutPassword(adoption, agent)
+  const plan = { ...found, keyspace, file: options.tables ?? `the guess for ${keyspace}`, reviews: reviewsIn(text) }
+  const adopt = async (): Promise<Outcome | undefined> => {
+    await asStateOwner(async () => {
+      await replaceFile(kept(keyspace), text)
+      if (!existsSync(passwordFile(pool))) await replaceFile(passwordFile(pool), newPassword(), PRIVATE_FILE)
+    })
+    return (await fence(context, adoption, plan, options.all === true)) ?? logins()
+  }
+  return { keyspace, pool, url, agent, plan, adopt }
+}
+
+async function guessedTables(db: Database, tenant: string | undefined): Promise<string> {
+  if (tenant === undefined) {
+    const likely = (await proposeTenants(db)).candidates.map(({ name }) => `--tenant ${shellWord(name)}`)
+    misused(
+      `name the table of your tenants, or their column, with --tenant${likely.length > 0 ? `. Likely: ${likely.join(', or ')}` : ''}`,
+    )
+  }
+  const found = await inspect(db, tenant)
+  const unfit = found.tables.flatMap((table) =>
+    table.problem === undefined ? [] : `${formatTable(table)} cannot fit: ${table.problem}`,
+  )
+  if (unfit.length === 0) return tablesFileText(found)
+  const advice =
+    'Change the tables, or write the file with "meridian postgres inspect --out FILE", correct it, and pass it with --tables'
+  throw new MeridianError('CONFIG_INVALID', [...unfit, advice].join('\n'))
+}
+
+/** The plan creates the role with a password. The real one is made only when the user has agreed. */
+async function planWithoutPassword(adoption: Adoption, agent: DatabaseAddress): ReturnType<typeof planAdoption> {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'meridian-plan-'))
+  const file = join(folder.path, 'password')
+  await writeFile(file, newPassword())
+  return await planAdoption({ ...adoption, addresses: [{ ...agent, passwordFile: file }] })
+}

@@ -1,0 +1,127 @@
+import type { MeridianClient } from '@meridian/client'
+import type { Topology } from '@meridian/deploy'
+import { parseAddress, withDatabase } from '@meridian/postgres'
+import type { DatabaseAddress } from '@meridian/postgres'
+import { installedTables, planAdoption, withUser } from '@meridian/postgres/adopt'
+import type { Adoption } from '@meridian/postgres/adopt'
+import { mayHold, operationId, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import type { PoolName, RegionId } from '@meridian/topology'
+import { randomBytes } from 'node:crypto'
+import { callOptions } from '../../change/range-results.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { fence, refusal } from '../postgres/adopt-steps.ts'
+import type { Outcome } from '../postgres/adopt-steps.ts'
+import { until } from '../postgres/open-keyspace.ts'
+import { agentAddress, agentUrl, databasesIn, readLogins } from './pool.ts'
+import { adoptionLimits, misused } from './setup.ts'
+import type { SetupOptions } from './setup.ts'
+
+export interface FurtherDatabaseOptions extends SetupOptions {
+  /** The URL of an administrator of a database that is in service. */
+  readonly source?: string
+}
+
+/** A database that joins a node pool. */
+export interface FurtherDatabase {
+  readonly region: RegionId
+  readonly pool: PoolName
+  /** For the topology. */
+  readonly url: string
+  readonly admin: DatabaseAddress
+  readonly agent: DatabaseAddress
+}
+
+/** Finds its node pool. @param typed the URL of its administrator */
+export function furtherDatabase(
+  topology: Topology,
+  region: RegionId,
+  typed: string,
+  wanted: PoolName | undefined,
+): FurtherDatabase {
+  const admin = parseAddress(withUser(typed))
+  const all = databasesIn(topology)
+  const pools = [...new Set(all.map(({ pool }) => pool))]
+  const named = all.filter(({ url }) => parseAddress(url).database === admin.database).map(({ pool }) => pool)
+  const likely = wanted === undefined ? new Set(pools.length === 1 ? pools : named) : new Set([wanted])
+  const first = likely.size === 1 ? all.find(({ pool }) => likely.has(pool)) : undefined
+  if (first === undefined)
+    misused(
+      pools.length === 0
+        ? 'the cluster has no database yet: adopt one with "meridian init"'
+        : `name one of these with --pool: ${pools.join(', ')}`,
+    )
+  const url = agentUrl(typed, parseAddress(first.url).user)
+  return { region, pool: first.pool, url, admin, agent: agentAddress(first.pool, url) }
+}
+
+/** The URLs of the other regions' databases in its pool. */
+export const peersOf = (topology: Topology, { region, pool }: FurtherDatabase): string[] =>
+  databasesIn(topology).flatMap((each) => (each.pool === pool && each.region !== region ? each.url : []))
+
+/** Whether its administrator can log in. The database itself need not exist. @throws MeridianError of `connect` */
+export async function checkAdministrator({ admin }: FurtherDatabase, { options }: CommandContext): Promise<void> {
+  const tryLogin = (database: string): Promise<void> =>
+    withDatabase({ ...admin, database }, async () => {}, { connectTimeoutMs: options.timeoutMs })
+  await tryLogin('postgres').catch(() => tryLogin(admin.database))
+}
+
+/** Gives it the roles, the schema and the fence of its peers. @returns why it has stopped, if it has */
+export async function fenceLikePeers(
+  context: CommandContext,
+  peers: readonly string[],
+  { pool, admin, agent }: FurtherDatabase,
+  options: FurtherDatabaseOptions,
+): Promise<Outcome | undefined> {
+  const source = options.source === undefined ? undefined : parseAddress(withUser(options.source))
+  const placeOf = ({ hosts, database }: DatabaseAddress): string => JSON.stringify([hosts, database])
+  const isSource = (address: DatabaseAddress): boolean => source !== undefined && placeOf(address) === placeOf(source)
+  const serving = peers
+    .map((url) => agentAddress(pool, url))
+    .toSorted((a, b) => Number(isSource(b)) - Number(isSource(a)))
+  const [first] = serving
+  if (first === undefined || (source !== undefined && !isSource(first)))
+    misused(`--source must have the host, port and database of one of: ${peers.join(', ')}`)
+  const loginOf = ({ user, passwordFile }: DatabaseAddress) => ({ user, passwordFile })
+  const limits = adoptionLimits(context, options)
+  const adoption: Adoption = {
+    ...limits,
+    tables: await withDatabase(first, installedTables, limits.connecting),
+    addresses: [...serving, agent],
+    admin: loginOf(admin),
+    serving: new Map(serving.map((each) => [each, source && isSource(each) ? loginOf(source) : undefined])),
+    secrets: await readLogins(pool),
+  }
+  const isWhole = options.all === true
+  const plan = await planAdoption(adoption)
+  if (plan.obstacles.length > 0) return refusal(context, plan.obstacles, 'No database was changed.', isWhole)
+  return fence(context, adoption, plan, isWhole)
+}
+
+/** Makes its region the standby of those ranges of its pool that have none, and whose residency allows it. */
+export function becomeStandby(
+  context: CommandContext,
+  { control }: MeridianClient,
+  { region, pool }: FurtherDatabase,
+): Promise<void> {
+  const call = callOptions(context)
+  return until(context, `${region} is no standby`, async () => {
+    const { ranges } = await control.list(undefined, false, call)
+    const lacking = ranges.filter(
+      (range) => range.pool === pool && range.owner !== region && range.standbys.length === 0 && mayHold(range, region),
+    )
+    for (const [keyspace, all] of Map.groupBy(lacking, (range) => range.keyspace)) {
+      for (let at = 0; at < all.length; at += OWNERSHIP_BATCH_MAX) {
+        const batch = all.slice(at, at + OWNERSHIP_BATCH_MAX)
+        const assignments = batch.map(({ start, owner }) => ({ start, owner, standbys: [region] }))
+        await control.assign(
+          operationId(`standby-${randomBytes(8).toString('hex')}`),
+          keyspace,
+          assignments,
+          batch,
+          call,
+        )
+      }
+    }
+    return true
+  })
+}

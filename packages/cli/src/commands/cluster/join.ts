@@ -1,0 +1,201 @@
+import { createHash } from 'node:crypto'
+import { parseTopology, readConfig, splitHostPort, storeTopology } from '@meridian/deploy'
+import type { Topology } from '@meridian/deploy'
+import { lookAtCluster, machineClient, redeemToken, renewMachine } from '@meridian/deploy/certs'
+import { changeTopology, readTopology, settleMembers } from '@meridian/operations'
+import { formatAddress } from '@meridian/postgres'
+import { counted, MeridianError } from '@meridian/topology'
+import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
+import { operationContext } from '../../change/operation-context.ts'
+import { connect } from '../../connection/connection.ts'
+import { confirm } from '../../input/confirm.ts'
+import { FOLLOWED, STATE } from '../../paths.ts'
+import { printable } from '../../print/printable.ts'
+import type { CommandContext } from '../../program/program.ts'
+import type { Outcome } from '../postgres/adopt-steps.ts'
+import { agentOf, until } from '../postgres/open-keyspace.ts'
+import { asOperator, serversIn, writeContext } from './cluster-context.ts'
+import { becomeStandby, checkAdministrator, fenceLikePeers, furtherDatabase, peersOf } from './further-database.ts'
+import type { FurtherDatabase, FurtherDatabaseOptions } from './further-database.ts'
+import { joinerOf, withJoiner } from './joiner.ts'
+import { ownAddress } from './own-address.ts'
+import { checkShareable, databasesIn, loginWarnings } from './pool.ts'
+import { runningService, serviceStep, startService } from './service.ts'
+import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines } from './setup.ts'
+import type { SetupOutcome } from './setup.ts'
+import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
+import type { ThisMachine } from './this-machine.ts'
+
+export interface JoinOptions extends FurtherDatabaseOptions {
+  readonly token?: string
+  readonly database?: string
+  readonly witness?: boolean
+  readonly standby: boolean
+}
+
+interface JoinPlan {
+  readonly machine: ThisMachine & { readonly witness: boolean }
+  readonly database: FurtherDatabase | undefined
+  /** The topology before this machine is in it. */
+  readonly topology: Topology
+  /** The token, unless this machine has used it. */
+  readonly unused: string | undefined
+  readonly becomesStandby: boolean
+  /** It has none of the data of the machine whose name it takes. */
+  readonly replaces: boolean
+  readonly steps: readonly string[]
+}
+
+export const runJoin = (context: CommandContext, options: JoinOptions): Promise<void> =>
+  showOutcome(context, options, () => join(context, options))
+
+async function join(context: CommandContext, options: JoinOptions): Promise<SetupOutcome> {
+  const { terminal } = context
+  const plan = await planJoin(context, options)
+  const { machine, database, steps } = plan
+  const { region, host, address, witness } = machine
+  const name = host === undefined ? region : `${region}/${host}`
+  const facts = { cluster: plan.topology.name, region, host, address, witness, pool: database?.pool, steps }
+  if (!terminal.json) terminal.printAll([...stepLines(`this machine, ${name} at ${address}`, steps), ''])
+  if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE], details: facts }
+  await confirm(context, options.yes === true, 'This changes the cluster and this machine. Writes go on.', 'join')
+
+  await using _ = await lockSetup()
+  const { unused } = plan
+  if (unused !== undefined) {
+    await asStateOwner(async () => {
+      const { topology } = await redeemToken(STATE, unused, machine, context.signal)
+      // A member follows the topology by itself, and may have a later one.
+      if (readMachine() === undefined) await storeTopology(FOLLOWED, topology)
+      await writeMachine({ region, host, address, token: machine.token })
+    })
+  }
+  const published = await publish(asOperator(context, plan.topology, region), plan, options)
+  if (typeof published !== 'string') return { ...published, details: facts }
+  const topology = parseTopology(published, TOPOLOGY_FILE)
+  if ((await runningService(machine)) === undefined) {
+    await asStateOwner(async () => {
+      await storeTopology(FOLLOWED, published)
+      await renewMachine(STATE, topology, machine, context.signal, (why) => terminal.progress(why))
+    })
+  }
+  const service = await startService(context, machine, options.main)
+  if (plan.replaces)
+    terminal.note(`if the lost machine ran etcd, run this on another one: meridian region replace ${region}`)
+  const signal = AbortSignal.any([context.signal, service.ended])
+  await settle(asOperator({ ...context, signal }, plan.topology, region), plan, topology)
+
+  const warnings = database === undefined ? [] : await loginWarnings(database.pool, database.admin, database.agent.user)
+  for (const warning of warnings) terminal.note(`warning: ${warning}`)
+  const proxies = proxiesOf(topology, machine)
+  const voters = topology.regions.filter(({ voter }) => voter).map(({ id }) => id)
+  return {
+    state: 'done',
+    details: { ...facts, proxies, voters, service: service.json, warnings },
+    lines: [
+      `${name} has joined. The global tier has ${counted(voters.length, 'voter')}: ${voters.join(', ')}.`,
+      ...(voters.length < 3 ? ['Until a third region or a witness joins, no region can take over for another.'] : []),
+      ...proxies.map((proxy) => `The proxy of ${proxy.pool} is at ${proxy.address}.`),
+      ...service.lines,
+      ...(witness ? [] : await writeContext(options.contexts, topology, region)),
+    ].map(printable),
+  }
+}
+
+/** Changes nothing, and leaves the token as it is. */
+async function planJoin(context: CommandContext, options: JoinOptions): Promise<JoinPlan> {
+  const before = readMachine()
+  const digest = options.token === undefined ? before?.token : createHash('sha256').update(options.token).digest('hex')
+  const unused = digest === before?.token ? undefined : options.token
+  if (unused === undefined && before === undefined)
+    misused('pass a token with --token. Make one with "meridian token" on the first machine')
+  const seen = unused === undefined ? undefined : await lookAtCluster(unused, context.signal, STATE)
+  const text = seen?.topology ?? (await readConfig(TOPOLOGY_FILE))
+  const topology = parseTopology(text, TOPOLOGY_FILE)
+  const joiner = joinerOf(topology, { ...options, region: context.options.region }, before, seen?.grant)
+  const [server = ''] = serversIn(topology, joiner.region)
+  const address = joiner.address ?? (await ownAddress(splitHostPort(server).host))
+  const machine = { ...joiner, address, token: digest }
+  const { region } = machine
+  const database =
+    options.database === undefined ? undefined : furtherDatabase(topology, region, options.database, options.pool)
+  if (database !== undefined) {
+    await checkShareable(database.admin, address)
+    await checkAdministrator(database, context)
+  }
+  const grown = withJoiner(text, machine, database)
+  const voters = parseTopology(grown, TOPOLOGY_FILE).regions.filter(
+    ({ id, voter }) => voter && !topology.regions.some((each) => each.id === id && each.voter),
+  )
+  const becomesStandby = options.standby && database !== undefined && peersOf(topology, database).length === 1
+  const steps = [
+    ...(unused === undefined
+      ? []
+      : [`use the token, and get certificates${machine.witness ? '' : " and the node pools' secrets"}`]),
+    ...(database === undefined || isListed(topology, database)
+      ? []
+      : [
+          `create ${formatAddress(database.admin)} if it is missing, with the roles, schema and shared rows of ${database.pool}`,
+          'set what its server needs for replication, try streams with the other databases, and install the fence',
+        ]),
+    ...(grown === text ? [] : [`enter the topology of the cluster ${topology.name}`]),
+    serviceStep(),
+    ...(voters.length === 0 ? [] : [`give a vote in the global tier to ${voters.map(({ id }) => id).join(' and ')}`]),
+    ...(becomesStandby ? [`copy all tenants without a standby to ${region}, unless their residency forbids it`] : []),
+    ...(machine.witness ? [] : [`write a context to ${options.contexts}`]),
+  ]
+  const replaces = before === undefined && seen?.grant.kind === 'machine'
+  return { machine, database, topology, unused, becomesStandby, replaces, steps }
+}
+
+const isListed = (topology: Topology, { region, pool }: FurtherDatabase): boolean =>
+  databasesIn(topology).some((each) => each.region === region && each.pool === pool)
+
+/** A database is published only once it has its fence. @returns the topology with this machine, or why it has stopped */
+async function publish(
+  context: CommandContext,
+  { machine, database }: JoinPlan,
+  options: JoinOptions,
+): Promise<string | Outcome> {
+  await using connection = await connect(context, { need: 'nothing' })
+  const { client } = connection
+  const present = (text: string | undefined): string => {
+    if (text !== undefined) return text
+    throw new MeridianError(
+      'CONFIG_INVALID',
+      'the cluster has not published its topology. Let "meridian init" finish first',
+    )
+  }
+  const topology = parseTopology(present((await readTopology(client))?.text), TOPOLOGY_FILE)
+  const peers = database === undefined || isListed(topology, database) ? undefined : peersOf(topology, database)
+  const stopped = database && peers && (await fenceLikePeers(context, peers, database, options))
+  if (stopped !== undefined) return stopped
+  const published = await changeTopology(client, (text) => {
+    // Two databases that were not checked together may draw the same ids.
+    if (database && peers && peersOf(parseTopology(present(text), TOPOLOGY_FILE), database).join() !== peers.join())
+      throw new MeridianError('REGION_BUSY', 'another database has joined meanwhile. Run this command again')
+    return withJoiner(present(text), machine, database)
+  })
+  const proxies = proxiesOf(parseTopology(published, TOPOLOGY_FILE), machine)
+  for (const { id } of proxies) await grantSoon(context, client, id, 'router')
+  if (machine.witness) await grantSoon(context, client, machineClient(machine), 'viewer')
+  return published
+}
+
+/** Waits until the members vote and the agent serves. */
+async function settle(
+  context: CommandContext,
+  { database, becomesStandby }: JoinPlan,
+  topology: Topology,
+): Promise<void> {
+  await using connection = await connect(context, { need: 'map', follow: true })
+  const { client } = connection
+  await settleMembers(topology, operationContext(context, client))
+  if (database === undefined) return
+  await until(
+    context,
+    `no agent serves ${formatAddress(database.agent)}`,
+    async () => (await agentOf(client, database.agent)) !== undefined,
+  )
+  if (becomesStandby) await becomeStandby(context, client, database)
+}

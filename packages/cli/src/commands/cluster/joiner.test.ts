@@ -1,0 +1,83 @@
+import { firstTopology, parseTopology } from '@meridian/deploy'
+import type { Grant } from '@meridian/deploy/certs'
+import { poolName, regionId } from '@meridian/topology'
+import { expect, it } from 'vitest'
+import { furtherDatabase } from './further-database.ts'
+import { joinerOf, withJoiner } from './joiner.ts'
+import type { Wishes } from './joiner.ts'
+import { listenAddress, ownAddress } from './own-address.ts'
+import { agentUrl, checkShareable } from './pool.ts'
+import type { ThisMachine } from './this-machine.ts'
+
+const [US, EU] = [regionId('us'), regionId('eu')]
+const database = { pool: 'shop', url: 'postgres://agent@db.us/shop' }
+const text = firstTopology({ region: US, host: { address: '10.1.0.1' }, database })
+const topology = parseTopology(text, 'topology.yaml')
+const IN_EU: ThisMachine = { region: EU, host: 'h1', address: '10.2.0.1' }
+const [REGION, WITNESS] = [{ kind: 'region' }, { kind: 'witness' }] as const
+const HOST: Grant = { kind: 'host', region: US, server: true }
+const MACHINE: Grant = { kind: 'machine', region: US, host: 'h1' }
+
+type Case = [wishes: Partial<Wishes>, before: ThisMachine | undefined, grant: Grant | undefined]
+const joiner = (...[wishes, before, grant]: Case) => joinerOf(topology, { region: undefined, ...wishes }, before, grant)
+
+it.each<[Case, object]>([
+  [[{ region: EU, database: 'URL' }, undefined, REGION], { region: EU, host: 'h1', witness: false }],
+  [[{ region: EU, witness: true }, undefined, REGION], { region: EU, witness: true }],
+  [[{ address: '10.1.0.2' }, undefined, HOST], { region: US, host: 'h2', address: '10.1.0.2', witness: false }],
+  [[{}, undefined, MACHINE], { region: US, host: 'h1', address: '10.1.0.1', witness: false }],
+  [[{ database: 'URL' }, IN_EU, undefined], { ...IN_EU, witness: false }],
+])('who joins: %j', (given, expected) => {
+  expect(joiner(...given)).toEqual(expected)
+})
+
+it.each<[Case, string]>([
+  [[{}, undefined, REGION], 'name the new region with --region'],
+  [[{ region: EU }, undefined, REGION], 'needs --database URL, or --witness'],
+  [[{ region: US }, undefined, REGION], 'meridian token --host-of us'],
+  [[{ region: EU, database: 'URL' }, undefined, WITNESS], 'this token is for a witness'],
+  [[{ region: EU }, undefined, HOST], 'this token is for the region us'],
+  [[{ witness: true }, undefined, HOST], 'leave out --witness'],
+  [[{ address: '10.1.0.9' }, undefined, MACHINE], 'has the address 10.1.0.1'],
+  [[{ region: US }, IN_EU, HOST], 'this machine is in eu at 10.2.0.1 already'],
+])('a join is refused: %j', (given, message) => {
+  expect(() => joiner(...given)).toThrow(message)
+})
+
+it('a repeated join changes nothing, and another machine cannot take its name', () => {
+  const further = furtherDatabase(
+    topology,
+    EU,
+    'postgres://boss@db.eu/shop?password_file=/p&sslmode=require',
+    undefined,
+  )
+  expect(further.url).toBe('postgres://agent@db.eu/shop?sslmode=require')
+  const joined = withJoiner(text, { ...IN_EU, witness: false }, further)
+  expect(joined).not.toBe(text)
+  expect(withJoiner(joined, { ...IN_EU, witness: false }, further)).toBe(joined)
+  expect(() => withJoiner(joined, { ...IN_EU, address: '10.2.0.2', witness: false }, further)).toThrow('h1')
+  expect(() => furtherDatabase(topology, EU, 'postgres://boss@db.eu/shop', poolName('crm'))).toThrow('--pool: shop')
+})
+
+it("the agent's URL has the role, and no password file", () => {
+  expect(agentUrl('postgres://a:1,b/shop?password_file=/p', 'an agent')).toBe('postgres://an%20agent@a:1,b/shop')
+})
+
+it('a database that only this machine reaches is refused, unless the cluster is on loopback too', async () => {
+  const { admin } = furtherDatabase(topology, EU, 'postgres://boss@localhost/shop', undefined)
+  await expect(checkShareable(admin, '10.2.0.1')).rejects.toThrow('cannot reach a database at localhost')
+  await expect(checkShareable(admin, '127.0.0.1')).resolves.toBeUndefined()
+  await expect(checkShareable({ ...admin, sslrootcert: 'ca.crt' }, '127.0.0.1')).rejects.toThrow('absolute path')
+})
+
+it('the address of a machine is never loopback unless it is given', async () => {
+  const interfaces = (...addresses: string[]) =>
+    addresses.map((address) => ({ address, family: 'IPv4' as const, internal: address === '127.0.0.1' }))
+  expect(await ownAddress('127.0.0.1', interfaces('127.0.0.1', '10.1.0.1'))).toBe('10.1.0.1')
+  await expect(ownAddress('127.0.0.1', interfaces('127.0.0.1'))).rejects.toThrow(/--address.*only loopback/)
+  await expect(ownAddress('127.0.0.1', interfaces('10.1.0.1', '172.17.0.1'))).rejects.toThrow('10.1.0.1, 172.17.0.1')
+  const listens = ['10.1.0.1', '203.0.113.1', 'us.example.org'].map((each) =>
+    listenAddress(each, interfaces('10.1.0.1')),
+  )
+  expect(listens).toEqual(['10.1.0.1', '0.0.0.0', '0.0.0.0'])
+})

@@ -1,0 +1,104 @@
+import { execFile, spawn } from 'node:child_process'
+import { closeSync, existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { lockHolder, logTail, machineUnit, openLog, replaceFile } from '@meridian/deploy'
+import { pollUntil } from '@meridian/loop'
+import { MeridianError, messageOf } from '@meridian/topology'
+import { regionData, STATE } from '../../paths.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { asStateOwner, stateOwner } from './this-machine.ts'
+import type { ThisMachine } from './this-machine.ts'
+
+const UNIT = 'meridian-machine.service'
+const UNIT_FILE = join('/etc/systemd/system', UNIT)
+const LOG_FILE = join(STATE, 'region-up.log')
+const START_MS_MAX = 120_000
+/** What the launcher has found. A unit gets these, and nothing else of the shell. */
+const LAUNCHER_VARIABLES = /^MERIDIAN_(HOME|ETCD|ETCDCTL|ETCDUTL|NATS_SERVER)$/
+
+/** `region up`, running apart from this command. */
+export interface Service {
+  /** Aborted, with the reason, if it ends while this command runs. */
+  readonly ended: AbortSignal
+  readonly json: { readonly pid: number; readonly unit: string | null; readonly log: string | null }
+  readonly lines: readonly string[]
+}
+
+/** As sd_booted(3) tells it. */
+const hasSystemd = (): boolean => existsSync('/run/systemd/system')
+const installsUnit = (): boolean => hasSystemd() && process.geteuid?.() === 0
+
+/** The id of this machine's `region up`, if it runs. It then stores the topology and renews the certificates by itself. */
+export const runningService = ({ region, host }: ThisMachine): Promise<number | undefined> =>
+  lockHolder(regionData(region, host))
+
+/** For a plan. */
+export const serviceStep = (): string =>
+  installsUnit()
+    ? `install and start ${UNIT_FILE}`
+    : `start "meridian region up" in the background, because ${hasSystemd() ? 'only root can install a unit' : 'systemd does not run here'}`
+
+/**
+ * Starts `region up` unless it runs, and waits until it holds its data folder.
+ *
+ * @param main the program
+ * @throws MeridianError UNAVAILABLE
+ */
+export async function startService(context: CommandContext, machine: ThisMachine, main: string): Promise<Service> {
+  const holder = (): Promise<number | undefined> => runningService(machine)
+  const command = [process.execPath, main, 'region', 'up']
+  const ended = new AbortController()
+  const isUnit = installsUnit() || (hasSystemd() && existsSync(UNIT_FILE))
+  if (installsUnit()) await installUnit(command)
+  else if (!isUnit && (await holder()) === undefined) {
+    await inBackground(command, async () => {
+      // A run that was killed may have started another one just before.
+      if ((await holder()) === undefined)
+        ended.abort(
+          new MeridianError('UNAVAILABLE', `"meridian region up" has ended. ${LOG_FILE}:\n${logTail(LOG_FILE)}`),
+        )
+    })
+  }
+  const signal = AbortSignal.any([context.signal, ended.signal])
+  const polling = { clock: context.clock, signal, everyMs: 100, limitMs: START_MS_MAX }
+  const pid = await pollUntil(holder, (found) => found !== undefined, polling)
+  const log = isUnit ? `journalctl -u ${UNIT}` : LOG_FILE
+  if (pid === undefined) throw new MeridianError('UNAVAILABLE', `"meridian region up" does not start. See ${log}`)
+  context.terminal.note(`the processes are starting; their log: ${log}`)
+  return {
+    ended: ended.signal,
+    json: { pid, unit: isUnit ? UNIT : null, log: isUnit ? null : LOG_FILE },
+    lines: isUnit
+      ? [`This machine runs ${UNIT}.`]
+      : [`Process ${pid} runs this machine, until the next boot. Have your service manager run: meridian region up`],
+  }
+}
+
+async function installUnit(command: readonly string[]): Promise<void> {
+  const env = Object.entries(process.env).filter(([name]) => LAUNCHER_VARIABLES.test(name))
+  await replaceFile(
+    UNIT_FILE,
+    machineUnit({ command, env: Object.fromEntries(env), state: resolve(STATE), ...stateOwner() }),
+  )
+  for (const args of [['daemon-reload'], ['enable', '--now', UNIT]])
+    await promisify(execFile)('systemctl', args).catch((error: unknown) => {
+      throw new MeridianError('UNAVAILABLE', `cannot start ${UNIT}: ${messageOf(error)}`, { cause: error })
+    })
+}
+
+async function inBackground([program = '', ...args]: readonly string[], onEnd: () => Promise<void>): Promise<void> {
+  // The administrator's password and the token are for this command alone.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(PG|MERIDIAN_TOKEN$)/.test(name))
+  const log = await asStateOwner(async () => openLog(LOG_FILE))
+  const child = spawn(program, args, {
+    ...(process.geteuid?.() === 0 && stateOwner()),
+    cwd: STATE,
+    env: { ...Object.fromEntries(inherited), MERIDIAN_STATE: resolve(STATE) },
+    detached: true,
+    stdio: ['ignore', log, log],
+  })
+  closeSync(log)
+  for (const event of ['error', 'exit']) child.once(event, () => void onEnd())
+  child.unref()
+}

@@ -1,0 +1,69 @@
+import { readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { codeOf, MeridianError, messageOf, regionId } from '@meridian/topology'
+import type { RegionId } from '@meridian/topology'
+import { Field } from '../../input/json-field.ts'
+import { FOLLOWED, MACHINE_FILE, STATE } from '../../paths.ts'
+
+export const TOPOLOGY_FILE = join(FOLLOWED, 'topology.yaml')
+
+/** The certificate with which commands on this machine call the cluster. */
+export const OPERATOR_TLS = join(STATE, 'tls', 'admin')
+
+/** What `init` or `join` has made of this machine. */
+export interface ThisMachine {
+  readonly region: RegionId
+  /** A witness has none. */
+  readonly host?: string | undefined
+  readonly address: string
+  /** The SHA-256 of the token that it has used last. */
+  readonly token?: string | undefined
+}
+
+/** Undefined before `init` or `join`. @throws MeridianError CONFIG_INVALID */
+export function readMachine(): ThisMachine | undefined {
+  const invalid = (what: string): MeridianError =>
+    new MeridianError('CONFIG_INVALID', `${MACHINE_FILE} cannot be used: ${what}`)
+  let value: unknown
+  try {
+    value = JSON.parse(readFileSync(MACHINE_FILE, 'utf8'))
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined
+    throw invalid(messageOf(error))
+  }
+  const at = new Field(invalid, 'the file', value)
+  const optional = (key: string): string | undefined =>
+    at.get(key).value === undefined ? undefined : at.get(key).text()
+  return {
+    region: at.get('region').parsed(regionId),
+    host: optional('host'),
+    address: at.get('address').text(),
+    token: optional('token'),
+  }
+}
+
+export async function writeMachine(machine: ThisMachine): Promise<void> {
+  const { replaceFile } = await import('@meridian/deploy')
+  await replaceFile(MACHINE_FILE, `${JSON.stringify(machine, null, 2)}\n`)
+}
+
+/** Who runs the processes of this machine: the owner of its data. The Debian package gives that folder to `meridian`. */
+export function stateOwner(): { readonly uid: number; readonly gid: number } {
+  const { uid = 0, gid = 0 } = statSync(STATE, { throwIfNoEntry: false }) ?? {}
+  return { uid, gid }
+}
+
+/** Under sudo, `work` runs as {@link stateOwner}, so the processes can read what it writes. Nothing may run beside it. */
+export async function asStateOwner<T>(work: () => Promise<T>): Promise<T> {
+  const { uid, gid } = stateOwner()
+  if (process.geteuid?.() !== 0 || uid === 0) return work()
+  const group = process.getegid?.() ?? 0
+  process.setegid?.(gid)
+  process.seteuid?.(uid)
+  try {
+    return await work()
+  } finally {
+    process.seteuid?.(0)
+    process.setegid?.(group)
+  }
+}
