@@ -101,7 +101,9 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   // A standby confirms only what is on its disk, and the owner's commits wait for that.
   const flushes = mark?.synchronous === self
   if (flushes !== subscription.flushes) planned.push({ kind: 'set-flushing', on, stream, flushes })
-  if (!subscription.running) planned.push({ kind: 'start-stream', on, stream, afterMs: RESTART_AFTER_MS })
+  // A worker that tries a former primary again and again may be there at each look.
+  if (!subscription.running || subscription.receivedLsn === null)
+    planned.push({ kind: 'start-stream', on, stream, afterMs: RESTART_AFTER_MS })
   return planned
 }
 
