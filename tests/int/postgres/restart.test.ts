@@ -1,9 +1,9 @@
 import { PostgresAgent } from '@meridian/postgres'
 import { startTcpCutter } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { unnoticed } from '../../support/postgres-leases.ts'
 import { startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
-import { SteadyInserts } from '../../support/steady-inserts.ts'
 
 const INSERT = 'insert into accounts (tenant, note) values (1, $1)'
 
@@ -27,24 +27,8 @@ async function renewed(): Promise<void> {
 const serves = (agent: PostgresAgent): Promise<unknown> =>
   world.regions.until('it serves', () => agent.status().positions.some(({ role }) => role === 'serving'))
 
-/** Runs `work` under a direct and a proxied writer, and an open transaction of each kind. */
-async function unnoticed(work: () => Promise<void>): Promise<void> {
-  const ways = [() => world.regions.us.connectApp(1), () => world.connect('shop/1')]
-  await using used = new AsyncDisposableStack()
-  const writers = ways.map((connect) => used.use(new SteadyInserts('row', connect, INSERT)))
-  const open = await Promise.all(ways.map(async (connect) => used.adopt(await connect(), (client) => client.end())))
-  for (const client of open) await client.query(`begin; insert into accounts (tenant) values (1)`)
-  await work()
-  const counts = writers.map(({ acknowledged }) => acknowledged.length)
-  await world.regions.until('both write', () =>
-    writers.every((each, at) => each.acknowledged.length > (counts[at] ?? 0)),
-  )
-  expect(writers.flatMap(({ failures }) => failures)).toEqual([])
-  for (const client of open) expect((await client.query('commit')).command).toBe('COMMIT')
-}
-
 it('fails no write while an agent restarts, also without the store of its region', () =>
-  unnoticed(async () => {
+  unnoticed(world, async () => {
     const { regions } = world
     const { us } = regions
     await us.stopAgent()
@@ -62,7 +46,7 @@ it('fails no write while an agent restarts, also without the store of its region
   }))
 
 it('lets a waiting agent take over from one that goes silent, and from one that stops', () =>
-  unnoticed(async () => {
+  unnoticed(world, async () => {
     const { regions } = world
     const { us } = regions
     const waits = (agent: PostgresAgent) => regions.until('it waits', () => agent.isWaiting)

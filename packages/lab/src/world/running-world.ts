@@ -63,6 +63,10 @@ export class RunningWorld implements World {
     return this.#parts.supervisor.kill(name)
   }
 
+  terminate(name: string): Promise<void> {
+    return this.#parts.supervisor.stop(name)
+  }
+
   pause(name: string): void {
     this.#parts.supervisor.pause(name)
   }

@@ -91,6 +91,8 @@ export interface World extends AsyncDisposable {
   processes(): WorldProcess[]
   /** SIGKILL; resolves when the process is gone. It stays dead until `restart`, whatever the exit policy is. */
   kill(name: string): Promise<void>
+  /** The same with SIGTERM. */
+  terminate(name: string): Promise<void>
   /** SIGSTOP: connections stay open, but the process does not answer. */
   pause(name: string): void
   /** SIGCONT. */
