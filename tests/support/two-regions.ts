@@ -107,7 +107,7 @@ export async function startRegions(
   }
   const followers = { report: () => {}, ended: () => {} }
   const more = await moreParts(rig)
-  const { ownership, operation, settings, residency, access } = globalHandlers(
+  const { ownership, operation, settings, residency, access, upgrade } = globalHandlers(
     () => ({ ...rig.parts(), ...more }) as GlobalParts,
   )
   const servers = new Map<RegionId, AsyncDisposableStack>()
@@ -145,6 +145,7 @@ export async function startRegions(
       partly(protocol.SettingsServiceDefinition, settings),
       partly(protocol.ResidencyServiceDefinition, residency),
       partly(protocol.AccessServiceDefinition, access),
+      partly(protocol.UpgradeServiceDefinition, upgrade),
       partly(
         protocol.MapServiceDefinition,
         mapHandlers(() => ({ clock: systemClock, followers, snapshot, signatures: undefined })),

@@ -131,9 +131,17 @@ test('ops abort also aborts a replica move in any region, and a rebalancing', as
 })
 
 /** A backup with one vacant range. */
-async function writeBackup(folder: string, owner: typeof EAST): Promise<void> {
+async function writeBackup(folder: string, owner: typeof EAST, more: object = {}): Promise<void> {
   const files = { place: new FolderPlace(folder), id: owner, secret: undefined }
-  const range = { ...rangeSample(1), start: EMPTY_KEY, end: EMPTY_KEY, owner, standbys: [], status: 'vacant' } as const
+  const range = {
+    ...rangeSample(1),
+    start: EMPTY_KEY,
+    end: EMPTY_KEY,
+    owner,
+    standbys: [],
+    status: 'vacant',
+    ...more,
+  } as const
   const writer = new PartWriter(files, 'global.records', ReadTierResponse, new Map())
   await writer.write({ records: [toWireRecord(rangeKey(range.keyspace, range.start), encodeRange(range))] })
   const global = { incarnation: '1', revision: '9', records: await writer.end() }
@@ -164,6 +172,23 @@ test('a keyspace that names no node pool gets the one of its own name, if there 
   expect(await create('shop')).toMatchObject({ exit: 0, already: true })
   const { ranges } = await create('other')
   expect(ranges.map(({ pool }) => pool ?? 'default')).toEqual(['default'])
+})
+
+test('a restore without a region that had a database needs the word that this is off', async () => {
+  await using regions = await startRegions()
+  await using folder = await tempDir('powered-off')
+  const leases = { regionLeaseMs: 9000, nodeLeaseMs: 6000, maxClockOffsetMs: 500 }
+  await regions.commit(
+    'put',
+    SETTINGS_KEY,
+    encodeSettings({ ...leases, clusterVersion: 4, moratorium: false, earlier: [] }),
+  )
+  await writeBackup(folder.path, regionId('mars'), { pool: 'shop', standbys: [EAST] })
+  const restore = `backup restore ${folder.path}/mars --dry-run --without mars`
+  expect(await regions.json(restore)).toMatchObject({
+    error: { code: 'REGION_BUSY', message: expect.stringContaining('--powered-off') },
+  })
+  expect(await regions.json(`${restore} --powered-off`)).toMatchObject({ exit: 0 })
 })
 
 test('a dry run tells the result or the refusal, and only reads', async () => {

@@ -41,6 +41,8 @@ export interface LifeTap {
 
 /** Starts and stops the processes of a simulated cluster: the program's real classes on simulated ports. */
 export class Processes {
+  /** Whether a server that is closed lets its nodes begin planned stops. */
+  areStopsPlanned = false
   readonly #sim: SimCluster
   readonly #storages = new Map<string, MemoryStorage>()
   readonly #nodes = new Map<string, DataNode>()
@@ -115,7 +117,12 @@ export class Processes {
     }
     const { release } = life
     const options = { config, place, ports, release, log: this.log(life), onFailure, onSideFailure: onFailure }
-    startRegionServer({ ...options, limits: sim.limits, onOpen: this.onOpen }).then(
+    startRegionServer({
+      ...options,
+      limits: sim.limits,
+      onOpen: this.onOpen,
+      isStopPlanned: () => this.areStopsPlanned,
+    }).then(
       (server) => {
         this.#servers.set(name, server)
       },
@@ -212,11 +219,15 @@ export class Processes {
   stop(name: string): void {
     const { life } = this.#sim.process(name)
     if (life === undefined) return
-    const closed = (this.#nodes.get(name) ?? this.#servers.get(name))?.[Symbol.asyncDispose]() ?? Promise.resolve()
-    closed.then(
+    this.close(name).then(
       () => this.#restart(life),
       (error: unknown) => this.#failed(life, 'stop', error),
     )
+  }
+
+  /** The first half of `stop`. */
+  close(name: string): PromiseLike<void> {
+    return (this.#nodes.get(name) ?? this.#servers.get(name))?.[Symbol.asyncDispose]() ?? Promise.resolve()
   }
 
   node(name: string): DataNode | undefined {

@@ -1,6 +1,7 @@
 import { LagMeter, Membership, RegionApi } from '@meridian/agent'
 import type { Assignments, NodeIdentity } from '@meridian/agent'
 import { LeaseClock, RegionLeases } from '@meridian/agent/fence'
+import type { RangeGeneration } from '@meridian/agent/fence'
 import { silentLogger as log } from '@meridian/loop'
 import {
   CommitModeServiceDefinition,
@@ -10,7 +11,9 @@ import {
 } from '@meridian/protocol'
 import type { ShardRecord } from '@meridian/protocol'
 import { ChannelPool, implement } from '@meridian/rpc'
+import type { Service } from '@meridian/rpc'
 import { generation, nodeEpoch, nodeId, poolName, rangeId, RELEASE, zoneId } from '@meridian/topology'
+import type { NodeEpoch } from '@meridian/topology'
 import { addressOf } from '../cluster/plan.ts'
 import type { RegionPlan } from '../cluster/plan.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
@@ -30,7 +33,17 @@ const ASYNCHRONOUS = implement(CommitModeServiceDefinition, {
   getCommitMode: () => Promise.resolve({ synchronousStandby: '' }),
 })
 
-const pairOf = (shard: ShardRecord) => ({
+/** One process of the node. */
+export interface NodeLife {
+  readonly life: Life
+  readonly pool: ChannelPool
+  readonly servers: readonly string[]
+  readonly leases: RegionLeases
+  readonly epoch: () => NodeEpoch
+  readonly led: () => ShardRecord[]
+}
+
+export const pairOf = (shard: ShardRecord): RangeGeneration => ({
   rangeId: rangeId(shard.rangeId),
   generation: generation(shard.token?.generation ?? 0n),
 })
@@ -42,6 +55,8 @@ export class KeyedNode {
   /** What it reports about a shard, other than that all is well. */
   trouble: (shard: ShardRecord) => Partial<ShardPosition> = () => ({})
   onShard: (shard: ShardRecord) => void = () => {}
+  /** Returns more services. */
+  onLife: (life: NodeLife) => Service[] = () => []
   readonly #sim: SimCluster
   readonly #plan: RegionPlan
   readonly #leases = new RegionLeases()
@@ -68,6 +83,15 @@ export class KeyedNode {
     const pool = new ChannelPool({ transport })
     const address = addressOf(this.name)
     this.#leases.drop()
+    const servers = this.#plan.servers.map(addressOf)
+    const more = this.onLife({
+      life,
+      pool,
+      servers,
+      leases: this.#leases,
+      epoch: () => this.#identity.nodeEpoch,
+      led: () => this.#led(),
+    })
     const membership = new Membership({
       nodeId: nodeId(this.name),
       zone: zoneId('a'),
@@ -76,7 +100,7 @@ export class KeyedNode {
       member: { pool: POOL, abilities: ['split', 'lag', 'relabel'] },
       capacity: 1000,
       release: RELEASE,
-      api: () => new RegionApi(pool, this.#plan.servers.map(addressOf)),
+      api: () => new RegionApi(pool, servers),
       clock,
       log,
       random: random.next,
@@ -97,7 +121,7 @@ export class KeyedNode {
       },
     })
     transport
-      .serve({ listen: address, log, services: [this.#service(), NO_ROWS, ASYNCHRONOUS] })
+      .serve({ listen: address, log, services: [this.#service(), NO_ROWS, ASYNCHRONOUS, ...more] })
       .then(() => membership.run(new AbortController().signal))
       .catch((error: unknown) => this.#sim.fail(this.name, 'membership', error))
   }

@@ -2,6 +2,7 @@ import type { Timing } from '@meridian/deploy'
 import type { Jobs } from '@meridian/global'
 import { EMPTY_KEY, keyOfText, operationId, RANGES_PER_COMMIT_MAX, regionId } from '@meridian/topology'
 import type { Key, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
+import type { Bends } from '../cluster/bends.ts'
 import { KEYSPACE as keyspace, PROFILES } from '../cluster/plan.ts'
 import { SimCluster } from '../cluster/sim-cluster.ts'
 import { Processes } from '../cluster/start.ts'
@@ -22,24 +23,24 @@ export class TenantWorld {
   readonly #servers = new Map<RegionId, Server>()
   #operations = 0
 
-  constructor(seed: number, timing: Partial<Timing> = {}) {
-    this.sim = new SimCluster(seed, { ...PROFILES.small, nodesPerRegion: 1, moratorium: false, timing })
+  constructor(seed: number, timing: Partial<Timing> = {}, bends?: Bends) {
+    this.sim = new SimCluster(seed, { ...PROFILES.small, nodesPerRegion: 1, moratorium: false, timing }, bends)
     this.processes = new Processes(this.sim)
     this.processes.onOpen = (parts) => void this.#servers.set(parts.region, parts as Server)
     this.nodes = this.sim.plans.map((plan) => new KeyedNode(this.sim, plan))
   }
 
-  /** The first region owns all keys, and the others follow. */
-  async open(bounds: readonly Key[] = []): Promise<this> {
+  /** The first region owns all keys, and these follow. */
+  async open(bounds: readonly Key[] = [], followers: readonly number[] = [1, 2]): Promise<this> {
     for (const at of this.nodes.keys()) this.start(at)
-    const [owner, standbys] = [this.region(0), [this.region(1), this.region(2)]]
+    const [owner, standbys] = [this.region(0), followers.map((at) => this.region(at))]
     const hasNode = (region: RegionId): boolean => [...(this.server().nodesOf(region) ?? [])].length > 0
-    await this.until('the start', () => this.#servers.size === 3 && [owner, ...standbys].every(hasNode))
+    await this.until('the start', () => this.#servers.size === 3 && [0, 1, 2].every((at) => hasNode(this.region(at))))
     await this.finish(
       this.mutate({ kind: 'create-keyspace', keyspace, owner, standbys, placement: { pool: POOL, replicas: 1 } }),
     )
     await this.finish(this.mutate({ kind: 'activate', keyspace, openings: [{ start: EMPTY_KEY, bounds }] }))
-    await this.until('the opening', () => this.nodes.every(({ shards }) => shards.size > 0))
+    await this.until('the opening', () => [0, ...followers].every((at) => (this.nodes[at]?.shards.size ?? 0) > 0))
     await this.pass(1000)
     return this
   }

@@ -56,6 +56,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       tables,
       strangers: textsOf('peer-unknown'),
       forced: textsOf('forced-open'),
+      stops: problems?.filter(({ kind }) => kind === 'planned-stop'),
     }
     const [wallMs, { layout }] = [context.now().getTime(), terminal]
     const lines = [summaryLine(world, wallMs, layout), '', ...statusLines(world, wallMs, layout)]

@@ -254,3 +254,15 @@ test('the JSON of the status has every counter as a number', () => {
     },
   })
 })
+
+it('shows the planned stop of a region that gives no answer', () => {
+  const silent: RegionStatus = {
+    region: 'eu',
+    displayName: '',
+    answer: { ok: false, code: 'UNAVAILABLE', message: 'down' },
+  }
+  const stops = [{ region: 'eu', text: 'planned stop: until noon' }]
+  const world = { regions: [silent, { ...silent, region: 'ap' }], operations: [], stops }
+  expect(statusLines(world, 0, layout).join('\n')).toMatch(/^eu\n.*down\n *planned stop: until noon\n\nap\n.*down$/)
+  expect(statusJson(world).plannedStops).toEqual(stops)
+})

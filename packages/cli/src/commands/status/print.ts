@@ -1,5 +1,5 @@
 import { counted, formatMs, GLOBAL_STREAM, refusalText } from '@meridian/topology'
-import type { BackupPlace, GetStatusResponse, Operation, RegionHealth } from '@meridian/protocol'
+import type { BackupPlace, GetStatusResponse, Operation, Problem, RegionHealth } from '@meridian/protocol'
 import { printable } from '../../print/printable.ts'
 import { backupPlaceJson, overdueLines } from '../backup/print-places.ts'
 import { operationJson, operationLines } from '../../print/operations.ts'
@@ -49,9 +49,11 @@ export interface WorldStatus {
   readonly strangers?: readonly string[] | undefined
   /** One text for each database that is forced open. */
   readonly forced?: readonly string[] | undefined
+  /** Planned stops, as any region knows them. */
+  readonly stops?: readonly Pick<Problem, 'region' | 'text'>[] | undefined
 }
 
-export function statusJson({ regions, operations, backups, halts, tables, strangers, forced }: WorldStatus) {
+export function statusJson({ regions, operations, backups, halts, tables, strangers, forced, stops }: WorldStatus) {
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
@@ -61,6 +63,7 @@ export function statusJson({ regions, operations, backups, halts, tables, strang
     ...(tables && { tableFindings: tables }),
     ...(strangers && { unknownPeers: strangers }),
     ...(forced && { forcedOpen: forced }),
+    ...(stops && { plannedStops: stops.map(({ region, text }) => ({ region, text })) }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
@@ -120,11 +123,27 @@ function positionJson({ stream, position, ageMs }: GetStatusResponse['positions'
 
 /** @param wallMs current time, for the ages of operations */
 export function statusLines(
-  { regions, operations = [], backups = [], halts = [], tables = [], strangers = [], forced = [] }: WorldStatus,
+  {
+    regions,
+    operations = [],
+    backups = [],
+    halts = [],
+    tables = [],
+    strangers = [],
+    forced = [],
+    stops = [],
+  }: WorldStatus,
   wallMs: number,
   layout: Layout,
 ): string[] {
-  const lines = regions.flatMap((region, at) => [...(at === 0 ? [] : ['']), ...regionLines(region, layout)])
+  // A region that answers names its own.
+  const stopLines = ({ region, answer }: RegionStatus): string[] =>
+    stops.flatMap((stop) => (answer.ok || stop.region !== region ? [] : complaintLines(stop.text, layout.width)))
+  const lines = regions.flatMap((region, at) => [
+    ...(at === 0 ? [] : ['']),
+    ...regionLines(region, layout),
+    ...stopLines(region),
+  ])
   const releases = releaseLines(
     regions.flatMap(({ answer }) => (answer.ok ? answer.status.processes : [])),
     layout,
