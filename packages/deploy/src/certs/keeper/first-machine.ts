@@ -20,6 +20,7 @@ import {
   writeRoster,
 } from './roster.ts'
 import type { MachineId, Member } from './roster.ts'
+import { inTurn } from './signing.ts'
 import { pruneTokens } from './tokens.ts'
 
 /**
@@ -50,8 +51,10 @@ export async function refoundCluster(state: string, topology: Topology, machine:
     const others = known.machines.flatMap((each) => (each.name === known.first ? [] : { ...each, key: '' }))
     const member = await firstMember(dir, topology, name)
     // What is left of a rotation that the former first machine began.
-    for (const root of [ROOTS.next, ROOTS.previous]) await rm(join(dir, `${root}.crt`), { force: true })
-    await writeRoster(dir, withMember({ first: name, machines: others }, member))
+    await inTurn(dir, async () => {
+      for (const root of [ROOTS.next, ROOTS.previous]) await rm(join(dir, `${root}.crt`), { force: true })
+      await writeRoster(dir, withMember({ first: name, machines: others }, member))
+    })
   }
   await addRoot(dir, Date.now())
 }

@@ -19,7 +19,7 @@ import { storeSecrets } from './pool-secrets.ts'
 import { commandsFolder } from './renewal.ts'
 import { certsOf, keyHash, machineKey, readMachineKey, rootsIn, storeTrust } from './roster.ts'
 import type { MachineId } from './roster.ts'
-import { Requests, storeAuthorities, storeCertificate } from './signing.ts'
+import { inTurn, Requests, storeAuthorities, storeCertificate } from './signing.ts'
 import { JOIN_PORT_NAME, NEW_TOKEN, parseToken } from './tokens.ts'
 import type { Grant, Token } from './tokens.ts'
 
@@ -72,7 +72,7 @@ export async function redeemToken(
   const commands = operator.answered(welcome.certificates, roots).get(COMMANDS)
   await storeAuthorities(dir, authorities.answered(welcome.authorities, roots))
   await storeSecrets(state, welcome.secrets)
-  await storeTrust(dir, welcome)
+  await inTurn(dir, () => storeTrust(dir, welcome))
   if (commands !== undefined) await storeCertificate(dir, commandsFolder(state), commands)
   return { topology: welcome.topology }
 }

@@ -4,7 +4,7 @@ import { cp, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { waitFor } from '@meridian/testkit'
 import { certificatesIn, isTrusted } from '@meridian/topology'
-import { afterEach, expect, it, vi } from 'vitest'
+import { afterEach, expect, inject, it, vi } from 'vitest'
 import { KeptCluster, LIFE_MS } from '../../../test/kept-cluster.ts'
 import type { TestMachine } from '../../../test/kept-cluster.ts'
 import type { TopologyRegion } from '../../topology.ts'
@@ -26,6 +26,8 @@ const PROCESSES = {
   europe: 'eu-west-h1-s1',
   witness: 'us-west-etcd-global',
 }
+
+const slow = it.runIf(inject('isLong'))
 
 afterEach(() => void vi.useRealTimers())
 
@@ -94,7 +96,7 @@ it('renews at half of the life, after machines were off for longer, and without 
   ])
   cluster.lifeMs = 60_000
   for (const [machine, process] of all) await renewed(machine, process, 60_000)
-  expect(await problemOf(first, PROCESSES.first)).toBeUndefined()
+  await waitFor('all to be well', async () => (await problemOf(first, PROCESSES.first)) === undefined)
   expect(authoritiesIn(europe.dir)).toEqual(['eu-west-global', 'eu-west-regional', 'us-west-global'])
 
   for (const [machine] of all) await machine.stop()
@@ -141,7 +143,7 @@ it('gives a machine only its own identities, whatever it asks for or writes into
   await expect(witness.renew()).rejects.toThrow('does not know the key')
 })
 
-it('renews the CAs after a year, and shows on the servers what keeps it from that', async () => {
+slow('renews the CAs after a year, and shows on the servers what keeps it from that', async () => {
   pass(0)
   await using cluster = await KeptCluster.start()
   const { first } = cluster
@@ -155,6 +157,7 @@ it('renews the CAs after a year, and shows on the servers what keeps it from tha
   await shows(first, PROCESSES.first, 'eu-west/h1: ')
   await rename(join(first.state, 'offline'), join(first.dir, 'root.key'))
   await waitFor('all to be well', async () => (await problemOf(first, PROCESSES.first)) === undefined)
+  await waitFor('a new CA', () => endOfCa() !== before)
   expect(Date.parse(endOfCa()) - Date.parse(before)).toBe(400 * DAY_MS)
 
   await writeFile(join(europe.folder(PROCESSES.europe), 'tls.key'), 'damaged')
@@ -184,7 +187,7 @@ it('the first machine names a keeper that does not call', async () => {
   expect(line).toContain('the keeper of us-west has not called')
 })
 
-it('after the theft of a server, a new root reaches all other machines, and not the thief', async () => {
+slow('after the theft of a server, a new root reaches all other machines, and not the thief', async () => {
   await using cluster = await KeptCluster.start()
   const { first } = cluster
   const { host, europe, witness } = await cluster.grow()
@@ -208,19 +211,22 @@ it('after the theft of a server, a new root reaches all other machines, and not 
   await expectOnlyNewRoot([...others, [replacement, PROCESSES.europe]], stolen)
 })
 
-it('after the theft of the first machine, another takes its place with a new root', async () => {
+slow('after the theft of the first machine, another takes its place with a new root', async () => {
   await using cluster = await KeptCluster.start()
   const { first: stolen } = cluster
-  const { europe, witness } = await cluster.grow()
+  const { host, europe, witness } = await cluster.grow()
   await waitFor('eu-west to know all', async () => (await readRoster(europe.dir))?.machines.length === 4)
   await refoundCluster(europe.state, europe.topology, europe.id)
   await refoundCluster(europe.state, europe.topology, europe.id)
   await witness.redeem(await cluster.token({ kind: 'machine', ...witness.id }, undefined, europe))
   await expect(switchRoot(europe.dir, Date.now())).rejects.toThrow('us-east/h2')
-  await revokeMachine(europe.state, 'us-east/h2')
+  // Until the switch, nobody has a CA for this host.
+  await host.redeem(await cluster.token({ kind: 'machine', ...host.id }, undefined, europe))
+  pass(0.6 * LIFE_MS)
   await finishRotation(europe)
   const others: [TestMachine, string][] = [
     [europe, PROCESSES.europe],
+    [host, PROCESSES.host],
     [witness, PROCESSES.witness],
   ]
   await expectOnlyNewRoot(others, (await stolen.facts(PROCESSES.first)).cert)

@@ -137,7 +137,7 @@ class Keeper implements AsyncDisposable {
     if (this.#ended.signal.aborted) return
     const own = textOf([...round.failures, ...failures])
     this.#report = {
-      roots: round.failures.length === 0 ? rootsDigest(roots) : '',
+      roots: round.hasRoots ? rootsDigest(roots) : '',
       problem: own.slice(0, PROBLEM_CHARS_MAX),
     }
     const problems = [...(own === '' ? [] : [own]), ...(await this.#ofCluster(topology, this.#report, patienceMs))]

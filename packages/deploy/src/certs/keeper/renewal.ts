@@ -44,6 +44,8 @@ export interface Round {
   readonly failures: readonly unknown[]
   /** Whether every process can start. */
   readonly isUsable: boolean
+  /** Whether every folder has the roots, and no certificate of the previous one. A rotation can then go on. */
+  readonly hasRoots: boolean
   /** Those of the servers. */
   readonly serverFolders: readonly string[]
 }
@@ -113,7 +115,8 @@ export const renewDue = (keeping: Keeping): Promise<Round> =>
     const processes = wanted.filter(({ name }) => name !== COMMANDS)
     const states = failures.length === 0 ? [] : await Promise.all(processes.map((each) => stateOf(keeping, each)))
     const serverFolders = wanted.flatMap(({ subject, folder }) => (subject.role === 'server' ? folder : []))
-    return { failures, isUsable: !states.includes('unusable'), serverFolders }
+    const behind = failures.length === 0 ? [] : await Promise.all(wanted.map((each) => isBehind(dir, each, roots)))
+    return { failures, isUsable: !states.includes('unusable'), hasRoots: !behind.includes(true), serverFolders }
   })
 
 /** A machine that has not enrolled signs with the CAs that it was given, and only for its processes. */
@@ -137,6 +140,12 @@ function wantedOn({ state, name, topology }: Keeping, roster: Roster | undefined
 async function storeRoots(folder: string, roots: string): Promise<void> {
   const file = join(folder, TLS_FILES.ca)
   if ((await readIfThere(file)) !== roots) await writeTogether([[file, roots]])
+}
+
+/** A certificate that is only due must not hold up a rotation: perhaps nobody can sign for it before the switch. */
+async function isBehind(dir: string, { folder }: Wanted, roots: string): Promise<boolean> {
+  const pems = await readPems(folder).catch(() => undefined)
+  return pems !== undefined && (pems.ca.toString() !== roots || !(await isUnderRoot(dir, pems.cert.toString())))
 }
 
 async function stateOf({ dir, topology }: Keeping, wanted: Wanted): Promise<'good' | 'due' | 'unusable'> {

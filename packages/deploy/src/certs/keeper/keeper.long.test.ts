@@ -1,0 +1,2 @@
+// In this stage, it runs all its cases.
+import './keeper.alone.test.ts'
