@@ -7,6 +7,7 @@ import { withExamples } from '../../program/command-help.ts'
 import { CERTS, REGIONS } from '../../paths.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
+import { asStateOwner } from '../cluster/this-machine.ts'
 import { addKeeperCommands } from './keeper-commands.ts'
 import { addCertsStatus } from './status.ts'
 
@@ -172,8 +173,9 @@ function addRoot(certs: Command): void {
       .action(async (options: Options, self: Command) => {
         const context = contextOf(self)
         const steps = await import('@meridian/deploy/certs')
-        await show(context, await steps[step](options.dir, Date.now()))
-        context.terminal.note(`next: ${steps.isKept(dirname(options.dir)) ? whenKept : next}`)
+        const [isKept, run] = [steps.isKept(dirname(options.dir)), () => steps[step](options.dir, Date.now())]
+        await show(context, await (isKept ? asStateOwner(run) : run()))
+        context.terminal.note(`next: ${isKept ? whenKept : next}`)
       })
     withExamples(command, `meridian certs root ${name}`)
   }

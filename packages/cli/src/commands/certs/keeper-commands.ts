@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import { REGIONS, STATE } from '../../paths.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
+import { asStateOwner } from '../cluster/this-machine.ts'
 
 interface Options {
   readonly state: string
@@ -45,7 +46,7 @@ function addKeep(certs: Command): void {
       const [machine, topology] = [{ region, host }, () => loadDeployedTopology(topologyFile)]
       const tell = (text: string): void => terminal.note(text)
       if (once === true) {
-        await renewMachine(state, await topology(), machine, signal, tell)
+        await asStateOwner(async () => renewMachine(state, await topology(), machine, signal, tell))
         terminal.show(
           () => ({ usable: true }),
           () => ['every process has a usable certificate'],
@@ -53,9 +54,11 @@ function addKeep(certs: Command): void {
         return
       }
       await topology()
-      await using _ = await keepCertificates({ state, machine, topology, topologyFile, tell })
-      tell('renewing certificates; Ctrl-C stops it')
-      await aborted(signal)
+      await asStateOwner(async () => {
+        await using _ = await keepCertificates({ state, machine, topology, topologyFile, tell })
+        tell('renewing certificates; Ctrl-C stops it')
+        await aborted(signal)
+      })
     })
   withExamples(command, 'meridian certs keep us-east --host h1', 'meridian certs keep us-west --once')
 }
@@ -76,7 +79,9 @@ function addEnroll(certs: Command): void {
       const { loadDeployedTopology } = await import('@meridian/deploy')
       const { enrollMachine } = await import('@meridian/deploy/certs')
       const topology = await loadDeployedTopology(options.topology)
-      const machine = await enrollMachine(state, topology, { region, host }, { token, newRoot }, signal)
+      const machine = await asStateOwner(() =>
+        enrollMachine(state, topology, { region, host }, { token, newRoot }, signal),
+      )
       terminal.show(
         () => ({ machine, first: token === undefined }),
         () => [`${machine} has enrolled${token === undefined ? ' as the first machine' : ''}`],
@@ -101,7 +106,7 @@ function addRevoke(certs: Command): void {
     .action(async (machine: string | undefined, { state }: Options, self: Command) => {
       const { terminal } = contextOf(self)
       const { revokeMachine } = await import('@meridian/deploy/certs')
-      const hasCa = (await revokeMachine(state, machine)) === 'server'
+      const hasCa = (await asStateOwner(() => revokeMachine(state, machine))) === 'server'
       terminal.show(
         () => ({ machine: machine ?? null, hasCa }),
         () => ['all tokens have ended', ...(machine === undefined ? [] : [`${machine} gets no new certificates`])],

@@ -86,14 +86,14 @@ export const pinnedRoot = (dir: string): Promise<Credential> =>
 /**
  * A token that works for one machine. The keeper opens the join port within a second.
  *
- * @param machine this one
+ * @param machine this one; default: as it has enrolled
  * @param lifeMs at most an hour, which is the default
  * @throws MeridianError CONFIG_INVALID unless this is the first machine; REGION_UNKNOWN, INVALID_ARGUMENT for the grant
  */
 export async function createToken(
   state: string,
   topology: Topology,
-  machine: MachineId,
+  machine: MachineId | undefined,
   { grant, lifeMs = TOKEN_LIFE_MS }: { readonly grant: Grant; readonly lifeMs?: number | undefined },
 ): Promise<{ token: string; untilMs: number }> {
   const dir = certsOf(state)
@@ -112,7 +112,7 @@ export async function createToken(
     throw new MeridianError('REGION_UNKNOWN', `the topology has no region ${grant.region} with "hosts"`)
   }
   const token = {
-    address: addressOf(topology, placeOf(topology, nameOf(machine)), 'join'),
+    address: addressOf(topology, placeOf(topology, machine === undefined ? roster.first : nameOf(machine)), 'join'),
     pin: keyHash((await pinnedRoot(dir)).certificate),
     secret: randomBytes(UNTIL_AT - SECRET_AT).toString('hex'),
     untilMs: Math.round(Date.now() + lifeMs),
