@@ -1,6 +1,6 @@
 import { loadTopology, regionOf } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
-import { createToken } from '@meridian/deploy/certs'
+import { createToken, isKept } from '@meridian/deploy/certs'
 import type { Grant } from '@meridian/deploy/certs'
 import { regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
@@ -31,18 +31,18 @@ export interface Invitation {
 
 export async function invite(
   topology: Topology,
-  machine: ThisMachine,
+  machine: ThisMachine | undefined,
   grant: Grant,
   lifeMs?: number,
 ): Promise<Invitation> {
   const order = { grant, ...(lifeMs !== undefined && { lifeMs }) }
   const { token, untilMs } = await asStateOwner(() => createToken(STATE, topology, machine, order))
-  return {
-    kind: grant.kind,
-    token,
-    untilMs,
-    command: printable(`meridian join --token ${token} ${optionsFor(topology, grant)}`),
-  }
+  // The machines of a cluster with its own files only enroll.
+  const command =
+    machine === undefined && grant.kind === 'machine'
+      ? `meridian certs enroll ${grant.region}${grant.host === undefined ? '' : ` --host ${grant.host}`} --token ${token}`
+      : `meridian join --token ${token} ${optionsFor(topology, grant)}`
+  return { kind: grant.kind, token, untilMs, command: printable(command) }
 }
 
 function optionsFor(topology: Topology, grant: Grant): string {
@@ -54,7 +54,8 @@ function optionsFor(topology: Topology, grant: Grant): string {
 }
 
 export async function runToken(context: CommandContext, options: TokenOptions): Promise<void> {
-  const machine = readMachine() ?? misused('this machine is in no cluster. Make tokens where "meridian init" has run')
+  const machine = readMachine()
+  if (!isKept(STATE)) misused('this machine is in no cluster. Make tokens where "meridian init" has run')
   const topology = await loadTopology(join(REGIONS, 'topology.yaml'))
   const invitation = await invite(topology, machine, grantOf(topology, options), options.life)
   context.terminal.show(
