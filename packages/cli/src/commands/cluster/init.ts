@@ -21,7 +21,7 @@ import type { FirstDatabase, FirstDatabaseOptions } from './first-database.ts'
 import { listenAddress, ownAddress } from './own-address.ts'
 import { checkShareable, databasesIn, loginWarnings, usersFile } from './pool.ts'
 import { runningService, serviceStep, startService } from './service.ts'
-import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines } from './setup.ts'
+import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines, untilProxiesListen } from './setup.ts'
 import type { SetupOutcome } from './setup.ts'
 import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
@@ -90,6 +90,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   const service = await startService(context, machine, options.main)
   const signal = AbortSignal.any([context.signal, service.ended])
   const topology = await open(asOperator({ ...context, signal }, planned, machine.region), machine, database, text)
+  await untilProxiesListen({ ...context, signal }, topology, machine)
 
   const warnings = await loginWarnings(pool, admin, database.agent.user)
   for (const warning of warnings) terminal.note(`warning: ${warning}`)

@@ -21,7 +21,7 @@ import { joinerOf, withJoiner } from './joiner.ts'
 import { ownAddress } from './own-address.ts'
 import { checkShareable, databasesIn, loginWarnings } from './pool.ts'
 import { runningService, serviceStep, startService } from './service.ts'
-import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines } from './setup.ts'
+import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines, untilProxiesListen } from './setup.ts'
 import type { SetupOutcome } from './setup.ts'
 import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
@@ -84,6 +84,7 @@ async function join(context: CommandContext, options: JoinOptions): Promise<Setu
     terminal.note(`if the lost machine ran etcd, run this on another one: meridian region replace ${region}`)
   const signal = AbortSignal.any([context.signal, service.ended])
   await settle(asOperator({ ...context, signal }, plan.topology, region), plan, topology)
+  await untilProxiesListen({ ...context, signal }, topology, machine)
 
   const warnings = database === undefined ? [] : await loginWarnings(database.pool, database.admin, database.agent.user)
   for (const warning of warnings) terminal.note(`warning: ${warning}`)

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { hostPort, lockWorld, proxyName, regionOf, regionPorts } from '@meridian/deploy'
+import { dialHost, hostPort, lockWorld, proxyName, regionOf, regionPorts, splitHostPort, tcpOpen } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { MeridianClient } from '@meridian/client'
 import type { Adoption } from '@meridian/postgres/adopt'
@@ -12,6 +12,7 @@ import type { CommandContext } from '../../program/program.ts'
 import type { Outcome } from '../postgres/adopt-steps.ts'
 import { explained } from '../postgres/databases.ts'
 import { grantRole, until } from '../postgres/open-keyspace.ts'
+import { listenAddress } from './own-address.ts'
 import { asStateOwner } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
 
@@ -93,3 +94,10 @@ export function proxiesOf(
 /** Grants a role, as soon as the cluster answers. */
 export const grantSoon = (context: CommandContext, client: MeridianClient, name: string, role: string): Promise<void> =>
   until(context, `${name} lacks the role ${role}`, () => grantRole(context, client, name, role).then(() => true))
+
+/** Waits until the proxies of this machine listen, so that the application can be pointed at them. */
+export async function untilProxiesListen(context: CommandContext, topology: Topology, machine: ThisMachine): Promise<void> {
+  const host = dialHost(listenAddress(machine.address))
+  for (const { id, address } of proxiesOf(topology, machine))
+    await until(context, `${id} does not listen`, () => tcpOpen(host, splitHostPort(address).port))
+}
