@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { isIP } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import type { ConnectionOptions } from 'node:tls'
+import { distrustText } from '@meridian/postgres'
 import { hostOf } from '@meridian/topology'
 import { OPENING, packet } from './wire/messages.ts'
 import { Peer } from './wire/peer.ts'
@@ -52,7 +53,10 @@ async function startTls(peer: Peer, address: string, tls: ConnectionOptions, sig
   const secured = peer.secure((socket) => connectTls({ socket, host, ...named, ...tls }))
   await once(secured, 'secureConnect', { signal }).catch((error: unknown) => {
     const reason: unknown = secured.authorizationError
-    throw typeof reason === 'string' ? refused(`has a certificate that the proxy does not trust: ${reason}`) : error
+    if (typeof reason !== 'string') throw error
+    throw refused(
+      `has a certificate that the proxy does not trust: ${distrustText(reason, tls.ca !== undefined) ?? reason}`,
+    )
   })
 }
 

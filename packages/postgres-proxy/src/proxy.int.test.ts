@@ -491,7 +491,7 @@ describe('logins', () => {
     expect(await one(client, 'select ssl from pg_stat_ssl where pid = pg_backend_pid()')).toBe(true)
     await expect(proxy.connect()).rejects.toThrow(/only connections with TLS/)
     ca = (await selfSigned(folder.path)).cert
-    await expect(proxy.connect(secure)).rejects.toThrow(/certificate that the proxy does not trust/)
+    await expect(proxy.connect(secure)).rejects.toThrow(/certificate that the proxy does not trust: .*sslrootcert/)
   })
 
   it.each([

@@ -55,6 +55,10 @@ export type { ShardedTable, Tables } from './db/tables-file.ts'
 export * from './agent/index.ts'
 export { PAUSE_CHANNEL } from './stored/pause.ts'
 export { check } from './setup/check/check.ts'
+/** @internal */
+export { checkReach } from './setup/check/reach.ts'
+/** @internal */
+export { distrustText } from './db/distrust.ts'
 export type { Checked } from './setup/check/check.ts'
 export type { Finding } from './setup/check/finding.ts'
 /** @internal */

@@ -6,6 +6,7 @@ import pg from 'pg'
 import type { ClientBase, Client, QueryResultRow } from 'pg'
 import { formatAddress } from './address.ts'
 import type { DatabaseAddress } from './address.ts'
+import { distrustText } from './distrust.ts'
 import { quoteText } from './quoting.ts'
 import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
 
@@ -80,7 +81,10 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
     }
     client.connection.stream.destroy()
   }
-  const reasons = failures.map((error) => messageOf(error) || String(codeOf(error))).join('; ')
+  const reasonOf = (error: unknown): string =>
+    distrustText(String(codeOf(error)), address.sslrootcert !== undefined) ??
+    (messageOf(error) || String(codeOf(error)))
+  const reasons = failures.map(reasonOf).join('; ')
   const needsPassword = /password/.test(reasons)
   const isRefused = needsPassword || failures.some((error) => String(codeOf(error)).startsWith('28'))
   const advice = needsPassword

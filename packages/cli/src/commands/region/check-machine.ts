@@ -29,6 +29,7 @@ import { silentLogger } from '@meridian/loop'
 import { ProbeServiceDefinition } from '@meridian/protocol'
 import { checkRelease, isMeridianError, messageOf, RELEASE } from '@meridian/topology'
 import { openTls } from '../../connection/open-tls.ts'
+import { databaseFindings } from './check-databases.ts'
 
 const FSYNC_SAMPLES = 40
 const PROBES = 5
@@ -44,10 +45,16 @@ export interface RegionCheckOptions {
   /** Folder for its data. Created if it is missing. */
   readonly dataDir: string
   readonly binaries: RegionBinaries
+  readonly signal: AbortSignal
 }
 
 /** Checks whether the region can run on this machine, or runs there as it should. */
-export async function checkRegion({ folder, dataDir, binaries }: RegionCheckOptions): Promise<readonly Finding[]> {
+export async function checkRegion({
+  folder,
+  dataDir,
+  binaries,
+  signal,
+}: RegionCheckOptions): Promise<readonly Finding[]> {
   const rendered = await loadRegionFolder(folder)
   const uses = folderPortUses(rendered)
   const config = rendered.data?.config
@@ -70,6 +77,7 @@ export async function checkRegion({ folder, dataDir, binaries }: RegionCheckOpti
     ...certificates,
     // A witness knows only the other voters.
     ...(config === undefined || !canAsk ? [] : await worldFindings(config, rendered.globalVoter, processes[0]?.folder)),
+    ...(config === undefined ? [] : await databaseFindings(config, signal)),
   ]
 }
 

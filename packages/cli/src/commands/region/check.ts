@@ -18,7 +18,8 @@ export function addRegionCheck(region: Command, main: string): void {
     .summary('Check whether this machine can run a region.')
     .description(
       'Checks this machine for a region that shall run here or runs here already: programs, ports, disk, kernel, names, ' +
-        'connections to the others, clocks, version and shared settings. Creates the data folder, and changes nothing else. ' +
+        'connections to the others, clocks, version, shared settings, its databases, and trial streams between all databases. ' +
+        'Creates the data folder, and leaves nothing else behind. ' +
         'Exits with 6 after a failure. It is not for the regions of "meridian up".',
     )
     .argument('<id>', 'the region')
@@ -37,6 +38,7 @@ export function addRegionCheck(region: Command, main: string): void {
         folder: join(options.regions, regionFolderName(id, options.host)),
         dataDir: options.data ?? regionData(id, options.host),
         binaries: regionBinaries(main),
+        signal: context.signal,
       })
       const count = (wanted: Verdict): number => findings.filter(({ verdict }) => verdict === wanted).length
       const [failures, warnings] = [count('failure'), count('warning')]
