@@ -122,3 +122,15 @@ test('a report counts what the owner may have written after its last renewal', (
   expect(lagS([[102, 1]], { renewedS: 100, lives: true }, 'lagMsMax')).toBe(1)
   expect(lagS([[160, 59]], { renewedS: 100 }, 'lagMsMax')).toBe(8)
 })
+
+test('an owner counts as forced open until its standby says otherwise', () => {
+  const shards = [{ shardId, leader: undefined, standbys: new Map([[EU, ['eu']]]) }]
+  let known: Freshness | undefined
+  const seen = [{ ownerForced: 'open' }, undefined, {}].map((told) => {
+    const position = { shardId, lastIndex: 1n, commitIndex: 1n, behindMs: 0, ...told }
+    const heard = new Map(told ? [['eu', new Map([[shardId, position]])]] : [])
+    known = freshnessAfter(known, { generation: range.generation, shards }, heard, 0)
+    return known.copies.get(EU)?.ownerForced
+  })
+  expect(seen).toEqual(['open', 'open', undefined])
+})

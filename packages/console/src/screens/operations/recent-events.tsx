@@ -21,6 +21,8 @@ const TONES: Partial<Record<string, Tone>> = {
   'region.returned': 'good',
   'region.global_returned': 'good',
   'node.returned': 'good',
+  'database.forced_open': 'bad',
+  'database.forced_ended': 'good',
   'owner.changed': 'info',
 }
 
