@@ -4,11 +4,11 @@ import type { ProxyPlace } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
 import type { SideDuty } from '@meridian/loop'
-import { parseAddress, tlsOf } from '@meridian/postgres'
+import { fencedShards, parseAddress, tlsOf, withDatabase } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/statements'
 import { DEFAULT_LIMITS, PostgresProxy, routesOf } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
-import { UsageServiceDefinition } from '@meridian/protocol'
+import { OwnershipServiceDefinition, UsageServiceDefinition } from '@meridian/protocol'
 import type { Readiness } from '@meridian/region-server'
 import { clientOf } from '@meridian/rpc'
 import { hostOf, isLoopback, messageOf } from '@meridian/topology'
@@ -17,6 +17,7 @@ import { countFeedRefusals } from '../monitoring/feed-refusals.ts'
 import { ProcessMetrics } from '../monitoring/process-metrics.ts'
 import { listening, serveMonitoring } from '../monitoring/serve.ts'
 import { routerReadiness } from '../router-process.ts'
+import { ProxyAccess } from './proxy-access.ts'
 import { certificateIn, learnKeyspace, usersOf } from './proxy-inputs.ts'
 import { countProxyEvents, PROXY_GAUGES } from './proxy-metrics.ts'
 import type { ProxyFacts } from './proxy-metrics.ts'
@@ -25,6 +26,7 @@ import { UsageReporter } from './usage-reporter.ts'
 
 /** It also bounds how long the last report delays a stop. */
 const REPORT_MS_MAX = 2000
+const ASK_MS_MAX = 3000
 
 /**
  * Follows the map, and takes sessions as soon as it has its keyspace, its users and its certificate.
@@ -70,13 +72,27 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   })
   const dialling = { hosts: config.hosts, tls }
   const { router, calls } = started.use(new MeridianClient({ servers, dialling, region, bus, name: id, log }))
+  const access = new ProxyAccess({
+    client: tls && id,
+    mapReadiness: () => routerReadiness(router.reports()),
+    ask: (signal) =>
+      calls
+        .of(OwnershipServiceDefinition, { signal, timeoutMs: ASK_MS_MAX })
+        .lookupRange({ keyspace: place.pool, key: Buffer.of(), local: true }),
+    isOwnOpen: async () => {
+      const limits = { connectTimeoutMs: ASK_MS_MAX, statementTimeoutMs: ASK_MS_MAX }
+      const shards = await withDatabase(address, fencedShards, limits)
+      return shards.some(({ state, leaseLeftMs }) => state === 'open' && leaseLeftMs > 0)
+    },
+    clock: systemClock,
+    log,
+  })
   const readiness = (): Readiness => {
-    const { isReady, notes } = routerReadiness(router.reports())
-    const needsRole = tls !== undefined && !isReady ? ['to get the map, its certificate needs the role router'] : []
+    const { isReady, notes } = access.readiness
     const unreported = meter?.failure === undefined ? [] : [`no server takes its counts: ${messageOf(meter.failure)}`]
     return {
       isReady: isReady && proxy?.server.listening === true,
-      notes: [...notes, ...needsRole, ...unreported, ...sideDuties.notes()],
+      notes: [...notes, ...unreported, ...sideDuties.notes()],
     }
   }
   started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
@@ -130,6 +146,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   }
   const loops = started.use(new LoopScope(log, onFailure))
   const run = (duty: string, work: SideDuty): void => loops.start(duty, (signal) => sideDuties.run(duty, work, signal))
+  loops.start('proxy access', (signal) => access.run(signal))
   run('proxy users', users.run)
   if (certificate !== undefined) run('proxy certificate', certificate.run)
   run('proxy keyspace', async (signal, report) => {
