@@ -675,3 +675,21 @@ describe('a session', () => {
     await stopped
   })
 })
+
+it('warns at each login to a database that is forced open, and serves it although the map is ahead', async () => {
+  const { agent } = regions.east
+  await using proxy = await regions.startProxy()
+  await using _ = { [Symbol.asyncDispose]: () => agent.query('delete from meridian.forced') }
+  await agent.query(`insert into meridian.forced (since_ms, until_ms, reason, who, openings)
+    select 1, ${Date.UTC(2999, 0)}, 'größer Ausfall', 'ann', array_agg(opening) from meridian.shard`)
+  const { route } = regions.route('shop', '')
+  regions.announce({ ok: true, route: { ...route, frozen: true, token: { ...route.token, epoch: 9n } } })
+  const login = { host: '127.0.0.1', port: proxy.port, user: 'app', password: TEST_PASSWORD, database: 'shop/1' }
+  for (const client of [new pg.Client(login), new pg.Client(login)]) {
+    const warnings: unknown[] = []
+    await client.on('notice', ({ message: text }) => warnings.push(text)).connect()
+    expect(warnings).toEqual(['meridian: this database is forced open until 2999-01-01T00:00:00.000Z: größer Ausfall'])
+    expect(await write(client)).toBe('east')
+    await client.end()
+  }
+})

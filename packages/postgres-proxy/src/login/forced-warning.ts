@@ -20,7 +20,9 @@ export async function forcedWarning(
     await destinations.changed(endMs - systemClock.nowMs(), signal)
   const { forced } = watch
   if (!forced) return undefined
-  const text = `meridian: this database is forced open until ${new Date(forced.untilMs).toISOString()}: ${forced.reason}`
+  // The rows of a database arrive as one character for each byte.
+  const reason = Buffer.from(forced.reason, 'latin1').toString()
+  const text = `meridian: this database is forced open until ${new Date(forced.untilMs).toISOString()}: ${reason}`
   const hint = 'If another region has taken over, what you write here ends in the quarantine.'
   return errorResponse('WARNING', new SqlError(SQLSTATE.warning, text, hint))
 }
