@@ -68,10 +68,12 @@ export async function checkAdministrator({ admin }: FurtherDatabase, { options }
 /** Gives it the roles, the schema and the fence of its peers. @returns why it has stopped, if it has */
 export async function fenceLikePeers(
   context: CommandContext,
-  peers: readonly string[],
-  { pool, admin, agent }: FurtherDatabase,
+  topology: Topology,
+  database: FurtherDatabase,
   options: FurtherDatabaseOptions,
 ): Promise<Outcome | undefined> {
+  const { pool, admin, agent } = database
+  const peers = peersOf(topology, database)
   const source = options.source === undefined ? undefined : parseAddress(withUser(options.source))
   const placeOf = ({ hosts, database }: DatabaseAddress): string => JSON.stringify([hosts, database])
   const isSource = (address: DatabaseAddress): boolean => source !== undefined && placeOf(address) === placeOf(source)
@@ -89,6 +91,7 @@ export async function fenceLikePeers(
     addresses: [...serving, agent],
     admin: loginOf(admin),
     serving: new Map(serving.map((each) => [each, source && isSource(each) ? loginOf(source) : undefined])),
+    foreignRoles: databasesIn(topology).flatMap((each) => (each.pool === pool ? [] : parseAddress(each.url).user)),
     secrets: await readLogins(pool),
   }
   const isWhole = options.all === true

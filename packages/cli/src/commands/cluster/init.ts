@@ -53,7 +53,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   const steps = [
     ...(before === undefined ? [`found the cluster ${planned.name}, and keep its root key in ${ROOT_KEY}`] : []),
     `let the application's roles into the proxy: their SCRAM secrets go to ${usersFile(pool)}`,
-    serviceStep(),
+    ...((await runningService(machine)) === undefined ? [serviceStep()] : []),
     `write a context to ${options.contexts}, and make tokens for further machines`,
   ]
   const facts = { ...machine, keyspace, pool, steps, plan: plan ?? null }

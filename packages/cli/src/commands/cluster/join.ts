@@ -140,7 +140,7 @@ async function planJoin(context: CommandContext, options: JoinOptions): Promise<
           'set what its server needs for replication, try streams with the other databases, and install the fence',
         ]),
     ...(grown === text ? [] : [`enter the topology of the cluster ${topology.name}`]),
-    serviceStep(),
+    ...((await runningService(machine)) === undefined ? [serviceStep()] : []),
     ...(voters.length === 0 ? [] : [`give a vote in the global tier to ${voters.map(({ id }) => id).join(' and ')}`]),
     ...(becomesStandby ? [`copy all tenants without a standby to ${region}, unless their residency forbids it`] : []),
     ...(machine.witness ? [] : [`write a context to ${options.contexts}`]),
@@ -169,7 +169,7 @@ async function publish(
   }
   const topology = parseTopology(present((await readTopology(client))?.text), TOPOLOGY_FILE)
   const peers = database === undefined || isListed(topology, database) ? undefined : peersOf(topology, database)
-  const stopped = database && peers && (await fenceLikePeers(context, peers, database, options))
+  const stopped = database && peers && (await fenceLikePeers(context, topology, database, options))
   if (stopped !== undefined) return stopped
   const published = await changeTopology(client, (text) => {
     // Two databases that were not checked together may draw the same ids.

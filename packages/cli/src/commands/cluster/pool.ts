@@ -65,14 +65,14 @@ export async function readLogins(pool: PoolName): Promise<Map<string, string>> {
   return existsSync(file) ? loginsIn(await readConfig(file), file) : new Map()
 }
 
-/** The roles that can log in to use a database, other than superusers and the agent. The secret is null if it is hidden. */
+/** The roles that can log in to use a database, other than superusers and agents. The secret is null if it is hidden. */
 export function applicationRoles(
   admin: DatabaseAddress,
   agent: string,
 ): Promise<{ name: string; secret: string | null }[]> {
   return withDatabase(admin, async (db) => {
-    const superusers = await rows<{ name: string }>(db, 'select rolname as name from pg_roles where rolsuper')
-    const others = new Set([agent, ...superusers.map(({ name }) => name)])
+    const sql = `select rolname as name from pg_roles where rolsuper or rolreplication or rolname ~ '^meridian_'`
+    const others = new Set([agent, ...(await rows<{ name: string }>(db, sql)).map(({ name }) => name)])
     return (await readRoles(db)).filter(({ name, canLogin }) => canLogin && !others.has(name))
   })
 }

@@ -50,8 +50,9 @@ export async function startService(context: CommandContext, machine: ThisMachine
   const command = [process.execPath, main, 'region', 'up']
   const ended = new AbortController()
   const isUnit = installsUnit() || (hasSystemd() && existsSync(UNIT_FILE))
+  const isRunning = (await holder()) !== undefined
   if (installsUnit()) await installUnit(command)
-  else if (!isUnit && (await holder()) === undefined) {
+  else if (!isUnit && !isRunning) {
     await inBackground(command, async () => {
       // A run that was killed may have started another one just before.
       if ((await holder()) === undefined)
@@ -65,7 +66,7 @@ export async function startService(context: CommandContext, machine: ThisMachine
   const pid = await pollUntil(holder, (found) => found !== undefined, polling)
   const log = isUnit ? `journalctl -u ${UNIT}` : LOG_FILE
   if (pid === undefined) throw new MeridianError('UNAVAILABLE', `"meridian region up" does not start. See ${log}`)
-  context.terminal.note(`the processes are starting; their log: ${log}`)
+  if (!isRunning) context.terminal.note(`the processes are starting; their log: ${log}`)
   return {
     ended: ended.signal,
     json: { pid, unit: isUnit ? UNIT : null, log: isUnit ? null : LOG_FILE },

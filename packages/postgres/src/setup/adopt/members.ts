@@ -25,6 +25,8 @@ export interface Adoption {
   readonly serving?: ReadonlyMap<DatabaseAddress, Login | undefined>
   /** The passwords, or SCRAM secrets, of roles whose secret the source does not show. */
   readonly secrets?: ReadonlyMap<string, string>
+  /** Roles that are not copied: the agents of other node pools, which get theirs when their database joins. */
+  readonly foreignRoles?: readonly string[]
   /** Also run the fixes that need a person's decision. */
   readonly isScratch?: boolean
   readonly triesStreams: boolean

@@ -92,7 +92,8 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
       `${ORDERS}; create table lines (id serial primary key, t0 int not null, o int not null, foreign key (t0, o) references orders)`,
     )
     const there = await source.session('postgres')
-    await there.query(`create role buyer login password 'of the buyer'; grant select on orders to buyer`)
+    await there.query(`create role buyer login password 'of the buyer'; grant select on orders to buyer;
+      create role other_agent login in role buyer`)
     const first = adoptionOf([source], { tables: ['orders', { name: 'lines', via: 'o' }] })
     await adoptDatabases(first, await planAdoption(first), () => {})
     const tables = await installedTables(await source.connect())
@@ -105,6 +106,7 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
       tables,
       addresses: [served, target.address()],
       serving: new Map([[served, undefined]]),
+      foreignRoles: ['other_agent'],
       secrets: new Map([['buyer', secret ?? '']]),
     }
     const plan = await planAdoption(joining)
@@ -115,6 +117,7 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
     const here = await target.session('postgres')
     expect(await value(here, `select rolpassword from pg_authid where rolname = 'buyer'`)).toBe(secret)
     expect(await tableDigests(await target.connect())).toEqual(await tableDigests(await source.connect()))
+    expect(await rows(here, `select from pg_roles where rolname = 'other_agent'`)).toEqual([])
     const offset = `select nextval('lines_id_seq') % 16`
     expect(await value(here, offset)).not.toBe(await value(there, offset))
   }, 120_000)

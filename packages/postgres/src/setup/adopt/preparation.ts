@@ -22,7 +22,8 @@ export interface Preparation {
 export async function preparations(adoption: Adoption, member: Member, source: Member): Promise<Preparation[]> {
   const { db, admin, state } = member
   if (state === 'filled') return rolePreparations(member, [])
-  const roles = (await readRoles(source.db)).map((role) => {
+  const used = (await readRoles(source.db)).filter(({ name }) => adoption.foreignRoles?.includes(name) !== true)
+  const roles = used.map((role) => {
     const known = adoption.secrets?.get(role.name)
     if (role.secret !== null || known === undefined) return role
     return { ...role, secret: known.startsWith('SCRAM-SHA-256$') ? known : scramSecret(known) }
