@@ -5,7 +5,7 @@
 import { createHash, createPublicKey } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
 import { readIfThere } from '../../rendered-folder.ts'
@@ -79,7 +79,11 @@ export const writeJson = (path: string, value: unknown): Promise<void> =>
   writeIfOther(path, `${JSON.stringify(value, undefined, 2)}\n`)
 
 async function writeIfOther(path: string, text: string): Promise<void> {
-  if ((await readIfThere(path)) !== text) await replaceFile(path, text, PRIVATE_FILE)
+  if ((await readIfThere(path)) === text) return
+  // A command and the running keeper may write at the same time, so each has its own draft.
+  const draft = `${path}.${process.pid}.draft`
+  await replaceFile(draft, text, PRIVATE_FILE)
+  await rename(draft, path)
 }
 
 export const readRoster = (dir: string): Promise<Roster | undefined> => readJson(join(dir, ROSTER_FILE), rosterSchema)
