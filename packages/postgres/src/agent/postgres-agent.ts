@@ -112,7 +112,11 @@ export class PostgresAgent implements AsyncDisposable {
   /** Goes on with these values, in a new session. That fails no write. */
   reconfigure(changes: Pick<PostgresAgentConfig, 'peers' | 'regionServers' | 'synchronousStandby' | 'isStrict'>): void {
     this.#config = { ...this.#config, ...changes }
-    this.#endSession?.(new MeridianError('UNAVAILABLE', 'its configuration has changed'))
+    const endSession = this.#endSession
+    const end = (): void => endSession?.(new MeridianError('UNAVAILABLE', 'its configuration has changed'))
+    // On a busy machine, a new session can take longer than the lease lasts. So this is a planned stop.
+    if (this.#run === undefined) end()
+    else void this.#run.beginStop('node').then(end, end)
   }
 
   /** Streams go on, and the fence stays open until its lease ends. So a quick restart stops no writes. Idempotent. */
