@@ -90,10 +90,10 @@ function serversFor({ data, globalVoter }: RegionFolder, topology: Topology | un
     return [...new Set([...servers.map(({ advertise }) => advertise), ...listed.flatMap((each) => each.servers)])]
   }
   // A witness may have only the file of its voter. The machine of another voter usually has a server too.
-  const { server, globalPeer } = regionPorts(0, 0)
+  const ports = regionPorts(0, 0)
   const besideVoters = (globalVoter?.variables['ETCD_INITIAL_CLUSTER'] ?? '').split(',').map((member) => {
     const { host, port } = splitHostPort(member.slice(member.indexOf('//') + 2))
-    return hostPort(host, port - globalPeer + server(1))
+    return hostPort(host, port - ports.globalPeer + ports.server(1))
   })
   const listed = topology?.regions.flatMap((region) => serverAddresses(topology, region)) ?? []
   return [...new Set([...listed, ...besideVoters])]

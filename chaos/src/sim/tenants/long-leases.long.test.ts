@@ -20,7 +20,7 @@ interface Mutant {
 async function open(seed: number, standbys: readonly number[], { flaw, bends }: Mutant = {}) {
   const world = new TenantWorld(seed, {}, bends)
   const { processes, sim } = world
-  const { servers = [], nodes: [node = ''] = [] } = sim.plans[0] ?? {}
+  const [servers, node] = [sim.plans[0]?.servers ?? [], sim.plans[0]?.nodes[0] ?? '']
   const holders = new Set([node])
   const fences = world.nodes.map((each) => new SimFence(sim, each, holders, flaw))
   processes.areStopsPlanned = true
@@ -51,7 +51,7 @@ async function open(seed: number, standbys: readonly number[], { flaw, bends }: 
       if (!isUp(node)) world.nodes[0]?.start()
     },
     addStandby() {
-      const { owner = world.region(0) } = world.ranges[0] ?? {}
+      const owner = world.ranges[0]?.owner ?? world.region(0)
       const assignments = [{ start: EMPTY_KEY, owner, standbys: [world.region(1)] }]
       return world.finish(world.mutate({ kind: 'assign', keyspace, assignments }))
     },

@@ -24,7 +24,7 @@ StartLimitIntervalSec=0
 Type=exec
 User=${uid}
 Group=${gid}
-${variables.map(([name, value = '']) => `Environment=${word(`${name}=${value}`)}\n`).join('')}ExecStart=${command.map((each) => word(each).replaceAll('$', '$$$$')).join(' ')}
+${variables.map(([name, value]) => `Environment=${word(`${name}=${value}`)}\n`).join('')}ExecStart=${command.map((each) => word(each).replaceAll('$', '$$$$')).join(' ')}
 Restart=always
 RestartSec=1
 # It stops its own processes in order; etcd last.

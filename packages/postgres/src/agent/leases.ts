@@ -120,7 +120,11 @@ export class FenceLeases extends RegionLeases {
     const { session } = this.#parts
     using _ = this.#sole.withhold(keys)
     if (!this.#hasReadFence || this.#sole.hasHadAny) await this.#shorten(keys)
-    await publish().finally(session.observe)
+    try {
+      await publish()
+    } finally {
+      await session.observe()
+    }
   }
 
   /** It goes by the fence, under its lock: a shard may be opening, or have the lease of an earlier run. */

@@ -1,5 +1,14 @@
 import { join } from 'node:path'
-import { dialHost, hostPort, lockWorld, proxyName, regionOf, regionPorts, splitHostPort, tcpOpen } from '@meridian/deploy'
+import {
+  dialHost,
+  hostPort,
+  lockWorld,
+  proxyName,
+  regionOf,
+  regionPorts,
+  splitHostPort,
+  tcpOpen,
+} from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
 import type { MeridianClient } from '@meridian/client'
 import type { Adoption } from '@meridian/postgres/adopt'
@@ -96,7 +105,11 @@ export const grantSoon = (context: CommandContext, client: MeridianClient, name:
   until(context, `${name} lacks the role ${role}`, () => grantRole(context, client, name, role).then(() => true))
 
 /** Waits until the proxies of this machine listen, so that the application can be pointed at them. */
-export async function untilProxiesListen(context: CommandContext, topology: Topology, machine: ThisMachine): Promise<void> {
+export async function untilProxiesListen(
+  context: CommandContext,
+  topology: Topology,
+  machine: ThisMachine,
+): Promise<void> {
   const host = dialHost(listenAddress(machine.address))
   for (const { id, address } of proxiesOf(topology, machine))
     await until(context, `${id} does not listen`, () => tcpOpen(host, splitHostPort(address).port))
