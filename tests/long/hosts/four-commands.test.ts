@@ -1,0 +1,374 @@
+import { X509Certificate } from 'node:crypto'
+import { existsSync, globSync, readFileSync } from 'node:fs'
+import { cp, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { outputOf } from '@meridian/chaos/drills'
+import type { Ended } from '@meridian/chaos/drills'
+import { HOME } from '@meridian/cli'
+import { childrenOf, lockHolder, logTail } from '@meridian/deploy'
+import { thisMachine, waitFor, whyNoHosts } from '@meridian/testkit'
+import type { HostProcess } from '@meridian/testkit'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { parseDocument } from 'yaml'
+import { adminPassword, APP_PASSWORD, startBareMachines, succeeded } from '../../support/bare-machines.ts'
+import { LedgerWriter } from '../../support/ledger.ts'
+
+// Types the commands of docs/operating/deploy.md on hosts of their own, with the installed archive, while an application
+// writes. It adds only the tokens and --yes. The tests share one cluster, in this order. `MERIDIAN_TEST_ARCHIVE` may name an
+// archive that is built already.
+
+const PAGE = [...readFileSync(join(HOME, 'docs/operating/deploy.md'), 'utf8').matchAll(/^(\w+)\$ +(.+)$/gm)].map(
+  ([, on = '', line = '']) => ({ on, line }),
+)
+const MACHINES = ['us', 'eu', 'w', 'ap', 'us2']
+const STEP_MS_MAX = 600_000
+const SCHEMA = `
+create role owner; create role app login password '${APP_PASSWORD}'; grant create on schema public to owner; set role owner;
+create table organizations (id bigint primary key, name text not null);
+create table orders (id bigserial primary key, organization_id bigint not null references organizations, entry text not null);
+insert into organizations select id, 'number ' || id from generate_series(1, 50) id;
+grant all on all tables in schema public to app; grant all on all sequences in schema public to app`
+
+const forbidden = await whyNoHosts()
+const opened = new AsyncDisposableStack()
+let site: Awaited<ReturnType<typeof startBareMachines>>
+const untyped = [...PAGE]
+const tokens = new Map<string, string>()
+const everyWriter: LedgerWriter[] = []
+let writers: LedgerWriter[] = []
+let direct: LedgerWriter
+const unexpected: string[] = []
+let hasFailed = false
+
+describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { timeout: STEP_MS_MAX }, () => {
+  beforeAll(async () => {
+    site = opened.use(await startBareMachines([...MACHINES, 'app'], ['us', 'eu', 'ap']))
+    await unpack(join(site.folder, 'first'))
+    for (const name of MACHINES) await install(name, 'first')
+    await site.database('us').query('create database shop', 'postgres')
+    await site.database('us').query(SCHEMA)
+    direct = write('direct', { host: 'db.us', port: 5432, ca: '/etc/ssl/db-ca.crt' }, 7)
+    await expectFailures()
+  }, STEP_MS_MAX)
+
+  beforeEach(({ skip }) => skip(hasFailed, 'an earlier step has failed'))
+
+  afterEach(({ task }) => {
+    if (task.result?.state !== 'fail') return
+    hasFailed = true
+    for (const log of globSync('*/{log,state/*.log,state/regions/**/logs/*.log}', { cwd: site.folder }))
+      process.stderr.write(`\n== ${log}\n${logTail(join(site.folder, log))}\n`)
+  })
+
+  afterAll(() => opened.disposeAsync())
+
+  it('init changes nothing in a dry run, needs one restart, and goes on after kills', async () => {
+    const init = next('meridian init')
+    const planned = await done(init, '--dry-run --json')
+    expect(JSON.parse(planned.out)).toMatchObject({ state: 'planned', address: site.machine('us').address })
+    expect((await ended(init, '')).err).toContain('confirm with --yes')
+    expect(await readdir(state('us'))).toEqual([])
+    expect(await site.database('us').query(`select from pg_roles where rolname ~ '^meridian'`)).toEqual([])
+
+    await restartFor(init, 'us')
+    await expectFailures(direct)
+    await killWhen(
+      init,
+      async () => (await site.database('us').query(`select from pg_namespace where nspname = 'meridian'`)).length > 0,
+    )
+    await killWhen(init, () => existsSync(state('us', 'certs/root.crt')))
+    await killWhen(init, async () => (await supervisor('us')) !== undefined)
+    const { out } = await done(init)
+    const [region, witness] = tokensIn(out)
+    tokens.set('T1', region ?? '').set('T2', witness ?? '')
+    expect(out).toContain(`the proxy, ${site.machine('us').address}:24006`)
+    write('moving', proxyOf('us', 24_006), 42)
+    await expectFailures()
+  })
+
+  it('join refuses a wrong and an expired token, and leaves nothing behind', async () => {
+    const witness = (token: string) =>
+      ended({ on: 'w', line: `meridian join --token ${token} --region us-west --witness` })
+    const [brief = ''] = tokensIn((await done({ on: 'us', line: 'meridian token --witness --life 1s' }, '')).out)
+    const good = tokens.get('T2') ?? ''
+    const changed = (at: number): string =>
+      `${good.slice(0, at)}${good.at(at) === 'a' ? 'b' : 'a'}${good.slice(at).slice(1)}`
+    for (const wrong of ['nonsense', changed(-5), changed(Math.floor(good.length / 2))]) {
+      const { code, err } = await witness(wrong)
+      expect([code === 0, err]).toEqual([false, expect.stringContaining('meridian token')])
+    }
+    expect((await witness(brief)).err).toContain('expired')
+    expect(await readdir(state('w'))).toEqual([])
+  })
+
+  it('a second region joins, also after kills, and its token works only once', async () => {
+    const command = next('meridian join')
+    expect(JSON.parse((await done(command, '--dry-run --json')).out)).toMatchObject({ state: 'planned', host: 'h1' })
+    expect(await readdir(state('eu'))).toEqual([])
+    await killWhen(command, () => existsSync(state('eu', 'certs/root.crt')))
+    await killWhen(
+      command,
+      async () =>
+        (await site.database('eu').query(`select from pg_database where datname = 'shop'`, 'postgres')).length > 0,
+    )
+    await restartFor(command, 'eu')
+    await killWhen(command, () => readFileSync(state('us', 'cluster/topology.yaml'), 'utf8').includes('eu-west'))
+    expect((await done(command)).out).toContain('1 voter: us-east')
+    expect((await ended({ ...command, on: 'ap' })).err).toContain('used')
+    await expectFailures()
+  })
+
+  it('the witness brings three voters, and a tenant moves', async () => {
+    expect((await done(next('meridian join'))).out).toContain('3 voters: us-east, eu-west, us-west')
+    await done(next('meridian tenant move'), '')
+    write('moved', proxyOf('eu', 24_106), 42)
+    await expectFailures()
+    await expectOwner('eu', 42)
+    await healthy('eu')
+  })
+
+  it('a fourth region and a further host join, and nothing restarts', async () => {
+    const before = await Promise.all(['us', 'eu', 'w'].map(processes))
+    tokens.set('T3', tokensIn((await done(next('meridian token'), '')).out)[0] ?? '')
+    const region = next('meridian join')
+    await restartFor(region, 'ap')
+    expect((await done(region)).out).toContain('This machine runs meridian-machine.service')
+    tokens.set('T4', tokensIn((await done(next('meridian token'), '')).out)[0] ?? '')
+    expect((await done(next('meridian join'))).out).toContain('us-east/h2 has joined')
+    write('far', proxyOf('us2', 24_006), 43)
+    await expectFailures()
+    await done({ on: 'ap', line: 'meridian tenant move shop/43 --to ap-south' }, '')
+    await expectFailures()
+    await expectOwner('ap', 43)
+    expect(await Promise.all(['us', 'eu', 'w'].map(processes))).toEqual(before)
+    await healthy('us2')
+  })
+
+  it('no password is in a process, a log or the topology', async () => {
+    const secrets = [
+      ...['us', 'eu', 'ap'].map(adminPassword),
+      readFileSync(state('us', 'postgres/shop/password'), 'utf8').trim(),
+    ]
+    const pids = (await Promise.all(MACHINES.map(processes))).flat()
+    const files = [
+      ...globSync('*/{log,state/*.{log,json},state/cluster/**/*.*,state/regions/**/logs/*.log}', {
+        cwd: site.folder,
+      }).map((file) => join(site.folder, file)),
+      ...pids.flatMap((pid) => [`/proc/${pid}/cmdline`, `/proc/${pid}/environ`]),
+    ]
+    expect(files.length).toBeGreaterThan(60)
+    expect(files.filter((file) => secrets.some((secret) => readFileSync(file, 'utf8').includes(secret)))).toEqual([])
+    expect(existsSync(state('w', 'postgres'))).toBe(false)
+  })
+
+  it('every machine restarts with a new installation, and only the sessions of its proxy end', async () => {
+    await cp(join(site.folder, 'first'), join(site.folder, 'second'), { recursive: true, verbatimSymlinks: true })
+    const through: Record<string, string> = { us: 'moving', eu: 'moved', us2: 'far' }
+    for (const name of MACHINES) {
+      await install(name, 'second')
+      process.kill((await supervisor(name)) ?? Number.NaN, 'SIGTERM')
+      await waitFor(`${name} to stop`, async () => (await supervisor(name)) === undefined, { timeoutMs: 120_000 })
+      await start(name)
+      await healthy('eu')
+      await expectFailures(...writers.filter((writer) => writer.name === through[name]))
+    }
+    await rm(join(site.folder, 'first'), { recursive: true })
+  })
+
+  it('certificates that live for a minute renew by themselves', async () => {
+    const topology = parseDocument(readFileSync(state('us', 'cluster/topology.yaml'), 'utf8'))
+    topology.setIn(['tls', 'life'], '1m')
+    await writeFile(join(site.machine('us').home, 'topology.yaml'), String(topology))
+    await done({ on: 'us', line: 'meridian topology apply topology.yaml' }, '')
+    const ends = (): number[] =>
+      globSync('*/state/tls/*/tls.crt', { cwd: site.folder })
+        .filter((file) => !file.includes('/admin/'))
+        .map((file) => new X509Certificate(readFileSync(join(site.folder, file))).validToDate.getTime())
+    await waitFor('short lives', () => ends().every((end) => end <= Date.now() + 60_000), {
+      timeoutMs: 120_000,
+      everyMs: 500,
+    })
+    const firstEnd = Math.max(...ends())
+    await waitFor('two generations to expire', () => Math.min(...ends()) > firstEnd + 75_000, {
+      timeoutMs: 240_000,
+      everyMs: 500,
+    })
+    await healthy('us')
+    await expectFailures()
+  })
+
+  it('without any process of Meridian, a person forces the database open, and the cluster comes back', async () => {
+    await Promise.all(MACHINES.map((name) => site.machine(name).powerOff()))
+    await direct.refused('NO_REGION_LEASE')
+    await done(next('meridian postgres force-open'), '')
+    await direct.settled()
+    const expiry = (name: string): number =>
+      new X509Certificate(readFileSync(state(name, 'tls/admin/tls.crt'))).validToDate.getTime()
+    await waitFor('the certificates to expire', () => Date.now() > expiry('us'), { timeoutMs: 90_000, everyMs: 500 })
+    await Promise.all(MACHINES.map(start))
+    await healthy('us')
+    await expectFailures(...writers.filter((writer) => writer !== direct))
+  })
+
+  it('the application leaves, and has every acknowledged write', async () => {
+    await done({ on: 'us', line: 'meridian tenant move shop/43 --to us-east' }, '')
+    await done(next('meridian tenant move'), '')
+    await done(next('meridian replication set'), '')
+    await expectFailures()
+    await Promise.all(writers.filter((writer) => writer !== direct).map((writer) => writer.stop()))
+    writers = [direct]
+    const uninstall = next('meridian postgres uninstall')
+    let last = ''
+    const isGone = async (): Promise<boolean> => {
+      const { code, err } = await ended(uninstall)
+      last = err
+      return code === 0
+    }
+    await waitFor('the streams to end', isGone, { timeoutMs: 180_000, everyMs: 3000, diagnose: () => last })
+    await Promise.all(MACHINES.map((name) => site.machine(name).powerOff()))
+    await expectFailures()
+    await direct.stop()
+
+    const us = site.database('us')
+    expect(await us.query(`select from pg_namespace where nspname = 'meridian'`)).toEqual([])
+    const stored = (await us.query<{ entry: string }>('select entry from orders')).map(({ entry }) => entry)
+    const acknowledged = new Set(everyWriter.flatMap((writer) => writer.acknowledged))
+    process.stdout.write(`${acknowledged.size} acknowledged writes\n`)
+    expect([...acknowledged.difference(new Set(stored))]).toEqual([])
+    expect(stored).toHaveLength(new Set(stored).size)
+    expect(untyped).toEqual([])
+  })
+
+  it('no other step has failed a write', () => {
+    expect(unexpected).toEqual([])
+  })
+})
+
+interface Typed {
+  readonly on: string
+  readonly line: string
+}
+
+/** The next command of the page. */
+function next(beginning: string): Typed {
+  const command = untyped.shift()
+  if (!command?.line.startsWith(beginning)) throw new Error(`the page goes on with ${command?.line}, not ${beginning}`)
+  return { ...command, line: command.line.replace(/\bT\d\b/, (name) => tokens.get(name) ?? name) }
+}
+
+/** Root types on `us`, and on `ap`, which has systemd. The processes run as `nobody` everywhere. */
+function begin({ on, line }: Typed, more = '--yes'): HostProcess {
+  const [machine, typed] = [site.machine(on), `exec ${line} ${more}`]
+  const env = { PGPASSWORD: adminPassword(/@db\.(\w+)/.exec(line)?.[1] ?? 'none') }
+  return ['us', 'ap'].includes(on) ? machine.sudo(typed, env, on === 'ap') : machine.begin(typed, env)
+}
+
+const ended = (command: Typed, more?: string): Promise<Ended> => outputOf(begin(command, more)).ended
+
+function done(command: Typed, more?: string): Promise<Ended> {
+  return succeeded(begin(command, more))
+}
+
+const tokensIn = (text: string): string[] => text.match(/(?<=meridian join --token )\S+/g) ?? []
+
+async function restartFor(command: Typed, database: string): Promise<void> {
+  const { code, out, err } = await ended(command)
+  expect([code, out], err).toEqual([6, expect.stringMatching(/Restart the server of .* wal_level/)])
+  await expectFailures()
+  await site.database(database).restart()
+}
+
+/** Kills the command when it has come that far. It may be faster, and end by itself. */
+async function killWhen(command: Typed, hasCome: () => boolean | Promise<boolean>): Promise<void> {
+  const child = begin(command)
+  const output = outputOf(child)
+  const giveUp = () => ([null, 0, 6].includes(child.exitCode) ? undefined : output.text.err)
+  await waitFor('the moment for a kill', hasCome, {
+    timeoutMs: 180_000,
+    everyMs: 50,
+    giveUp,
+    diagnose: () => output.text.out,
+  })
+  child.kill('SIGKILL')
+  await output.ended
+}
+
+const state = (machine: string, path = ''): string => join(site.machine(machine).home, 'state', path)
+
+function supervisor(name: string): Promise<number | undefined> {
+  const { region, host = '' } = JSON.parse(readFileSync(state(name, 'machine.json'), 'utf8')) as {
+    region: string
+    host?: string
+  }
+  return lockHolder(state(name, join('regions', region, host)))
+}
+
+async function processes(name: string): Promise<number[]> {
+  const pid = (await supervisor(name)) ?? Number.NaN
+  return [pid, ...childrenOf(pid)]
+}
+
+/** As a service manager does. */
+async function start(name: string): Promise<void> {
+  site.machine(name).begin('exec meridian region up >>state/region-up.log 2>&1')
+  await waitFor(`${name} to start`, () => supervisor(name), { timeoutMs: 120_000 })
+}
+
+async function healthy(on: string): Promise<void> {
+  let last: Ended | undefined
+  const isWell = async (): Promise<boolean> => (last = await ended({ on, line: 'meridian status' }, '')).code === 0
+  await waitFor('status to exit with 0', isWell, {
+    timeoutMs: 180_000,
+    everyMs: 3000,
+    diagnose: () => `${last?.out}${last?.err}`,
+  })
+}
+
+const proxyOf = (name: string, port: number) => ({
+  host: site.machine(name).address,
+  port,
+  ca: state(name, 'certs/root.crt'),
+})
+
+function write(name: string, target: ConstructorParameters<typeof LedgerWriter>[2], tenant: number): LedgerWriter {
+  const writer = new LedgerWriter(site.machine('app'), name, target, tenant)
+  for (const list of [writers, everyWriter]) list.push(writer)
+  return writer
+}
+
+/** All writers write now. Since the last call, only these may have had a failure. */
+async function expectFailures(...allowed: readonly LedgerWriter[]): Promise<void> {
+  const failures = await Promise.all(writers.map(async (writer) => [writer, await writer.settled()] as const))
+  const step = expect.getState().currentTestName
+  for (const [writer, lines] of failures)
+    if (lines.length > 0 && !allowed.includes(writer))
+      unexpected.push(`${step}: ${lines.length} times, first ${lines[0]}`)
+}
+
+/** Only the owner's fence lets a direct write through. */
+async function expectOwner(owner: string, tenant: number): Promise<void> {
+  const touch = (name: string) =>
+    site.database(name).query(`update organizations set name = name where id = ${tenant} returning id`)
+  expect(await touch(owner)).toHaveLength(1)
+  await expect(
+    site.database('us').query(`insert into orders (organization_id, entry) values (${tenant}, 'stray')`),
+  ).rejects.toThrow('NOT_LEADER')
+}
+
+async function unpack(folder: string): Promise<void> {
+  const root = (command: string, ...args: string[]) => succeeded(thisMachine('root').spawn(command, args))
+  let archive = process.env['MERIDIAN_TEST_ARCHIVE']
+  if (archive === undefined) {
+    const out = join(site.folder, 'bundle')
+    await root(join(HOME, 'meridian'), 'bundle', '--archive-only', '--out', out)
+    archive = join(out, (await readdir(out)).find((name) => name.endsWith('.tar.gz')) ?? 'no archive')
+  }
+  await mkdir(folder)
+  await root('tar', '-xf', archive, '-C', folder, '--strip-components=1')
+}
+
+async function install(machine: string, version: string): Promise<void> {
+  const link = join(site.machine(machine).home, 'bin')
+  await rm(link, { force: true })
+  await symlink(join(site.folder, version, 'bin'), link)
+}
