@@ -13,6 +13,7 @@ import { countOf, withSumOfCounts } from './answers.ts'
 import type { Classified } from './classify.ts'
 import { heldBy, waitSql } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
+import { listedDelete } from './listed-delete.ts'
 import { ALL_NOTES, noteSql } from './noted.ts'
 
 /** A database whose streams are further behind answers nothing, ms. */
@@ -64,7 +65,12 @@ export class Backfill {
   }
 
   /** @returns the answer for the tool */
-  write(statement: Classified, bytes: Buffer, settings: TransactionJournal['settings']): Promise<Buffer[]> {
+  write(
+    statement: Classified,
+    encode: (sql: string) => Buffer,
+    settings: TransactionJournal['settings'],
+  ): Promise<Buffer[]> {
+    const bytes = encode(statement.sql)
     const begin = `begin isolation level read committed; reset all; reset role; ${settingsSql(settings)}; set local synchronous_commit to default`
     return this.#inTurn(async () => {
       const { answer, reaches } = await this.#try(begin, bytes)
@@ -73,12 +79,16 @@ export class Backfill {
       if (owners.length === 0 && countOf(answer) > 0)
         throw refusal('the fence must see each changed row. Do not switch triggers off')
       if (owners.length === 0) return answer
-      this.#assertRightAt(statement, owners, reaches)
+      this.#assertRightAt(statement, owners)
+      const parts = new Map<Member, Buffer>()
+      for (const owner of owners)
+        if (this.hasSeenRestricted && reaches[this.#databases.members.indexOf(owner)]?.lacks)
+          parts.set(owner, encode(await this.#partFor(owner, statement, begin)))
       this.hasSeenRestricted ||= statement.isSeen && !this.#databases.isWhole
       const rows = `set local meridian.rows = ${quoteText(owners.length > 1 ? 'owned' : 'all')}`
       const answers: Buffer[][] = []
       for (const owner of owners) {
-        answers.push(await this.#runAt(owner, `${begin}; ${rows}`, bytes))
+        answers.push(await this.#runAt(owner, `${begin}; ${rows}`, parts.get(owner) ?? bytes))
         if (errorIn(answers.at(-1) ?? []) !== undefined) return answers.at(-1) ?? []
         if (answers.length === 1) this.kept += 1
       }
@@ -108,8 +118,7 @@ export class Backfill {
   }
 
   /** @throws unless these owners together do what one database would */
-  #assertRightAt({ node, functions, tables, isSeen }: Classified, owners: Member[], reaches: Reach[]): void {
-    const { members } = this.#databases
+  #assertRightAt({ node, functions, tables, isSeen }: Classified, owners: Member[]): void {
     const names = owners.map((owner) => owner.node).join(' and ')
     // The table that it changes is a bare field of the statement.
     const readsMore = all(node, 'RangeVar').length > 0 || functions.length > 0
@@ -122,11 +131,22 @@ export class Backfill {
       throw refusal(
         `${partial.node} lacks tenants, so a statement that runs there cannot read ${tables.join(', ')} or call your functions. ${BY_KEY}`,
       )
-    const outsider = owners.find((owner) => reaches[members.indexOf(owner)]?.lacks)
-    if (outsider !== undefined && this.hasSeenRestricted)
+  }
+
+  /** What an owner has to do of a statement, without the values of tenants that it lacks. @throws unless that can be told */
+  async #partFor(owner: Member, statement: Classified, begin: string): Promise<string> {
+    const { members, keyType } = this.#databases
+    const wire = await this.#wireOf(members[0])
+    const ask = async <T>(sql: string): Promise<T> =>
+      (await Promise.all([wire.run(begin), wire.ask<T>(sql), wire.run('rollback')]))[1]
+    const listed = listedDelete(statement)
+    const column = listed && (await ask<string | null>(listed.tenantColumnSql))
+    if (!listed || !column)
       throw refusal(
-        `${outsider.node} would get a statement that may hold values of a tenant that it must not have. ${BY_KEY}`,
+        `${owner.node} would get a statement that may hold values of a tenant that it must not have. ${BY_KEY}`,
       )
+    const isHeld = `${rangesCondition(keyType, column, lackedBy(owner))} is not true`
+    return listed.limitedTo(await ask<string[]>(listed.valuesSql(isHeld)))
   }
 
   async #runAt(owner: Member, begin: string, bytes: Buffer): Promise<Buffer[]> {

@@ -279,7 +279,7 @@ export class ToolSession {
     const [isUsual, settings] = await Promise.all([this.#lead.ask<boolean>(IS_USUAL), this.#settings()])
     if (!isUsual) return this.refuse(new MeridianError('INVALID_ARGUMENT', NOT_USUAL))
     await this.#login.holdOwners()
-    const answer = await backfill.write(statement, encode(sql), settings)
+    const answer = await backfill.write(statement, encode, settings)
     if (errorIn(answer) !== undefined && this.status === 'T') await this.#lead.send(queryOf('refused'))
     return answer
   }
