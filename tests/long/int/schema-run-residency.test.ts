@@ -206,4 +206,15 @@ describe('schema run --rows, with tenant 12 restricted to eu', () => {
     expect(servers.map((server) => server.logs().includes(SECRET))).toEqual([false, true])
     expect(await shop.bank.missing()).toEqual([])
   })
+
+  it('deletes rows that it has read by a list, of which each owner gets only its part', async () => {
+    const report = await shop.migrate(
+      `select text from notes where tenant = 12 \\gset
+       DELETE FROM "notes" WHERE "notes"."text" IN ('one', :'text', 'none');\n\\echo deleted :ROW_COUNT`,
+      '--rows',
+    )
+    expect(report.stderr).toContain('deleted 2')
+    await shop.regions.until('both have one note', async () => (await texts('text')).join() === 'eleven,eleven')
+    expect(servers.map((server) => server.logs().includes(SECRET))).toEqual([false, true])
+  })
 })
