@@ -6,7 +6,7 @@ import pg from 'pg'
 
 const PAUSE_MS = 100
 const [host, port, ca = '', tenant = '', name] = process.argv.slice(2)
-let client: pg.Client | undefined
+let client
 
 async function connected(): Promise<pg.Client> {
   const ssl = { ca: readFileSync(ca, 'utf8'), host }

@@ -23,7 +23,7 @@ export class SteadyInserts implements AsyncDisposable {
   }
 
   async #run(name: string, connect: () => Promise<Client>, sql: string): Promise<void> {
-    let client: Awaited<ReturnType<typeof connect>> | undefined
+    let client
     for (let n = 0; !this.#isStopped; n++) {
       try {
         await (client ??= await connect()).query(sql, [`${name}-${n}`])
