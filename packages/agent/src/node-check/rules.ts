@@ -182,17 +182,18 @@ export const NODE_RULES: readonly NodeRule[] = [
   },
   {
     id: 'N10',
-    text: 'It acknowledges writes only during a region lease for the generation of its token.',
+    text: 'With a standby, it acknowledges writes only during a region lease for the generation of its token.',
     needs: 'write',
     check: async (trial) => {
       const { region } = trial
-      await trial.open()
+      const followed = { learners: [{ nodeId: 'node-check-standby', address: region.address }] }
+      await trial.open(followed)
       region.confirmedGeneration = undefined
       await trial.pause(Math.max(0, region.confirmedMs + REGION_LEASE_MS - performance.now()))
       demand(!(await trial.write()), 'it acknowledges a write after the end of the region lease')
-      await trial.open()
+      await trial.open(followed)
       trial.nextGeneration()
-      await trial.tellAndWait({})
+      await trial.tellAndWait(followed)
       demand(!(await trial.write()), 'it acknowledges a write under a generation that was never confirmed')
     },
   },

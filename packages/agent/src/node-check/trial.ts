@@ -138,9 +138,9 @@ export class Trial {
   }
 
   /** Makes the node the leader under a new token, with a region lease. */
-  lead(): Promise<ShardPosition> {
+  lead(change?: Partial<ShardRecord>): Promise<ShardPosition> {
     this.region.confirmedGeneration = this.token.generation
-    this.tell()
+    this.tell(change)
     return this.serving()
   }
 
@@ -152,8 +152,8 @@ export class Trial {
   }
 
   /** As `lead`, until a write is acknowledged. */
-  async open(): Promise<void> {
-    await this.lead()
+  async open(change?: Partial<ShardRecord>): Promise<void> {
+    await this.lead(change)
     await this.until('it acknowledges no write as the leader', () => this.write())
   }
 
