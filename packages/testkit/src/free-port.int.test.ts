@@ -12,5 +12,5 @@ it('gives two processes different ports, and clusters that do not overlap', asyn
   const [base, own] = [await freeBasePort(), await freePorts(200)]
   expect(new Set([...theirs, ...own]).size).toBe(400)
   expect(Math.abs(base - theirBase)).toBeGreaterThan(4_600)
-  expect(Math.min(...theirs, ...own)).toBeGreaterThan(Math.max(base, theirBase) + 4_600)
+  expect(Math.max(...theirs, ...own) + 3_000).toBeLessThan(Math.min(base, theirBase))
 })
