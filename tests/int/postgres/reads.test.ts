@@ -31,6 +31,24 @@ describe('a session without a tenant', () => {
     expect(await failure(app, 'select from accounts where meridian.owns(tenant) for update')).toBe('none')
   })
 
+  it('does not count as owning all while the fence still has the closed shard of a range that has left', async () => {
+    await regions.until('a look finds the copy complete', async () => {
+      const [{ look }] = await regions.us.sql('select meridian.watch_copy(false, 0) as look')
+      return look.state === 'complete'
+    })
+    const db = await regions.us.database.connect('postgres')
+    onTestFinished(() => db.end())
+    await db.query(`begin; set local session_replication_role = replica;
+      insert into meridian.shard (id, start_key, end_key)
+      select '9.9', end_key, (select min(start_key) from meridian.shard where start_key > s.start_key)
+      from meridian.shard s where start_key = '' on conflict do nothing`)
+    const { rows } = await db.query(
+      `select meridian.coverage() -> 'isAllOwned' as all, meridian.watch_copy(false, 0) ->> 'state' as state`,
+    )
+    await db.query('rollback')
+    expect(rows).toEqual([{ all: true, state: 'complete' }])
+  })
+
   it('reads what any session of its region has written elsewhere', async () => {
     const [app, tenant] = [await connect(), await connect('shop/57')]
     const writes = [

@@ -150,8 +150,10 @@ begin
     is_unread := setval('meridian.copy_outdated_at', meridian.now_ms() + 1) > 0;
   end if;
   if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, ${2 ** 31})); end if;
+  -- After a move, the copy may follow the new owner before the closed shard has left the fence.
   return jsonb_build_object('isOn', (select is_on from meridian.read_checks),
-    'state', case when coverage -> 'isAllOwned' = 'true' then 'owner' else state end, 'ageMs', now_ms - current_ms,
+    'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
+    'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
 end $$;
 
