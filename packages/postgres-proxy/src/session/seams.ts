@@ -42,6 +42,12 @@ export class Seams {
     }
   }
 
+  /** Whether the text may take the transaction's tenant back, and go on before the proxy can see to that. */
+  hidesUndoing({ shape, effect }: Statement): boolean {
+    const namesLate = effect !== undefined && (this.#hasSavepoint || shape.setsAfterSavepoint)
+    return shape.worksAfterRewind && (this.#isUndoable || namesLate)
+  }
+
   clear(): void {
     this.due = undefined
     this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false

@@ -13,6 +13,10 @@ export interface SqlShape {
   readonly hasSavepoint: boolean
   /** It has ROLLBACK TO. */
   readonly rewinds: boolean
+  /** A statement follows its ROLLBACK TO, and is not the end of the transaction. */
+  readonly worksAfterRewind: boolean
+  /** A SET or `set_config` follows its SAVEPOINT. */
+  readonly setsAfterSavepoint: boolean
   /** It drops all prepared statements, or this one. */
   readonly deallocates: true | string | undefined
   /** If it ends a transaction, what follows the first end: `nothing`, only the `begin` of the next transaction, or `work`. */
@@ -26,6 +30,8 @@ const PLAIN: SqlShape = {
   hasProcedure: false,
   hasSavepoint: false,
   rewinds: false,
+  worksAfterRewind: false,
+  setsAfterSavepoint: false,
   deallocates: undefined,
   afterEnd: undefined,
 }
@@ -73,6 +79,8 @@ function read(sql: string, backslashes: boolean): SqlShape {
       hasProcedure: before.hasProcedure || /^(?:call|do)\b/.test(head),
       hasSavepoint: before.hasSavepoint || head.startsWith('savepoint '),
       rewinds: before.rewinds || rewinds,
+      worksAfterRewind: before.worksAfterRewind || (before.rewinds && !isEnd),
+      setsAfterSavepoint: before.setsAfterSavepoint || (before.hasSavepoint && /^set |\bset_config\b/.test(head)),
       deallocates: dropped === 'all' || before.deallocates === true || (dropped ?? before.deallocates),
       afterEnd,
     }
