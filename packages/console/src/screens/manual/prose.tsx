@@ -49,7 +49,7 @@ function element(token: MarkedToken, page: string): ComponentChildren {
     case 'codespan':
       return <code>{token.text}</code>
     case 'code':
-      return <pre>{token.text}</pre>
+      return <pre tabIndex={0}>{token.text}</pre>
     case 'table':
       return (
         <Table
