@@ -1,4 +1,4 @@
-import { setTimeout as delay } from 'node:timers/promises'
+import { pollUntil, systemClock } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
 import { isLockTimeout, rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -6,8 +6,7 @@ import { CHANGE_LOCK } from '../stored/fence/locks.ts'
 import { AGENT_LOCK } from '../streams/agent-lock.ts'
 import { synchronize } from '../streams/steps/synchronize.ts'
 
-const LOOK_EVERY_MS = 20
-const LOOKS_MAX = 250
+const POLLING = { clock: systemClock, signal: new AbortController().signal, everyMs: 20, limitMs: 5_000 }
 
 const HERE = 'datname = current_database() and pid <> pg_backend_pid()'
 /** Only a superuser may end the session of a superuser. */
@@ -19,10 +18,8 @@ const AGENT_AT_WORK = `application_name = 'meridian agent'
   and pid not in (select pid from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and pid is not null)`
 
 async function until(isDone: () => Promise<boolean | undefined>, otherwise: string): Promise<void> {
-  for (let looks = 0; (await isDone()) !== true; looks++) {
-    if (looks === LOOKS_MAX) throw new MeridianError('UNAVAILABLE', `${otherwise}. Run the command again`)
-    await delay(LOOK_EVERY_MS)
-  }
+  if ((await pollUntil(isDone, (it) => it === true, POLLING)) !== true)
+    throw new MeridianError('UNAVAILABLE', `${otherwise}. Run the command again`)
 }
 
 /** Resolves when they are gone. @returns how many there were */
