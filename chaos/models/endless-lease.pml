@@ -1,70 +1,87 @@
 /*
- * endless-lease: keys that only one database has need no lease. Transitions: read, look, passOn, withhold, shorten, widen,
- * handOver, narrow of the owner's agent (SoleKeys, FenceLeases); beginCopy, giveUp, open of the other agent; takeOver at G.
+ * endless-lease: keys without a standby need no lease. Transitions: narrow, shorten, grant, passOn of the owner's agent
+ * (EndlessKeys, FenceLeases); setEndlessKeys at G; plan and take of the takeover.
  *
  * Invariant (I10): the fences of the two databases never admit writes together.
- * Modelled: an operator adds and removes the standby at any time, and the agent hears of it late or never. Its reading of the
- * other database may be old. It may be killed between any two steps. A takeover is forced, and so does not ask whether the copy
- * is complete. It waits for the ordinary lease, which has no clock here. The owner's database may be put back from a backup.
- * Not modelled: a backup of the other database that brings its copy back. docs/operating/failover.md names that limit.
- * Bounds: none but one range and two databases.
+ * Modelled: an operator adds and removes the standby at any time. The agent may hear anything about that, and may be killed
+ * between any two steps. Its requests arrive late, or never. The other database opens as soon as it has taken over, because a
+ * backup can bring its copy back at any time. The owner's database may be put back from a backup too. A takeover waits for the
+ * ordinary lease, which has no clock here.
+ * Bounds: one range, two databases, 4 changes of the record, and one late request beside the present one.
  *
- * mutant NO_SHORTENING     the agent publishes, and leaves the shortening to its next renewal
- * mutant TRUSTS_MEMORY     a new agent does not know of the endless lease that it has inherited, and so does not shorten it
- * mutant REMOVED_STANDBY   it is enough that there is no standby and no publication
- * mutant INCOMPLETE_OPENS  a copy opens without its handover
+ * mutant NOT_RECORDED      a takeover ignores the record, and trusts that a former standby has no copy
+ * mutant NO_COMPARE        the commit of a takeover does not compare the record by which it was planned
+ * mutant NO_SHORTENING     the agent takes the keys out of the record, and leaves the shortening to its next renewal
+ * mutant GRANTS_FIRST      the agent does not wait for the commit
+ * mutant TRUSTS_READING    a record that the agent has only read is enough
+ * mutant NO_REVISION       a late request changes the record
+ * mutant WITHOUT_LEASE     a lease becomes endless after the ordinary one has ended
  * mutant SURVIVES_RESTART  the lease is not bound to the start of the server, so a backup has it
  */
-mtype = { none, copying, complete };
+#define CHANGES 4
+mtype = { idle, narrowed, sent, committed };
 
 bool isStandby, taken, leased = true;   /* G                                                                         */
-bool published, endless;                /* the owner's database: its filter, and its fence                           */
+bool recorded; byte revision;
+bool planned; byte plannedAt;           /* the failover controller                                                   */
+bool endless;                           /* the owner's fence                                                         */
 bool backedUp;                          /* a backup has an endless lease                                             */
-mtype copy = none;                      /* the other database                                                        */
-bool opened;
-bool learner, sole, withheld, shortened;/* the owner's agent                                                         */
-mtype seen = copying;                   /* its last reading of `copy`; `copying` also stands for no answer           */
-bool knowsFence = true;
+mtype phase = idle;                     /* the owner's agent                                                         */
+bool granted, wanted; byte readAt;
+bool isLate, lateWanted; byte lateAt;   /* a request that it waits for no more                                       */
 
-inline look() {
-  if
-#ifdef REMOVED_STANDBY
-  :: learner || published || withheld -> sole = false
-#else
-  :: learner || published || withheld || seen == complete -> sole = false
-  :: !(learner || published || withheld) && seen == copying -> skip
+inline narrow(heard) {
+  phase == idle -> phase = narrowed; wanted = heard; readAt = revision;
+#ifdef TRUSTS_READING
+  granted = granted || recorded;
 #endif
-  :: else -> sole = sole || leased
-  fi
+#ifdef GRANTS_FIRST
+  granted = true;
+#endif
+  granted = granted && wanted
 }
-/* An `else` at the head of an option would wait until no other option can run. */
-inline passOn() { skip; look(); if :: sole || leased -> endless = sole :: else fi }
-inline withhold() { !withheld && (learner || published) -> withheld = true; sole = false }
+inline passOn() {
+#ifdef WITHOUT_LEASE
+  endless = granted
+#else
+  endless = granted && (endless || leased)
+#endif
+}
 inline shorten() {
-  withheld && !shortened -> shortened = true;
+  phase == narrowed -> phase = sent;
 #ifndef NO_SHORTENING
-  if :: knowsFence -> endless = false :: else fi
+  passOn()
 #endif
 }
-inline release() { withheld = false; shortened = false }
-inline widen() { shortened && !published -> published = true; release() }
-inline handOver() { shortened && published && copy == copying -> copy = complete; seen = complete; release() }
-inline narrow() { published && !learner -> published = false }
-inline newAgent() {
-  learner = false; seen = copying; release();
-#ifdef TRUSTS_MEMORY
-  knowsFence = false;
-#endif
-  sole = endless && knowsFence
-}
-inline beginCopy() { isStandby && copy == none -> copy = copying }   /* by a reading of the filter that may be old   */
-inline giveUp() { !isStandby && !taken -> copy = none }
-inline takeOver() { isStandby && !leased -> taken = true }
-inline open() {
-#ifdef INCOMPLETE_OPENS
-  taken && copy != none -> opened = true
+inline setEndlessKeys(isAsked, keys, at) {
+#ifdef NO_REVISION
+  isAsked && revision < CHANGES ->
 #else
-  taken && copy == complete -> opened = true
+  isAsked && revision < CHANGES && at == revision ->
+#endif
+  recorded = keys; revision++
+}
+inline grant() { phase == committed -> granted = wanted; phase = idle }
+/* An `else` at the head of an option would wait until no other option can run. */
+inline giveUp() {
+  skip;
+  if :: phase == sent -> isLate = true; lateWanted = wanted; lateAt = readAt :: else fi;
+  phase = idle
+}
+inline newAgent() { giveUp(); granted = endless }
+inline plan() {
+#ifdef NOT_RECORDED
+  isStandby ->
+#else
+  isStandby && !recorded ->
+#endif
+  planned = true; plannedAt = revision
+}
+inline take() {
+#ifdef NO_COMPARE
+  planned && !leased -> taken = true
+#else
+  planned && !leased && plannedAt == revision -> taken = true
 #endif
 }
 inline restore() {
@@ -73,7 +90,7 @@ inline restore() {
 #else
   endless = false;
 #endif
-  published = false; newAgent()
+  newAgent()
 }
 
 active proctype Model() {
@@ -81,21 +98,19 @@ end:
   do
   :: atomic { !taken -> isStandby = !isStandby }
   :: atomic { !taken -> leased = !leased }
-  :: atomic { learner = isStandby }
-  :: atomic { seen = copy }
-  :: atomic { passOn() }
-  :: atomic { withhold() }
+  :: atomic { narrow(true) }
+  :: atomic { narrow(false) }
   :: atomic { shorten() }
-  :: atomic { widen() }
-  :: atomic { handOver() }
-  :: atomic { narrow() }
-  :: atomic { newAgent() }
-  :: atomic { beginCopy() }
+  :: atomic { setEndlessKeys(phase == sent, wanted, readAt); phase = committed }
+  :: atomic { setEndlessKeys(isLate, lateWanted, lateAt); isLate = false }
+  :: atomic { grant() }
+  :: atomic { passOn() }
   :: atomic { giveUp() }
-  :: atomic { takeOver() }
-  :: atomic { open() }
+  :: atomic { newAgent() }
+  :: atomic { plan() }
+  :: atomic { take() }
   :: atomic { endless -> backedUp = true }
   :: atomic { restore() }
-  :: atomic { opened && (endless || leased) -> assert(false) }
+  :: atomic { taken && endless -> assert(false) }
   od
 }

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { startReading } from './postgres-reads.ts'
-import type { Site } from './postgres-regions.ts'
+import type { PostgresRegions, Site } from './postgres-regions.ts'
 import { SteadyInserts } from './steady-inserts.ts'
 
 type World = Awaited<ReturnType<typeof startReading>>
@@ -18,6 +18,10 @@ export async function leasesAt(site: Site): Promise<LeaseKind[]> {
 
 export const untilLeases = ({ regions }: World, ...kinds: LeaseKind[]): Promise<unknown> =>
   regions.until(`the leases are ${kinds.join()}`, async () => (await leasesAt(regions.us)).join() === kinds.join())
+
+/** Whether the global tier keeps a range of `us` from its standby. */
+export const isKeptFromTakeover = async (regions: PostgresRegions): Promise<boolean> =>
+  /endless\s+lease/.test(await regions.command('region what-if us --json', [0, 6]))
 
 /** Runs `work` under a direct and a proxied writer of tenant 1, and an open transaction of each kind. None of them may fail. */
 export async function unnoticed({ regions, connect }: World, work: () => Promise<void>): Promise<void> {

@@ -9,6 +9,8 @@ export { RolloutTarget } from './rollout-target.ts'
 export { ShardsFailed } from './subject-worker.ts'
 export type { Observation, Order, SubjectHandler } from './subject-worker.ts'
 /** @internal */
+export { EndlessKeys, recordEndlessKeys } from './endless-keys.ts'
+/** @internal */
 export { StopLeases } from './stop-leases.ts'
 /** @internal */
 export type { StopLeaseOptions } from './stop-leases.ts'

@@ -9,6 +9,7 @@ import {
   DRAIN_PREFIX,
   EVACUATION_PREFIX,
   EVENT_PREFIXES,
+  EVERY_KEY,
   FIRST_CLUSTER_VERSION,
   GlobalMap,
   JOB_PREFIX,
@@ -18,6 +19,7 @@ import {
   OPENING_PREFIX,
   RANGE_PREFIX,
   rangeOfOpeningKey,
+  rangesOverlap,
   RESTORE_KEY,
   SETTINGS_KEY,
   SUBJECT_PREFIX,
@@ -28,6 +30,7 @@ import {
 } from '@meridian/topology'
 import type {
   DeletedKeyspace,
+  KeyRange,
   KeyspaceName,
   OpeningBounds,
   OperationId,
@@ -57,6 +60,7 @@ import type { JobRecord } from './job/job-record.ts'
 import { decodeJournal } from './journal/journal.ts'
 import type { JournalEntry } from './journal/journal.ts'
 import { decodeRegionLease, REGION_LEASE_PREFIX } from './region-lease/region-lease.ts'
+import { ENDLESS_PREFIX, endlessCodec, endlessKey } from './endless/endless-record.ts'
 import { SYNCHRONOUS_PREFIX, synchronousCodec, synchronousKey } from './synchronous/synchronous-record.ts'
 import type { SynchronousRecord } from './synchronous/synchronous-record.ts'
 import { PAUSE_KEY } from './takeover-pause/pause-record.ts'
@@ -85,6 +89,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   DRILLS_KEY,
   PAUSE_KEY,
   SYNCHRONOUS_PREFIX,
+  ENDLESS_PREFIX,
   ...EVENT_PREFIXES,
   AUDIT_KEY,
 ] as const
@@ -105,6 +110,7 @@ export class GlobalView implements Disposable {
   readonly #backupPlaces = new Map<string, BackupPlaceRecord>()
   readonly #holds = new Map<OperationId, BudgetHold>()
   readonly #synchronous = new Map<string, SynchronousRecord>()
+  readonly #endless = new Map<string, readonly KeyRange[]>()
   readonly #unreadable = new UnreadableRecords()
   readonly #stores = new Map<RegionId, RegionStoreRecord>()
   #openings: ReadonlyMap<RangeId, OpeningBounds> = new Map()
@@ -227,6 +233,16 @@ export class GlobalView implements Disposable {
     return pool === undefined ? undefined : this.#synchronous.get(synchronousKey(region, pool))
   }
 
+  /** The keys to which the database of this pool in this region may have an endless lease. */
+  endlessKeys(region: RegionId, pool: PoolName): readonly KeyRange[] {
+    return this.#endless.get(endlessKey(region, pool)) ?? []
+  }
+
+  /** Whether its owner may write some of its keys without the region lease. */
+  isEndless(range: RangeDescriptor): boolean {
+    return range.pool !== undefined && this.endlessKeys(range.owner, range.pool).some((it) => rangesOverlap(it, range))
+  }
+
   /** The stored record of a key, for its mod revision. */
   record(key: string): StoreRecord | undefined {
     return this.#mirror.get(key)
@@ -303,6 +319,11 @@ export class GlobalView implements Disposable {
         if (value === undefined) this.#synchronous.delete(key)
         // By an unreadable record, no standby is in step.
         else this.#synchronous.set(key, record ?? {})
+      } else if (key.startsWith(ENDLESS_PREFIX)) {
+        const record = this.#unreadable.read(key, value, (bytes) => endlessCodec.decode(bytes))
+        if (value === undefined) this.#endless.delete(key)
+        // An unreadable record may have any key.
+        else this.#endless.set(key, record?.keys ?? [EVERY_KEY])
       } else if (key.startsWith(REGION_STORE_PREFIX)) {
         const region = key.slice(REGION_STORE_PREFIX.length) as RegionId
         const store = this.#unreadable.read(key, value, decodeRegionStore)

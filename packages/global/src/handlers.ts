@@ -23,6 +23,8 @@ import { residencyHandlers } from './residency/handlers.ts'
 import type { ResidencyParts } from './residency/handlers.ts'
 import { settingsHandlers } from './settings/handlers.ts'
 import type { SettingsParts } from './settings/handlers.ts'
+import { endlessHandlers } from './endless/handlers.ts'
+import type { EndlessParts } from './endless/handlers.ts'
 import { synchronousHandlers } from './synchronous/handlers.ts'
 import type { SynchronousParts } from './synchronous/handlers.ts'
 import { pauseHandlers } from './takeover-pause/handlers.ts'
@@ -47,6 +49,7 @@ export type GlobalParts = AccessParts &
   PlacementParts &
   ResidencyParts &
   SettingsParts &
+  EndlessParts &
   SynchronousParts &
   TakeoverParts &
   TransferParts &
@@ -75,6 +78,7 @@ export function globalHandlers(parts: () => GlobalParts) {
     upgrade: upgradeHandlers(parts),
     moratorium: moratoriumHandlers(parts),
     node: confirmationHandlers(parts),
+    endless: endlessHandlers(parts),
     synchronous: synchronousHandlers(parts),
     tax: placementHandlers(parts),
   }

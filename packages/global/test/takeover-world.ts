@@ -45,6 +45,7 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
   const wallMs = () => BEGIN + clock.nowMs() + hooks.offsetMs
   const standbyFacts = () => ({
     hasPage: true,
+    isOwnerEndless: view.ranges.list(CITIES).some((range) => view.isEndless(range)),
     ...(view.synchronous(EAST, pool)?.inStep !== WEST && pool && { outOfStep: 'is not in step' }),
   })
   const parts = { store, view, hlc, ownership, clock, wallMs, log: silentLogger, address: 'a:1', standbyFacts }
@@ -92,7 +93,7 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
     owner: () => view.ranges.list(CITIES)[0]?.owner,
     pause: (request: object) => calls.pauseTakeovers({ ...ASKED, ...request }, call),
     resume: (validateOnly = false) => calls.resumeTakeovers({ validateOnly }, call),
-    failOver: () => verbs.failOver({ region: EAST, reason: '', poweredOff: false }, signal),
+    failOver: (poweredOff = false) => verbs.failOver({ region: EAST, reason: '', poweredOff }, signal),
     audit: () => JSON.parse(Buffer.from(view.record(AUDIT_KEY)?.value ?? []).toString()),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   }

@@ -383,6 +383,10 @@ export const ACCESS: AccessTable = {
     getSynchronous: nodeItself,
     setSynchronous: nodeItself,
   },
+  EndlessLeaseService: {
+    getEndlessKeys: nodeItself,
+    setEndlessKeys: nodeItself,
+  },
   PlannedStopService: {
     beginStop: nodeItself,
     listStops: nodeItself,

@@ -16,6 +16,8 @@ export {
   toWireRecord,
   toWireToken,
 } from './mapping.ts'
+/** @internal */
+export { fromWireSpan, toWireSpan } from './mapping.ts'
 export { fromWireParameters, toWireParameters } from './parameter-mapping.ts'
 export { shardRecordOf } from './shard-record.ts'
 export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'

@@ -17,7 +17,8 @@ import {
   token,
   zoneId,
 } from '@meridian/topology'
-import type { Position, RangeDescriptor, Token } from '@meridian/topology'
+import type { KeyRange, Position, RangeDescriptor, Token } from '@meridian/topology'
+import type { EndlessSpan } from './gen/meridian/region/v1/endless_lease.ts'
 import type {
   Position as WirePosition,
   Range as WireRange,
@@ -41,6 +42,14 @@ export function fromWirePosition(wire: WirePosition | undefined): Position {
 
 export function toWirePosition(value: Position): WirePosition {
   return { incarnation: value.incarnation, revision: value.revision }
+}
+
+export function fromWireSpan({ start, end }: EndlessSpan): KeyRange {
+  return { start: keyOfBytes(start), end: keyOfBytes(end) }
+}
+
+export function toWireSpan({ start, end }: KeyRange): EndlessSpan {
+  return { start: Buffer.from(keyBytes(start)), end: Buffer.from(keyBytes(end)) }
 }
 
 export function toWireRecord(key: string, value: Uint8Array | undefined): WireRecord {

@@ -26,7 +26,7 @@ export interface Release {
  *   and name the regions that may hold it.
  * - Format 5: PostgreSQL agents share their streams among ranges; events and the state of webhooks are in the regions' stores.
  * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself; a region's
- *   lease may have planned stops.
+ *   lease may have planned stops, and a range without a standby an endless lease.
  */
 export const RELEASE: Release = { version: '0.6.0', format: 6, oldestFormat: 1 }
 
@@ -49,6 +49,9 @@ export const SHARED_STREAMS_VERSION = 5
 
 /** The cluster version from which on synchronous standbys are recorded. Older servers would take over without regard to that. */
 export const IN_STEP_VERSION = 6
+
+/** The cluster version from which on a lease can be endless. Older servers would take over without regard to that. */
+export const ENDLESS_LEASE_VERSION = 6
 
 /** The cluster version from which on stops can be planned. The next renewal of an older server would forget their leases. */
 export const PLANNED_STOP_VERSION = 6

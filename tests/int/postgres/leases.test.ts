@@ -1,5 +1,6 @@
+import { nodeId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { leasesAt, unnoticed, untilLeases } from '../../support/postgres-leases.ts'
+import { isKeptFromTakeover, leasesAt, unnoticed, untilLeases } from '../../support/postgres-leases.ts'
 import { startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -15,7 +16,7 @@ const PLANNED = /planned stop: the database of us-pg may write until \d{4}-/
 const isPlanned = async (): Promise<boolean> =>
   PLANNED.test((await world.regions.command('region list --json', [0, 6])).replaceAll(/\s+/g, ' '))
 
-it('keeps an endless lease for a range without a copy, and shortens it before it publishes the range', async () => {
+it('keeps an endless lease for a range without a standby, and shortens it before a standby may take over', async () => {
   const { regions } = world
   const { us } = regions
   await unnoticed(world, async () => {
@@ -29,22 +30,32 @@ it('keeps an endless lease for a range without a copy, and shortens it before it
     expect(await leasesAt(us)).toEqual(['endless'])
     regions.cutStreams('eu', false)
 
-    await us.sql(`create function public.refuse_endless() returns trigger language plpgsql as $$ begin
-        if new.keys::text <> '[]' and exists (select from meridian.shard where meridian.lease_end(lease) > meridian.now_ms() + 9000)
-          then raise exception 'published under an endless lease'; end if;
-        return new; end $$;
-      create trigger refuse_endless before insert or update on meridian.filter for each row execute function public.refuse_endless()`)
+    await us.stopAgent()
     await regions.command('replication set shop --standbys eu')
-    await regions.until(
-      'it is published',
-      async () => (await us.sql(`select from meridian.filter where keys::text <> '[]'`)).length > 0,
-    )
-    expect(regions.log.filter((line) => line.includes('published under'))).toEqual([])
+    await regions.until('no takeover is allowed', () => isKeptFromTakeover(regions))
+    expect(await leasesAt(us)).toEqual(['endless'])
+    await us.startAgent()
+    await regions.until('a takeover is allowed', async () => !(await isKeptFromTakeover(regions)))
     expect(await leasesAt(us)).toEqual(['ordinary'])
-    await us.sql('drop function public.refuse_endless cascade')
   })
   await regions.settled()
 })
+
+it('takes other peers without failing a write', () =>
+  unnoticed(world, async () => {
+    const { regions } = world
+    const { us } = regions
+    // Its URL leads to the wrong database, which only an agent that reads it can tell.
+    us.agent.reconfigure({ ...us.config, peers: new Map([...us.config.peers, [nodeId('ap-pg'), us.address]]) })
+    await regions.until('it reads the new peer', () => regions.log.some((line) => /does not answer.*ap-pg/.test(line)))
+    const sessions = (): number => regions.log.filter((line) => line.includes('session with the database begun')).length
+    const before = sessions()
+    us.agent.reconfigure(us.config)
+    await regions.until('it has the former peers again', () => sessions() > before)
+    await regions.settled()
+    await untilLeases(world, 'ordinary')
+    await regions.until('no stop is left', async () => !(await isPlanned()))
+  }))
 
 it.each([
   ['its agent', ['agent']],

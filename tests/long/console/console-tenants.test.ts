@@ -204,19 +204,22 @@ describeInChromium('the console of a cluster on PostgreSQL', () => {
 
     await page.getByText('The console has left ap-southeast').waitFor()
     const outage = card('Outage of shop in ap-southeast')
-    await sees(outage, /Cannot write 1 tenant .*Began \d+ (s|min) ago .*Lost transactions not known/)
-    await sees(outage, /<b>&"x cannot write .*residency.* Global tables taken over .* acme taken over by .*not known/)
+    await sees(outage, /Cannot write perhaps 1 tenant .*Began \d+ (s|min) ago .*Lost transactions not known/)
+    await sees(
+      outage,
+      /<b>&"x may still write .*residency.* Global tables taken over .* acme taken over by .*not known/,
+    )
     await lookAt(page, 'on-call')
 
     const offer = await viewer.getByRole('link', { name: eu.id }).and(viewer.locator('.button')).getAttribute('href')
     expect(offer).toBe(`https://${httpAddressOf(cluster.world.regions[1].servers[0])}/console/tenants/shop`)
     await lookAt(viewer, 'cut-off')
     await page.getByRole('link', { name: SOLO }).click()
-    await sees(page.locator('main'), /It cannot write.* no standby .*Owner ap-southeast cannot write now/)
+    await sees(page.locator('main'), /It may be down.* no standby .*Owner ap-southeast may be down now/)
     await lookAt(page, 'tenant-stopped')
 
     await visit('tenants/shop')
-    await sees(page.getByRole('row', { name: SOLO }), 'ap-southeast cannot write')
+    await sees(page.getByRole('row', { name: SOLO }), 'ap-southeast may be down')
     await lookAt(page, 'tenants-outage')
 
     // The region that is cut off cannot delete its rows.

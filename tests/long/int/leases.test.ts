@@ -1,6 +1,6 @@
 import { RELEASE } from '@meridian/topology'
 import { expect, it } from 'vitest'
-import { leasesAt, unnoticed, untilLeases } from '../../support/postgres-leases.ts'
+import { isKeptFromTakeover, leasesAt, unnoticed, untilLeases } from '../../support/postgres-leases.ts'
 import { startReading } from '../../support/postgres-reads.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions } from '../../support/postgres-regions.ts'
@@ -39,26 +39,14 @@ it('takes nothing from a region that has stopped as planned, and moves its range
   await eu.sql(INSERT)
 })
 
-it('goes on without Meridian while only one database has the rows, until that database restarts', async () => {
+it('goes on without Meridian while its range has no standby, until the database restarts', async () => {
   await using stack = new AsyncDisposableStack()
-  const world = await startReading(stack, servers, {
-    database: 'alone',
-    agent: () => ({ limits: { deleteAfterMs: 15_000 } }),
-  })
+  const world = await startReading(stack, servers, { database: 'alone' })
   const { regions, connect } = world
-  const { us, eu } = regions
+  const { us } = regions
 
   await regions.command('replication set shop --standbys none')
-  await regions.until(
-    'nothing is published',
-    async () => (await us.sql(`select from meridian.filter where keys::text <> '[]'`)).length === 0,
-  )
-  await regions.until('the lease is endless', async () => {
-    if ((await leasesAt(us)).join() !== 'endless') return false
-    // The removed standby could take over for as long as it has kept its rows.
-    expect(await eu.sql(`select from meridian.copy where document ->> 'state' <> 'void'`)).toEqual([])
-    return true
-  })
+  await untilLeases(world, 'endless')
 
   await unnoticed(world, async () => {
     await Promise.all([us.stopAgent(), regions.stopServer('us')])
@@ -79,6 +67,31 @@ it('goes on without Meridian while only one database has the rows, until that da
   await us.startAgent()
   await untilLeases(world, 'endless')
   await us.sql(INSERT)
+})
+
+it('gives no range with an endless lease to a former standby that has a complete copy', async () => {
+  await using stack = new AsyncDisposableStack()
+  const world = await startReading(stack, servers, { database: 'former' })
+  const { regions } = world
+  const { us, eu } = regions
+  await regions.command('range policy shop/ --failover auto')
+  // Its database stays as a backup has it.
+  await eu.stopAgent()
+  await regions.command('replication set shop --standbys none')
+  await untilLeases(world, 'endless')
+  await us.stopAgent()
+  await regions.command('replication set shop --standbys eu')
+  await eu.startAgent()
+  await regions.stopServer('us')
+  await regions.until('the region has lost its lease', async () => (await regionUs(regions)).status === 'silent')
+  await regions.until('the takeover leaves the range', async () =>
+    /endless\s+lease/.test(await regions.command('ops list --json')),
+  )
+  expect(await isKeptFromTakeover(regions)).toBe(true)
+  expect(await eu.sql(`select from meridian.copy where document ->> 'state' = 'following'`)).toHaveLength(1)
+  await us.sql(INSERT)
+  await expect(eu.sql(INSERT)).rejects.toThrow('NOT_LEADER')
+  expect(await regions.command('outage show us', [6])).toContain('may still write')
 })
 
 it('plans no stop while a server of the release before may run', async () => {

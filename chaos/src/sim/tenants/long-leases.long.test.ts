@@ -21,8 +21,7 @@ async function open(seed: number, standbys: readonly number[], { flaw, bends }: 
   const world = new TenantWorld(seed, {}, bends)
   const { processes, sim } = world
   const [servers, node] = [sim.plans[0]?.servers ?? [], sim.plans[0]?.nodes[0] ?? '']
-  const holders = new Set([node])
-  const fences = world.nodes.map((each) => new SimFence(sim, each, holders, flaw))
+  const fences = world.nodes.map((each) => new SimFence(sim, each, flaw))
   processes.areStopsPlanned = true
   await world.open([], standbys)
   const isUp = (name: string): boolean => sim.process(name).life?.alive === true
@@ -31,7 +30,7 @@ async function open(seed: number, standbys: readonly number[], { flaw, bends }: 
       if (fences.filter(({ isOpen }) => isOpen).length > 1) throw new Error(TWO_OWNERS)
     expect(sim.failures).toEqual([])
   }
-  await pass(2000)
+  await pass(3000)
   return {
     pass,
     /** The region whose fence is open; -1 if none is. */
@@ -96,14 +95,14 @@ const STORIES = {
     await it.pass(15_000)
     expect([it.writer(), it.owner()]).toEqual([1, 1])
   },
-  async 'a range without a copy goes on, even if it is given to a standby that it has not heard of'(mutant?: Mutant) {
+  async 'a range without a standby goes on, and is not given to a standby that it has not heard of'(mutant?: Mutant) {
     const it = await open(5, [], mutant)
     it.kill()
     await it.pass(20_000)
     expect([it.writer(), it.owner()]).toEqual([0, 0])
     await it.addStandby()
     await it.pass(15_000)
-    expect([it.writer(), it.owner()]).toEqual([0, 1])
+    expect([it.writer(), it.owner()]).toEqual([0, 0])
   },
 }
 
@@ -118,11 +117,15 @@ const UNRECORDED: Bends = {
     }),
 }
 
+const ENDLESS_UNRECORDED: Bends = {
+  txn: (_life, _store, txn) => withValues(txn, '/endless/', () => Buffer.from('{"keys":[]}')),
+}
+
 test.each<[string, Mutant, number]>([
   ['a longer lease that is not recorded', { bends: UNRECORDED }, 0],
   ['a stop that ends before the fence is shortened', { flaw: 'ends the stop first' }, 2],
-  ['an endless lease that outlasts the first copy', { flaw: 'never shortens' }, 3],
-  ['a standby that opens without a copy', { flaw: 'opens without a copy' }, 4],
+  ['an endless lease that outlasts its record', { flaw: 'never shortens' }, 3],
+  ['an endless lease that is not recorded', { bends: ENDLESS_UNRECORDED }, 4],
 ])('catches %s', SLOW, async (_, mutant, story) => {
   await expect(Object.values(STORIES)[story]?.(mutant)).rejects.toThrow(TWO_OWNERS)
 })

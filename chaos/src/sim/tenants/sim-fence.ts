@@ -1,20 +1,21 @@
-import { StopLeases } from '@meridian/agent'
+import { EndlessKeys, recordEndlessKeys, StopLeases } from '@meridian/agent'
 import { silentLogger as log } from '@meridian/loop'
 import { StopNoticeServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
-import { nodeId } from '@meridian/topology'
+import { EVERY_KEY, nodeId } from '@meridian/topology'
+import { KEYSPACE } from '../cluster/plan.ts'
 import type { SimCluster } from '../cluster/sim-cluster.ts'
 import { pairOf } from './keyed-node.ts'
 import type { KeyedNode, NodeLife } from './keyed-node.ts'
 
 const RENEW_EVERY_MS = 500
 
-export type FenceFlaw = 'never shortens' | 'ends the stop first' | 'opens without a copy'
+export type FenceFlaw = 'never shortens' | 'ends the stop first'
 
 /**
  * The fence of a keyed node with one range. It keeps its lease when the node ends, as a database does. The node has the real
- * code of planned stops. Of copies it knows only whether there is one: the simulation of the agent has the rest.
+ * code of planned stops and endless leases. It always has a copy to open, as if a backup had brought one back.
  */
 export class SimFence {
   /** In true time. */
@@ -22,14 +23,11 @@ export class SimFence {
   #stops: StopLeases | undefined
   readonly #sim: SimCluster
   readonly #node: KeyedNode
-  readonly #holders: Set<string>
   readonly #flaw: FenceFlaw | undefined
 
-  /** @param holders the nodes with a complete copy; all fences share it */
-  constructor(sim: SimCluster, node: KeyedNode, holders: Set<string>, flaw?: FenceFlaw) {
+  constructor(sim: SimCluster, node: KeyedNode, flaw?: FenceFlaw) {
     this.#sim = sim
     this.#node = node
-    this.#holders = holders
     this.#flaw = flaw
     node.onLife = (life) => this.#begin(life)
   }
@@ -46,26 +44,22 @@ export class SimFence {
   #begin({ life, pool, servers, leases, epoch, led }: NodeLife): Service[] {
     const { clock } = life
     const { name, shards } = this.#node
+    const endless = new EndlessKeys()
+    if (this.#untilMs === Infinity) endless.grant([EVERY_KEY])
     const passOn = (): boolean => {
       const [shard] = led()
-      const mayOpen = this.#holders.has(name) || this.#flaw === 'opens without a copy'
-      if (shard === undefined || shard.freezeOperation !== '' || !mayOpen) {
+      if (shard === undefined || shard.freezeOperation !== '') {
         const isKept =
           shards.size === 0 || [...shards.values()].some((it) => it.role === 'owner' && !it.freezeOperation)
         if (!isKept) this.#untilMs = 0
-        // Its rows stand still now, so an owner without a copy can fetch them.
-        if (!isKept && this.#holders.has(name))
-          for (const { nodes } of this.#sim.plans) this.#holders.add(nodes[0] ?? '')
         return !isKept
       }
       const leftMs = Math.max(leases.validUntil(pairOf(shard)), stops.validUntil(pairOf(shard))) - clock.nowMs()
       if (leftMs <= 0) return false
-      const isSole = this.#holders.size === 1 && shard.learners.length === 0
-      const untilMs = isSole ? Infinity : this.#sim.nowMs + leftMs
+      const untilMs = endless.has(EVERY_KEY) ? Infinity : this.#sim.nowMs + leftMs
       const keeps =
         this.#flaw === 'never shortens' || (this.#flaw === 'ends the stop first' && this.#untilMs < Infinity)
       this.#untilMs = Math.max(untilMs, keeps ? this.#untilMs : 0)
-      for (const learner of shard.learners) this.#holders.add(learner.nodeId)
       return true
     }
     let count = 0
@@ -86,7 +80,10 @@ export class SimFence {
     const renew = async (): Promise<void> => {
       for (; ; await clock.sleep(RENEW_EVERY_MS)) passOn()
     }
-    Promise.all([renew(), stops.run(new AbortController().signal)]).catch((error: unknown) =>
+    const { signal } = new AbortController()
+    const shorten = (): Promise<boolean> => Promise.resolve(passOn())
+    const record = { nodeId: nodeId(name), epoch, keyspace: KEYSPACE, pool, servers, shorten, clock, log }
+    Promise.all([renew(), stops.run(signal), recordEndlessKeys(endless, record, signal)]).catch((error: unknown) =>
       this.#sim.fail(name, 'fence', error),
     )
     return [implement(StopNoticeServiceDefinition, { announceStop: () => stops.begin('server').then(() => ({})) })]

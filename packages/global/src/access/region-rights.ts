@@ -15,6 +15,7 @@ import {
   UnreadableRecords,
 } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
+import { ENDLESS_PREFIX } from '../endless/endless-record.ts'
 import { SYNCHRONOUS_PREFIX } from '../synchronous/synchronous-record.ts'
 
 type Stored = Pick<StoreRecord, 'key' | 'value'>
@@ -40,6 +41,7 @@ export function regionRights(
     ...SHARED,
     ...[memberKey, regionLeaseKey, regionStoreKey].map((keyOf) => only(keyOf(region))),
     below(`${EVENTS_PREFIX}${regionalLogName(region)}/`),
+    below(`${ENDLESS_PREFIX}${region}/`),
     below(`${SYNCHRONOUS_PREFIX}${region}/`),
     ...runs.filter(({ owner }) => owner === region).map(({ start, end }) => ({ start, end })),
   ]

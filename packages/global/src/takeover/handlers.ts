@@ -17,7 +17,7 @@ import type { RegionProbes } from './confirm-silence.ts'
 import { regionLoss } from './region-loss.ts'
 import type { FailOverPlan, RegionVerbs } from './region-verbs.ts'
 import { confirms } from './second-region.ts'
-import { shownLagMs, troubleText } from './takeover-plan.ts'
+import { OWNER_ENDLESS, shownLagMs, troubleText } from './takeover-plan.ts'
 
 export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
@@ -145,6 +145,9 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
         target,
         obstacles: [
           ...(why === undefined ? [] : [{ text: why, blocks: true }]),
+          ...(copy?.isOwnerEndless === true && !poweredOff
+            ? [{ text: `${target} ${OWNER_ENDLESS}`, blocks: false }]
+            : []),
           ...(copy?.unfinished === true ? [{ text: `${target} has not finished its copy of it`, blocks: false }] : []),
           ...(target && copy?.trouble ? [{ text: troubleText(target, copy.trouble), blocks: false }] : []),
           ...(waits === undefined

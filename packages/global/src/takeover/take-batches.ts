@@ -3,6 +3,7 @@ import type { Logger } from '@meridian/loop'
 import type { Leadership, Operation } from '@meridian/store'
 import { isMeridianError, MeridianError, operationId, regionLeaseKey } from '@meridian/topology'
 import type { OperationId, RegionId, Revision } from '@meridian/topology'
+import { endlessKey } from '../endless/endless-record.ts'
 import type { GlobalView } from '../global-view.ts'
 import { asApplied } from '../ownership/ownership-service.ts'
 import type { OwnershipService, RevisionGuard } from '../ownership/ownership-service.ts'
@@ -42,7 +43,7 @@ export interface TakeMeans {
 
 /**
  * Takes the ranges batch by batch. Each batch is one transaction, which compares the election, the region's lease,
- * the record of a synchronous standby, and every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
+ * the records of endless leases and of a synchronous standby, and every range. Ends early if the election or the lease has changed, or a pause has begun. If ranges of a batch have changed, the next look
  * decides about that batch.
  */
 export async function takeBatches(
@@ -60,8 +61,10 @@ export async function takeBatches(
   const lane = async (): Promise<void> => {
     for (let batch = batches[next++]; batch !== undefined && !over; batch = batches[next++]) {
       const { keyspace, pool, takes } = batch
-      const inStep = forced || pool === undefined ? [] : [asApplied(view, synchronousKey(region, pool))]
-      if (inStep.some(({ equals }) => equals > plannedAt)) continue
+      const keys =
+        pool === undefined ? [] : [endlessKey(region, pool), ...(forced ? [] : [synchronousKey(region, pool)])]
+      const records = keys.map((key) => asApplied(view, key))
+      if (records.some(({ equals }) => equals > plannedAt)) continue
       const size = takes.length
       sent += size
       const done = sent
@@ -77,7 +80,7 @@ export async function takeBatches(
           },
           signal,
           {
-            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED]), ...inStep],
+            guards: [election, lease, isMember, ...(forced ? [] : [NOT_PAUSED]), ...records],
             operations: () => [journal(done, total - done)],
             refusal: (key) =>
               key === election.key

@@ -46,6 +46,8 @@ export interface StandbyFacts {
   readonly synchronous?: boolean
   /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */
   readonly outOfStep?: string
+  /** The owner may have an endless lease, from a time when the range had no standby. */
+  readonly isOwnerEndless?: boolean
   /** It was far behind when it last reported. Undefined: not known. */
   readonly lagging?: boolean
   /** Its first copy of a shard is not finished, or its nodes have not been asked about it yet. */
@@ -181,6 +183,9 @@ function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Take
   }
 }
 
+/** Said of a standby. */
+export const OWNER_ENDLESS = 'waits until the agent of the owner has ended its endless lease, or for --powered-off'
+
 interface CopyVerdict {
   /** Why the region cannot go on with its copy. */
   readonly objection?: string
@@ -188,9 +193,11 @@ interface CopyVerdict {
   readonly isBeyondLimit?: boolean
 }
 
-function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced }: TakeRight): CopyVerdict {
+function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced, poweredOff }: TakeRight): CopyVerdict {
   const { hasPage, stopped, lagging, unfinished } = facts
   if (!hasPage) return { objection: 'has no standby page of it' }
+  // Whatever the copy looks like: a backup may have brought it back.
+  if (facts.isOwnerEndless === true && !poweredOff) return { objection: OWNER_ENDLESS }
   // Nobody could write there. If the old owner comes back first, it goes on.
   if (stopped === 'all') return { objection: 'has no write quorum for it' }
   // It would go on without data of any age, not only without the last writes. Only a person may choose that.

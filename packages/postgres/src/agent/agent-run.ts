@@ -100,7 +100,6 @@ export class AgentRun {
       pool: parts.pool,
       servers: config.regionServers,
       assignments: () => this.#leased,
-      facts: () => this.reconciler.factsOf(session.state, this.#leased ?? []),
       onChange: () => this.reconciler.wake(),
     })
     this.reconciler = new Reconciler({
@@ -114,7 +113,6 @@ export class AgentRun {
       record: new StandbyRecord(config.nodeId, parts.pool, config.regionServers),
       limits,
       leaseLeft: (assignment) => this.#leases.forOpening(assignment),
-      publishing: (keys, publish) => this.#leases.publishing(keys, publish),
       isReleased: (copy) => this.#isReleased(copy, signal),
       clock,
       log,
@@ -168,6 +166,7 @@ export class AgentRun {
       (signal) => this.session.watch(this.#parts.config.clock, signal),
       (signal) => this.#membership.run(signal),
       (signal) => this.#leases.run(signal),
+      (signal) => this.#leases.recordEndless(signal),
       (signal) => this.#leases.stops.run(signal),
       (signal) => this.#inherit(signal).then(() => aborted(signal)),
       ...this.#features.flatMap(({ loops }) => loops),

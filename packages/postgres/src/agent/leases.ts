@@ -1,23 +1,23 @@
-import { StopLeases } from '@meridian/agent'
+import { EndlessKeys, recordEndlessKeys, StopLeases } from '@meridian/agent'
 import type { StopLeaseOptions } from '@meridian/agent'
 import { RegionLeases } from '@meridian/agent/fence'
 import type { RangeGeneration } from '@meridian/agent/fence'
 import type { ClockGuardLoop } from '@meridian/hlc'
 import { InterruptibleSleep } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
-import type { KeyRange, ShardId } from '@meridian/topology'
+import type { KeyRange, NodeEpoch, ShardId } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
-import { overlapping } from '../db/key-sets.ts'
-import { changing, readFence } from '../stored/fence/change.ts'
+import { overlapping, union } from '../db/key-sets.ts'
+import { memo } from '../db/memo.ts'
+import { readFence } from '../stored/fence/change.ts'
 import { ENDLESS_MS } from '../stored/fence/endless.ts'
 import { renewLeases } from '../stored/fence/fence.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
 import { digestOf, newId } from '../stored/names.ts'
 import { ledPairs, pairOf, takesLease } from '../streams/assignments.ts'
 import { FenceAssignments } from '../streams/fence-assignments.ts'
-import type { Assignment, Facts } from '../streams/plan/step.ts'
+import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
-import { SoleKeys } from '../streams/sole-keys.ts'
 
 /** Only for a change that came while a shard was being opened: every other one wakes the loop. */
 const RENEW_EVERY_MS = 1_000
@@ -28,8 +28,6 @@ interface LeaseParts extends Pick<StopLeaseOptions, 'nodeId' | 'pool' | 'servers
   readonly clock: Clock
   /** Those of an earlier life, until the region has told the present one. */
   readonly assignments: () => readonly Assignment[] | undefined
-  /** With those assignments, and the last reading of each database. */
-  readonly facts: () => Facts
   /** A lease was granted or dropped. */
   readonly onChange: () => void
 }
@@ -37,20 +35,26 @@ interface LeaseParts extends Pick<StopLeaseOptions, 'nodeId' | 'pool' | 'servers
 const endlessRows = ({ shards, leases }: FenceMirror): ShardRow[] =>
   shards.filter(({ state, lease }) => state !== 'closed' && (leases[lease] ?? 0) >= ENDLESS_MS)
 
+const endlessById = memo(
+  (fence: FenceMirror): ReadonlyMap<ShardId, ShardRow> => new Map(endlessRows(fence).map((row) => [row.id, row])),
+)
+
 /**
  * The region leases of the agent. It copies them into the fence, which ends by itself when nobody does. There a shard gets
- * the longest of three: the ordinary lease, that of a planned stop, and an endless one if no other database has its keys.
+ * the longest of three: the ordinary lease, that of a planned stop, and an endless one if its range has no standby.
  */
 export class FenceLeases extends RegionLeases {
   readonly stops: StopLeases
   readonly #parts: LeaseParts
   readonly #sleep: InterruptibleSleep
   readonly #ofRows = new FenceAssignments()
-  readonly #sole = new SoleKeys()
+  readonly #endless = new EndlessKeys()
   /** One after the other, so that none overwrites a later one. */
   readonly #renew = shared(() => this.#renewNow())
   /** Until a lease is given up, a fence row whose range has not been confirmed keeps the lease of an earlier run. */
   #keepsEarlier = true
+  /** Counts the leases given up since the last renewal. The next one keeps an endless lease only beside an ordinary one. */
+  #givenUp = 0
   #hasReadFence = false
 
   constructor(parts: LeaseParts) {
@@ -75,7 +79,7 @@ export class FenceLeases extends RegionLeases {
   }
 
   override drop(): void {
-    this.#sole.forget()
+    this.#givenUp += 1
     this.clockJumped()
   }
 
@@ -90,12 +94,24 @@ export class FenceLeases extends RegionLeases {
   override revoke(pair: RangeGeneration): void {
     super.revoke(pair)
     this.stops.drop(pair)
-    this.#sole.forget()
+    this.#givenUp += 1
     this.#keepsEarlier = false
   }
 
   async run(signal: AbortSignal): Promise<void> {
     for (; ; await this.#sleep.wait(RENEW_EVERY_MS, signal)) await this.#renew()
+  }
+
+  async recordEndless(signal: AbortSignal): Promise<void> {
+    const { session } = this.#parts
+    const shorten = async (): Promise<boolean> => {
+      await this.#renew()
+      return endlessRows(await session.connections.use(readFence)).every((row) => this.#endless.has(row))
+    }
+    // The first renewal finds the endless leases of an earlier run.
+    await this.#renew()
+    const epoch = (): NodeEpoch => session.identity.nodeEpoch
+    await recordEndlessKeys(this.#endless, { ...this.#parts, epoch, keyspace: session.state.keyspace, shorten }, signal)
   }
 
   /** Resolves when the fence has the leases as they are now, and none for keys that the agent does not lead. */
@@ -115,30 +131,6 @@ export class FenceLeases extends RegionLeases {
     return assignments === undefined || overlapping(assignments, keys).some(takesLease)
   }
 
-  /** Runs `publish` when the fence has no endless lease for these keys, and gives them none meanwhile. */
-  async publishing(keys: readonly KeyRange[], publish: () => Promise<unknown>): Promise<void> {
-    const { session } = this.#parts
-    using _ = this.#sole.withhold(keys)
-    if (!this.#hasReadFence || this.#sole.hasHadAny) await this.#shorten(keys)
-    try {
-      await publish()
-    } finally {
-      await session.observe()
-    }
-  }
-
-  /** It goes by the fence, under its lock: a shard may be opening, or have the lease of an earlier run. */
-  #shorten(keys: readonly KeyRange[]): Promise<void> {
-    return this.#parts.session.forSteps.use((db) =>
-      changing(db, async (fence) => {
-        const rows = new Set(endlessRows(fence).flatMap((row) => (overlapping(keys, row).length > 0 ? row.id : [])))
-        if (rows.size === 0) return
-        const leftMs = await this.#leasesOfRows()
-        await renewLeases(db, (shard) => (rows.has(shard) ? (leftMs(shard) ?? 0) : undefined))
-      }),
-    )
-  }
-
   #changed(): void {
     this.#sleep.interrupt()
     this.#parts.onChange()
@@ -146,46 +138,36 @@ export class FenceLeases extends RegionLeases {
 
   /** @returns false if a row has kept the lease of an earlier run */
   async #renewNow(): Promise<boolean> {
-    const { session } = this.#parts
-    const earlier = this.#hasReadFence ? undefined : await session.connections.use(readFence)
-    const leftMs = await this.#leasesOfRows(earlier)
+    const { session, assignments } = this.#parts
+    if (!this.#hasReadFence) this.#endless.grant(union(endlessRows(await session.connections.use(readFence))))
+    this.#hasReadFence = true
+    const { fenceRows } = await session.observe()
+    const byShard = this.#ofRows.of(fenceRows, assignments())
+    const rows = new Map(fenceRows.map((row) => [row.shard, row]))
+    const givenUp = this.#givenUp
     let isWhole = true
     await session.connections.use((db) =>
-      renewLeases(db, (shard) => {
-        const ms = leftMs(shard)
+      renewLeases(db, (shard, fence) => {
+        const [assignment, endless] = [byShard.get(shard), endlessById(fence).get(shard)]
+        const isKept = endless !== undefined && givenUp === 0
+        const ms = assignment === null ? 0 : this.#leftMs(assignment, endless ?? rows.get(shard), isKept)
         isWhole &&= ms !== undefined
         return ms
       }),
     )
+    this.#givenUp -= givenUp
     return isWhole
   }
 
-  /** @param earlier the fence as this run has found it */
-  async #leasesOfRows(earlier?: FenceMirror): Promise<(shard: ShardId) => number | undefined> {
-    const { session, assignments, facts } = this.#parts
-    const { fenceRows } = await session.observe()
-    if (earlier !== undefined) {
-      this.#sole.inherit(endlessRows(earlier))
-      if (!this.#keepsEarlier) this.#sole.forget()
-      this.#hasReadFence = true
-    }
-    this.#sole.look(facts())
-    const byShard = this.#ofRows.of(fenceRows, assignments())
-    const rows = new Map(fenceRows.map((row) => [row.shard, row]))
-    return (shard) => {
-      const assignment = byShard.get(shard)
-      return assignment === null ? 0 : this.#leftMs(assignment, rows.get(shard))
-    }
-  }
-
-  /** Undefined leaves the lease in the fence as it is. */
-  #leftMs(assignment: Assignment | undefined, keys: KeyRange | undefined): number | undefined {
+  /** Undefined leaves the lease in the fence as it is. @param isEndless it is so already */
+  #leftMs(assignment: Assignment | undefined, keys: KeyRange | undefined, isEndless = false): number | undefined {
     const { session, guard, clock } = this.#parts
     guard.look()
     if (session.state.standing !== 'resumed' || (assignment !== undefined && !this.leads(assignment))) return 0
-    if (keys !== undefined && this.#sole.has(keys)) return Infinity
     const pair = assignment && pairOf(assignment)
     const untilMs = pair === undefined ? -Infinity : Math.max(this.validUntil(pair), this.stops.validUntil(pair))
-    return untilMs === -Infinity && this.#keepsEarlier ? undefined : Math.max(0, untilMs - clock.nowMs())
+    const leftMs = Math.max(0, untilMs - clock.nowMs())
+    if ((isEndless || leftMs > 0) && keys !== undefined && this.#endless.has(keys)) return Infinity
+    return untilMs === -Infinity && this.#keepsEarlier ? undefined : leftMs
   }
 }

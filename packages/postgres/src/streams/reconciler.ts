@@ -13,7 +13,6 @@ import { isCalledOff, mayBeCalledOff } from './plan/call-off.ts'
 import type { AgentLimits, Assignment, Facts, Step, Wait } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
 import type { Batch } from './schedule.ts'
-import { publishedBy } from './sole-keys.ts'
 import type { StepContext } from './steps/context.ts'
 import { isOutdatedPlan } from './steps/copies.ts'
 import { runSteps } from './steps/run-step.ts'
@@ -51,8 +50,6 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly clock: Clock
   readonly log: Logger
   readonly random: () => number
-  /** Runs a step through which others may get a complete copy of these keys. */
-  readonly publishing?: (keys: readonly KeyRange[], publish: () => Promise<unknown>) => Promise<void>
   /** Called after each reading of the own database. */
   readonly onState?: (local: DatabaseState) => void
 }
@@ -170,7 +167,7 @@ export class Reconciler {
 
   async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
     const [step] = batch
-    const { self, connections, clock, log, leaseLeft, isReleased, record, publishing } = this.#options
+    const { self, connections, clock, log, leaseLeft, isReleased, record } = this.#options
     const peer = 'peer' in step ? this.peers.get(step.peer) : undefined
     // A step that hangs on a lost region must not keep its keys from a takeover.
     using done = new LinkedAbort(ended, peer?.silence)
@@ -194,10 +191,7 @@ export class Reconciler {
     try {
       log.debug(fields, 'step begun')
       const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased, record }
-      const run = (): Promise<unknown> =>
-        connections.use((db) => runSteps({ ...context, db, ...(calledOff && { calledOff }) }, batch), signal)
-      const published = publishedBy(batch)
-      await (publishing && published.length > 0 ? publishing(published, run) : run())
+      await connections.use((db) => runSteps({ ...context, db, ...(calledOff && { calledOff }) }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) ||

@@ -1,6 +1,7 @@
+import { EndlessKeys } from '@meridian/agent'
 import type { ShardPosition } from '@meridian/protocol'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { overlapping } from '../../src/db/key-sets.ts'
+import { overlapping, union } from '../../src/db/key-sets.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
 import { FenceAssignments } from '../../src/streams/fence-assignments.ts'
 import { isCalledOff } from '../../src/streams/plan/call-off.ts'
@@ -11,7 +12,6 @@ import type { Assignment, Facts, Planned, Step } from '../../src/streams/plan/st
 import { positionsOf } from '../../src/streams/positions.ts'
 import { Schedule } from '../../src/streams/schedule.ts'
 import type { Batch } from '../../src/streams/schedule.ts'
-import { publishedBy, SoleKeys } from '../../src/streams/sole-keys.ts'
 import { KnownRecord } from '../../src/streams/standby-record.ts'
 import type { Database } from './database.ts'
 import { OUTDATED, StepFailure } from './steps/context.ts'
@@ -50,9 +50,8 @@ export class Agent {
   readonly #running = new Map<Batch, Work>()
   readonly #leases = new Map<string, number>()
   readonly #fenceAssignments = new FenceAssignments()
-  readonly #sole = new SoleKeys()
+  readonly #endless = new EndlessKeys()
   readonly #record = new KnownRecord()
-  readonly #withheld = new WeakMap<Batch, Disposable>()
   #told = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
@@ -62,7 +61,7 @@ export class Agent {
     this.#schedule = new Schedule(() => world.random.next())
     for (const other of world.databases) if (other !== db) this.#peers.set(other.node, undefined)
     db.recordBoot()
-    this.#sole.inherit(db.disk.fenceRows.filter(({ shard, isOpen }) => isOpen && db.leases.get(shard) === Infinity))
+    this.#endless.grant(union(this.#endlessRows()))
   }
 
   facts(): Facts {
@@ -98,21 +97,34 @@ export class Agent {
 
   /** As `FenceLeases`. @returns false if a row has kept the lease of an earlier life */
   renewLeases(granted: readonly Assignment[], untilMs: number): boolean {
-    const [{ disk, leases }, { flaw }] = [this.#db, this.#world.mutant]
+    const { disk, leases } = this.#db
     for (const assignment of granted) this.#leases.set(pairOf(assignment), untilMs)
-    // Most traces have standbys everywhere, and facts take time.
-    const looks = this.#sole.hasHadAny
-      ? flaw !== 'no shortening'
-      : this.assignments?.some(({ role, learners }) => role === 'leader' && learners.length === 0)
-    if (looks) this.#sole.look({ ...this.facts(), ...(flaw === 'copies overlooked' && { peers: new Map() }) })
     const byShard = this.#fenceAssignments.of(disk.fenceRows, this.assignments)
     const ends = disk.fenceRows.map((row) => {
       const assignment = byShard.get(row.shard)
-      const endMs = assignment === null ? 0 : this.#leaseEnd(assignment, row)
+      const endMs = assignment === null ? 0 : this.#leaseEnd(assignment, row, leases.get(row.shard) === Infinity)
       if (endMs !== undefined) leases.set(row.shard, endMs)
       return row.isOpen ? endMs : 0
     })
     return !ends.includes(undefined)
+  }
+
+  /** A round of `recordEndlessKeys`. */
+  recordEndless(): void {
+    const [{ node }, { ranges, endlessKeys, mutant }] = [this.#db, this.#world]
+    const wanted = union(ranges.all.filter(({ owner, standbys }) => owner === node && standbys.length === 0))
+    if (!this.#endless.narrow(wanted, endlessKeys.get(node) ?? [])) return
+    if (mutant.flaw !== 'no shortening') {
+      this.renewLeases([], 0)
+      if (!this.#endlessRows().every((row) => this.#endless.has(row))) return
+    }
+    if (mutant.flaw !== 'endless not recorded') endlessKeys.set(node, wanted)
+    this.#endless.grant(wanted)
+  }
+
+  #endlessRows(): KeyRange[] {
+    const { disk, leases } = this.#db
+    return disk.fenceRows.filter(({ shard }) => leases.get(shard) === Infinity)
   }
 
   read(peer: Database): void {
@@ -132,21 +144,7 @@ export class Agent {
     const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment, assignment) ?? 0
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(
-        batch,
-        this.#publishing(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch)),
-      )
-  }
-
-  *#publishing(batch: Batch, work: Work): Work {
-    const keys = this.#world.mutant.flaw === 'no shortening' ? [] : publishedBy(batch)
-    if (keys.length === 0) return yield* work
-    this.#withheld.set(batch, this.#sole.withhold(keys))
-    const { disk, leases } = this.#db
-    for (const { shard } of keys.flatMap((each) => overlapping(disk.fenceRows, each)))
-      if (leases.get(shard) === Infinity) leases.set(shard, 0)
-    this.renewLeases([], 0)
-    yield* work
+      this.#running.set(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
   }
 
   /** Each running step does up to two transactions. */
@@ -174,16 +172,16 @@ export class Agent {
     return this.#world.mutant.flaw !== 'no call-off' && batch.some((step) => isCalledOff(step, this.assignments ?? []))
   }
 
-  #leaseEnd(assignment: Assignment | undefined, keys: KeyRange): number | undefined {
+  #leaseEnd(assignment: Assignment | undefined, keys: KeyRange, isEndless = false): number | undefined {
     if (this.#world.mutant.flaw === 'endless leases') return Infinity
     const leads = !assignment || overlapping(this.assignments ?? [], assignment).some(({ role }) => role === 'leader')
     if (!leads || this.#db.disk.boot.standing !== 'resumed') return 0
-    return this.#sole.has(keys) ? Infinity : assignment && this.#leases.get(pairOf(assignment))
+    const endMs = assignment && this.#leases.get(pairOf(assignment))
+    return (isEndless || (endMs ?? 0) > this.#db.clock.nowMs) && this.#endless.has(keys) ? Infinity : endMs
   }
 
   #end(batch: Batch, failure?: string): void {
     this.#running.delete(batch)
-    this.#withheld.get(batch)?.[Symbol.dispose]()
     this.#schedule.ended(batch, this.#db.clock.nowMs, failure === OUTDATED ? undefined : failure)
     for (const step of batch) {
       const on = typeof step.on === 'string' ? step.on : `[${step.on.start},${step.on.end})`

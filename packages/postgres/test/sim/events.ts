@@ -1,5 +1,6 @@
 import { parseShardId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import { overlapping } from '../../src/db/key-sets.ts'
 import { hasStream, positionOf } from '../../src/stored/state-queries.ts'
 import type { Copy, Position } from '../../src/stored/state.ts'
 import { whyNoStandbyOfHome } from '../../src/streams/home/home-copy.ts'
@@ -35,7 +36,8 @@ function takeOver(world: World, db: Database, tenant: string, keepsLinks: boolea
   if (keepsLinks) owner.isCut = true
   else cut(world, owner)
   while (world.hasLease(owner.node)) world.run(1)
-  if (range.owner === owner.node) world.move(range, db.node)
+  const isEndless = overlapping(world.endlessKeys.get(owner.node) ?? [], range).length > 0
+  if (range.owner === owner.node && !isEndless) world.move(range, db.node)
 }
 
 /** It takes long enough for the other agents to notice. The agent is not started. */

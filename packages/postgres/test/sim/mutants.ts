@@ -17,7 +17,7 @@ export type Flaw =
   | 'no versions'
   | 'endless leases'
   | 'no shortening'
-  | 'copies overlooked'
+  | 'endless not recorded'
   | 'stop not recorded'
   | 'stop ended first'
   | 'no home at the barrier'
@@ -41,8 +41,8 @@ const doing = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mu
 /** Agents with one fault each, and the rule that must catch it. */
 export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Mutant])[] = [
   ['lets no lease end', 'one fence', { flaw: 'endless leases' }],
-  ['keeps an endless lease for keys that it publishes', 'one fence', { flaw: 'no shortening' }],
-  ['overlooks the rows of a removed standby', 'one fence', { flaw: 'copies overlooked' }],
+  ['takes keys out of the record before it has shortened their lease', 'one fence', { flaw: 'no shortening' }],
+  ['takes an endless lease that the global tier does not know', 'one fence', { flaw: 'endless not recorded' }],
   ['takes a longer lease that the global tier does not know', 'one fence', { flaw: 'stop not recorded' }],
   ['ends a planned stop before it has shortened the lease', 'one fence', { flaw: 'stop ended first' }],
   ['admits the rows of every stream', 'last copy', { flaw: 'no guard' }],

@@ -145,9 +145,31 @@ const LEASE_STORIES: readonly (readonly Event[])[] = [
   ['standby eu', REST, 'kill us', 'takeover eu', REST],
   // The standby is removed, and is back before it has given up its rows.
   ['standby eu', REST, 'kill eu', 'standby eu', REST, 'kill us', 'standby eu', 'start eu', 'takeover eu', REST],
+  // The owner's agent ends right after it has heard that the standby is back.
+  ['standby eu', REST, 'standby eu', 'wait us 4', 'deaf us', 'standby eu', 'wait us 1', 'kill us', 'takeover eu', REST],
   ['standby eu', REST, 'leave us', 'wait us 16', 'serves us', 'takeover eu', REST],
   ['standby eu', REST, 'leave us', 'start us', 'deaf us', 'wait us 1', 'takeover eu', REST],
 ]
+
+/** A former standby gets its copy back from a backup, and is made a standby while the owner's agent is away. */
+export const RESTORED_STANDBY: readonly Trace[] = (['restore eu', 'restore-disk eu'] as const).map((restore) => ({
+  seed: 0,
+  majors: [17, 17],
+  events: [
+    REST,
+    'back-up eu',
+    'standby eu',
+    REST,
+    'kill us',
+    'cut us',
+    restore,
+    'standby eu',
+    'start eu',
+    'takeover eu',
+    REST,
+    'serves us',
+  ],
+}))
 
 export const STORY_TRACES: readonly Trace[] = [
   ...Object.values(STORIES).map((events) => ({
@@ -182,6 +204,7 @@ export const STORY_TRACES: readonly Trace[] = [
     events: [REST, 'freeze eu', 'lag eu', 'abort eu', 'wait us 6', 'kill us', 'seize eu', REST],
   })),
   ...LEASE_STORIES.map((events): Trace => ({ seed: 0, majors: [17, 17], standbys: [], events: [REST, ...events] })),
+  ...RESTORED_STANDBY,
   ...SYNCHRONOUS_STORIES.flatMap((events) =>
     [false, true].map((isStrict): Trace => ({ seed: 0, majors: [17, 17, 17], isSynchronous: true, isStrict, events })),
   ),

@@ -51,6 +51,8 @@ export class World {
   readonly agents = new Map<NodeId, Agent>()
   readonly backups = new Map<NodeId, Disk>()
   readonly transfers = new Map<Range, Transfer>()
+  /** As the global tier has recorded them. */
+  readonly endlessKeys = new Map<NodeId, readonly KeyRange[]>()
   /** Until when the streams of a reader from a source stand still. */
   readonly lagsUntilMs = new Map<`${string} ${string}`, number>()
   readonly applications = new Applications(this)
@@ -187,6 +189,7 @@ export class World {
     if (!db.isCut) {
       this.#leasedUntilMs.set(node, nowMs + LEASE_MS)
       if (isShortened || this.mutant.flaw === 'stop ended first') this.#stoppedUntilMs.delete(node)
+      agent.recordEndless()
     }
     const synchronous = disk.synchronousNames === '' ? null : (this.synchronousStandbyOf(node) ?? null)
     if (disk.boot.standing === 'resumed' && nowMs >= agent.muteUntilMs) db.sendMark({ ...db.nextMark(), synchronous })

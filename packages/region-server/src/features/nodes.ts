@@ -1,5 +1,6 @@
 import {
   ClusterServiceDefinition,
+  EndlessLeaseServiceDefinition,
   LeadershipServiceDefinition,
   NodeOperationServiceDefinition,
   NodeServiceDefinition,
@@ -16,6 +17,7 @@ export const nodes = feature({
     implement(LeadershipServiceDefinition, regional.leadership),
     implement(NodeServiceDefinition, regional.node),
     implement(SynchronousServiceDefinition, global.synchronous),
+    implement(EndlessLeaseServiceDefinition, global.endless),
     implement(RelayServiceDefinition, regional.relay),
     implement(NodeOperationServiceDefinition, {
       ...regional.nodeOperation,

@@ -19,7 +19,7 @@ const UNHEARD_MS_MAX = 15_000
 const DOWN: Trouble = { state: 'unknown', why: 'its node is down' }
 
 export interface StandbySources {
-  readonly globalView: Pick<GlobalView, 'range'> & Partial<Pick<GlobalView, 'synchronous'>>
+  readonly globalView: Pick<GlobalView, 'range'> & Partial<Pick<GlobalView, 'synchronous' | 'isEndless'>>
   readonly regionView: Pick<RegionView, 'pages'>
   readonly others: Pick<OtherRegions, 'standbyPages' | 'ageMs'>
   /** Undefined: the region was never heard of. */
@@ -81,6 +81,7 @@ export function standbyFactsOf(
       ...(inTime && { ...inTime, lagging: inTime.lagMs > LAG_MS_MAX }),
       ...(recorded && stepOf(recorded, region, inTime)),
       ...(inTime?.ownerForced !== undefined && { synchronous: false, outOfStep: forcedText(inTime.ownerForced) }),
+      ...(descriptor && globalView.isEndless?.(descriptor) === true && { isOwnerEndless: true }),
       ...(unfit === undefined ? {} : { unfit }),
       ...(hasPage && isUnfinished?.(range, region, descriptor) === true ? { unfinished: true } : {}),
       ...(stopped === undefined ? {} : { stopped }),

@@ -83,7 +83,7 @@ export async function getOutage(
   const described = (key: Key, keys: HitKeys, { tenant, wholeRange = false }: Named, count = 0): HitTenant => {
     const range = server.ownership.lookupLocal(of.keyspace, key)
     const lostTransactions = keys.state === 'resumed' ? 0 : lost.unknown === '' && keys.taken ? count : undefined
-    const { state, stayed, why } = keys
+    const { state, stayed, why, mayWrite } = keys
     const mayHaveData = outage.ongoing || (keys.taken !== undefined && lost.unknown !== '')
     const forbidden = [...forbiddenRegions(range), ...(mayHaveData && !mayHold(range, region) ? [region] : [])]
     const residency = [...(allowedRegions(range) ?? [])]
@@ -91,6 +91,7 @@ export async function getOutage(
     return {
       tenant,
       state,
+      mayWrite,
       owner: range.owner,
       pauseMs: pauseOf(keys),
       lostTransactions,

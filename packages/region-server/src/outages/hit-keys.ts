@@ -31,7 +31,7 @@ export const ASK_MS = 1500
 const RENEWAL_MS = 2500
 
 /** Keys that an outage hit, and what it means for each of their tenants. */
-export interface HitKeys extends KeyRange, Pick<HitTenant, 'state' | 'stayed' | 'why'> {
+export interface HitKeys extends KeyRange, Pick<HitTenant, 'state' | 'stayed' | 'why' | 'mayWrite'> {
   /** Absent while they are stopped, or if it is not known. */
   readonly resumedWallMs?: number | undefined
   /** Present if a standby has them. Without a `boot`, only the map says so. */
@@ -158,7 +158,8 @@ function stillThere(server: ServerParts, { keyspace, region }: FoundOutage, setA
   }
   return ownedBy(server, keyspace, region).map((range) => {
     const { start, end } = range
-    return { start, end, state: 'stopped', ...(whyStayed(range) ?? reasonOf(range)) }
+    const endless = server.globalView.isEndless(range) && { mayWrite: true }
+    return { start, end, state: 'stopped', ...endless, ...(whyStayed(range) ?? reasonOf(range)) }
   })
 }
 

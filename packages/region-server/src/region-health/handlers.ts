@@ -18,7 +18,7 @@ export interface HealthParts {
   readonly region: RegionId
   readonly globalView: Pick<
     GlobalView,
-    'range' | 'ranges' | 'regions' | 'regionStores' | 'drained' | 'isRestoring' | 'record' | 'synchronous'
+    'range' | 'ranges' | 'regions' | 'regionStores' | 'drained' | 'isRestoring' | 'record' | 'synchronous' | 'isEndless'
   >
   readonly regionView: RegionView
   readonly globalStore: Pick<StampedStore, 'lastStamp'>
@@ -86,6 +86,7 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     lagOf: (range) => copies.load(range)?.lagEntries.get(region),
     lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
     synchronousOf: (pool) => globalView.synchronous(region, pool),
+    isEndless: (range) => globalView.isEndless(range),
     troubleOf: (range) => copies.trouble?.(range, region),
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })

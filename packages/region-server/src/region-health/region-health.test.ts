@@ -54,6 +54,13 @@ describe("the health of the server's own region", () => {
     expect(told(false).works).toContain('changes of owners and bounds')
   })
 
+  it('does not say that a range with an endless lease refuses writes', () => {
+    const unleased = { ...own, leaseMs: 0, groups: [{ ranges: 2, waiting: 0, leftMs: 0 }] }
+    const { works, impaired } = regionHealth(facts({ own: unleased, isEndless: (range) => range.rangeId === 1 }))
+    expect(works).toContain('writes of 1 range with an endless lease, if the database has kept running')
+    expect(impaired).toContain('writes of 1 range are refused: the region cannot prove its ownership')
+  })
+
   const [WRITES, CHANGES, FAILOVER] = regionHealth(facts()).works
   const unrenewed = { ...sightOf(US), stillMs: 28_000 }
   it.each<[string, Partial<OwnRegion>, Partial<RegionFacts>, (string | undefined)[], RegExp]>([

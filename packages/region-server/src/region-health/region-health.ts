@@ -84,6 +84,8 @@ export interface RegionFacts {
   readonly troubleOf?: (range: RangeId) => Trouble | undefined
   /** Of the region's database in a pool. */
   readonly synchronousOf?: (pool: PoolName | undefined) => SynchronousRecord | undefined
+  /** See `GlobalView.isEndless`. */
+  readonly isEndless?: (range: RangeDescriptor) => boolean
   /** For other regions: time since their map was last heard of, ms. Undefined if it never was. */
   readonly mapAgeMs: number | undefined
   /** Only for the region of the server that reports. */
@@ -166,6 +168,9 @@ export function regionWords(facts: WordFacts): Words {
   const isServing = facts.own === undefined ? sight?.verdict === 'renewing' : canWrite(facts.own)
   if (moving > 0 && isServing && !facts.isRestoring)
     works.push(`${counted(moving, 'range')} on the way to another region, taking writes`)
+  const endless = isServing ? 0 : countEndless(facts, open)
+  if (endless > 0)
+    works.push(`writes of ${counted(endless, 'range')} with an endless lease, if the database has kept running`)
   if (frozen > 0)
     impaired.push(
       impairment('ranges-frozen', `${counted(frozen, 'range')} taking no writes for a moment: changing owner`),
@@ -186,6 +191,9 @@ export function regionWords(facts: WordFacts): Words {
   if (facts.synchronousOf) impaired.push(...synchronousWords(region, open, facts.synchronousOf))
   return { works, impaired }
 }
+
+const countEndless = ({ isEndless }: WordFacts, ranges: readonly RangeDescriptor[]): number =>
+  ranges.filter((range) => isEndless?.(range)).length
 
 /** One line for each node, with its latest stop. */
 function stopWords({ sight }: WordFacts): Impairment[] {
@@ -259,14 +267,14 @@ function ownWords(facts: WordFacts, own: OwnRegion, open: readonly RangeDescript
   const works: string[] = []
   const impaired: Impairment[] = []
   let [writable, served, waiting] = [0, 0, 0]
-  for (const group of own.groups) {
+  const { byBudget, pooled } = rangeTally(facts.ranges, region, facts.store)
+  for (const [at, group] of own.groups.entries()) {
     waiting += group.waiting
-    if (group.leftMs <= 0) continue
-    writable += group.ranges
-    served += group.ranges - group.waiting
+    writable += group.leftMs > 0 ? group.ranges : countEndless(facts, byBudget[at] ?? [])
+    if (group.leftMs > 0) served += group.ranges - group.waiting
   }
   const stopped = own.missing.reduce((sum, each) => sum + (each.role === 'owner' ? each.stopped : 0), 0)
-  const blocked = rangeTally(facts.ranges, region, facts.store).pooled.filter(
+  const blocked = pooled.filter(
     ({ rangeId, owner }) => owner === region && facts.troubleOf?.(rangeId) !== undefined,
   ).length
   served = Math.max(0, served - blocked)

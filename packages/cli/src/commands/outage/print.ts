@@ -38,8 +38,8 @@ const STATES: Readonly<Record<string, (owner: string) => string>> = {
 export function outcomeRows({ home, tenants }: OutageReport): string[][] {
   const row = (name: string, each: TenantOutcome): string[] => [
     name,
-    STATES[each.state]?.(printable(each.owner)) ?? printable(each.state),
-    `${pauseText(each.pauseMs)}${each.state === 'stopped' ? ' so far' : ''}`,
+    each.mayWrite === true ? 'may still write' : (STATES[each.state]?.(printable(each.owner)) ?? printable(each.state)),
+    `${each.mayWrite === true ? 'up to ' : ''}${pauseText(each.pauseMs)}${each.state === 'stopped' ? ' so far' : ''}`,
     String(each.lostTransactions ?? 'unknown'),
     printable([each.why, each.brokenRule].filter((text) => text !== '').join('; ')),
   ]

@@ -88,7 +88,8 @@ export function WhatToDo({ outage }: { readonly outage: Schemas['Outage'] }): JS
   return <Link href={manualHref(`operating/failover.md#${section}`)}>What to do</Link>
 }
 
-function State({ hit: { state, owner } }: { readonly hit: Hit }): JSX.Element {
+function State({ hit: { state, owner, mayWrite } }: { readonly hit: Hit }): JSX.Element {
+  if (mayWrite === true) return <Badge tone="warn">may still write</Badge>
   if (state === 'stopped') return <Badge tone="bad">cannot write</Badge>
   if (state !== 'taken-over' && state !== 'resumed') return <Badge tone="warn">not known</Badge>
   return (

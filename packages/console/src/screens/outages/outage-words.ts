@@ -28,12 +28,16 @@ function howMany({ nextPageToken, gaps }: Report, found: readonly Hit[]): string
     .join(', ')
 }
 
+/** Of a range whose owner is out. Without a standby, it writes for as long as its database runs. */
+export const outText = (standbys: readonly string[]): string => (standbys.length === 0 ? 'may be down' : 'cannot write')
+
 /** Who cannot write. It says "nobody" only if that is known. */
 export function stoppedText(report: Report): Words {
   if (report.outage?.ongoing === false) return { text: 'nobody now' }
   const hit = hitOf(report)
   const stopped = hit.filter(({ state }) => state === 'stopped')
-  if (stopped.length > 0) return { text: howMany(report, stopped), tone: 'bad' }
+  const bound = stopped.some(({ mayWrite }) => mayWrite) ? 'perhaps ' : ''
+  if (stopped.length > 0) return { text: bound + howMany(report, stopped), tone: 'bad' }
   const ranges = report.outage?.rangesStopped ?? 0
   if (ranges > 0) return { text: `tenants of ${counted(ranges, 'range')}`, tone: 'bad' }
   const isUnsure = report.gaps.length > 0 || hit.some(({ state }) => state === 'unknown')

@@ -7,6 +7,7 @@ import { sentence } from '../../ui/format.ts'
 import { Card, Facts } from '../../ui/layout.tsx'
 import { RegionName } from '../../ui/region-name.tsx'
 import { Badge, Loaded, Notice } from '../../ui/status.tsx'
+import { outText } from '../outages/outage-words.ts'
 import { MoveDialog } from './move.tsx'
 import { Standbys, UNKNOWN } from './tenant-parts.tsx'
 
@@ -47,7 +48,7 @@ export function Home({ keyspace }: { readonly keyspace: string }): JSX.Element |
               of={{
                 Home: (
                   <>
-                    <RegionName id={owner} /> {outageOf(owner) && <Badge tone="bad">cannot write</Badge>}
+                    <RegionName id={owner} /> {outageOf(owner) && <Badge tone="bad">{outText(standbys)}</Badge>}
                   </>
                 ),
                 Copies: <Standbys of={standbys} />,

@@ -12,6 +12,7 @@ import { RegionName } from '../../ui/region-name.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { tenantText } from '../../ui/tenant-text.ts'
 import { Ago } from '../../ui/time.tsx'
+import { outText } from '../outages/outage-words.ts'
 import { loadTax, loadTenant } from './load-tenant.ts'
 import { MoveDialog } from './move.tsx'
 import { TaxChart } from './tax-chart.tsx'
@@ -113,7 +114,11 @@ function Trouble({ of, outage }: TroubleProps): JSX.Element {
   return (
     <>
       {outage && (
-        <Notice tone="bad" title="It cannot write." actions={<Link href={outageHref(outage)}>The outage</Link>}>
+        <Notice
+          tone="bad"
+          title={`It ${outText(of.standbys)}.`}
+          actions={<Link href={outageHref(outage)}>The outage</Link>}
+        >
           {sentence(outage.cause)} That began <Ago time={outage.sinceWallMs} />.{' '}
           {of.standbys.length === 0 && 'It has no standby that could take over.'}
         </Notice>
@@ -144,13 +149,13 @@ interface FiguresProps {
   readonly isOut: boolean
 }
 
-function Figures({ of: { owner, status, size }, tax, isOut }: FiguresProps): JSX.Element {
+function Figures({ of: { owner, standbys, status, size }, tax, isOut }: FiguresProps): JSX.Element {
   const within = `in the last ${chosenWindow().name.replace(/^1 /, '')}`
   const least = tax?.estimated ? 'at least ' : ''
   const work = status === 'active' ? 'writes its rows' : `its range is ${status}`
   return (
     <Stats>
-      <Stat label="Owner" hint={isOut ? 'cannot write now' : work}>
+      <Stat label="Owner" hint={isOut ? `${outText(standbys)} now` : work}>
         <RegionName id={owner} />
       </Stat>
       <Stat label="Size" hint={size && rowsText(size)}>

@@ -13,6 +13,7 @@ import { Badge, Empty, Loaded } from '../../ui/status.tsx'
 import { Pager, pageToken, Table } from '../../ui/table.tsx'
 import type { Column } from '../../ui/table.tsx'
 import { tenantOfText } from '../../ui/tenant-text.ts'
+import { outText } from '../outages/outage-words.ts'
 import { Home } from './home.tsx'
 import { WindowChoice } from './tax-parts.tsx'
 import { Taxed } from './taxed.tsx'
@@ -129,11 +130,11 @@ function Listed({ keyspace, sort }: { readonly keyspace: string; readonly sort: 
     {
       title: 'Owner',
       class: 'tenant-owner',
-      cell: ({ owner, status }) => (
+      cell: ({ owner, standbys, status }) => (
         <>
           <RegionName id={owner} />{' '}
           {outageOf(owner) ? (
-            <Badge tone="bad">cannot write</Badge>
+            <Badge tone="bad">{outText(standbys)}</Badge>
           ) : (
             status !== 'active' && <Badge tone="info">{status}</Badge>
           )}

@@ -127,12 +127,12 @@ export function openShard(
  */
 export function renewLeases(
   db: Database,
-  leaseLeft: (id: ShardId) => number | undefined,
+  leaseLeft: (id: ShardId, fence: FenceMirror) => number | undefined,
   quietMs = QUIET_MS,
 ): Promise<void> {
   return changing(db, async (before) => {
     const renew = (fence: FenceMirror): Promise<void> => {
-      const leftMs = withForced(fence, leaseLeft)
+      const leftMs = withForced(fence, (id) => leaseLeft(id, fence))
       const leased = fence.shards.filter(({ state }) => state !== 'closed')
       return writeLeases(
         db,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { MUTANTS } from '../../../test/sim/mutants.ts'
 import { failureOf, simulate } from '../../../test/sim/simulate.ts'
-import { PAST_FAILURES, STORY_TRACES } from '../../../test/sim/stories.ts'
+import { PAST_FAILURES, RESTORED_STANDBY, STORY_TRACES } from '../../../test/sim/stories.ts'
 import { traceOf, tracesOf } from '../../../test/sim/traces.ts'
 
 const COUNT = 60
@@ -25,6 +25,11 @@ it('tells a failure as a story that fails without the generator', { timeout: 0 }
 
 it('repeats a seed exactly', { timeout: 0 }, () => {
   expect(simulate(traceOf(1)).world.log).toEqual(simulate(traceOf(1)).world.log)
+})
+
+it('needs the record of endless leases to keep a restored standby closed', { timeout: 0 }, () => {
+  for (const trace of RESTORED_STANDBY)
+    expect(simulate(trace, { flaw: 'endless not recorded' }).violation?.rule).toBe('one fence')
 })
 
 it.each(MUTANTS)('catches an agent that %s, by the rule "%s"', { timeout: 0 }, (_, rule, mutant) => {

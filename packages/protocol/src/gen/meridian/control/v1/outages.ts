@@ -19,7 +19,7 @@ export interface Outage {
   sinceWallMs: number;
   /** For people. */
   cause: string;
-  /** Ranges that the region still owns while the outage lasts. Their tenants cannot write. */
+  /** Ranges that the region still owns while the outage lasts. Their tenants cannot write, unless they `may_write`. */
   rangesStopped: number;
 }
 
@@ -114,6 +114,8 @@ export interface HitTenant {
   /** No database tells the tenants of this range. The entry stands for all of them, and `tenant` is the lowest possible one. */
   wholeRange: boolean;
   rangeId: number;
+  /** With "stopped": its lease is endless, so it does write if its database has kept running. No server can tell that. */
+  mayWrite?: boolean | undefined;
 }
 
 export interface ListTakenKeysRequest {
@@ -745,6 +747,7 @@ function createBaseHitTenant(): HitTenant {
     brokenRule: "",
     wholeRange: false,
     rangeId: 0,
+    mayWrite: undefined,
   };
 }
 
@@ -782,6 +785,9 @@ export const HitTenant: MessageFns<HitTenant> = {
     }
     if (message.rangeId !== 0) {
       writer.uint32(88).uint32(message.rangeId);
+    }
+    if (message.mayWrite !== undefined) {
+      writer.uint32(96).bool(message.mayWrite);
     }
     return writer;
   },
@@ -885,6 +891,14 @@ export const HitTenant: MessageFns<HitTenant> = {
             }
 
             message.rangeId = reader.uint32();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.mayWrite = reader.bool();
             continue;
           }
         }
