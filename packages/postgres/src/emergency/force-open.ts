@@ -6,7 +6,7 @@ import { quoteText } from '../db/quoting.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { openingsSql, readFence, silentVersionSql } from '../stored/fence/change.ts'
 import { IS_RUNNING } from '../stored/fence/forced-sql.ts'
-import { END_FORCED, forcedOrders } from '../stored/fence/forced.ts'
+import { END_EARLIEST, END_FORCED, forcedOrders } from '../stored/fence/forced.ts'
 import type { ForcedOrder } from '../stored/fence/forced.ts'
 import { LEASES } from '../stored/fence/lease-groups.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
@@ -181,5 +181,6 @@ async function open(
   // After the commit, because a sequence changes at once. A longer lease that the agent has given stays.
   const leases = new Set(forced.map((row) => (row.state === 'closed' ? spare : row.lease)))
   const given = [...leases].filter((lease) => endOf(lease) <= Math.max(untilMs, fence.forced?.untilMs ?? 0))
-  await db.query(`select setval('meridian.lease_' || n, ${untilMs}) from unnest('{${given.join()}}'::integer[]) n`)
+  await db.query(`${END_EARLIEST}
+    select setval('meridian.lease_' || n, ${untilMs}) from unnest('{${given.join()}}'::integer[]) n`)
 }

@@ -1,5 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
+import { EARLIEST } from './lease-groups.ts'
 import { BASE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 
@@ -16,6 +17,7 @@ export const CALM_STEP_MS = 100_000_000
 export const CALM = `pg_sequence_last_value('meridian.calm')`
 export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
 
+const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
 const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
 
 /** No region owns such a tenant, so its writer must not try again. */
@@ -108,7 +110,8 @@ begin
       entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
       perform pg_advisory_xact_lock_shared(${BASE_LOCKS}, s.seen);
     end if;
-    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true;
+    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true
+      and ((${REGROUPED} > s.seen) is not true or meridian.lease_end(${EARLIEST}) > ${NOW_MS});
     locked := coalesce(s.opening, -s.layout);
   end loop;
 
@@ -135,6 +138,8 @@ end $$;
 create or replace function meridian.check_gates() returns void language plpgsql as $$
 declare
   entry text;
+  seen integer;
+  is_unsure boolean;
   doubted bigint;
   its_lease integer;
   until_ms bigint;
@@ -146,7 +151,13 @@ begin
     else
       -- The lease first: it may be renewed for others as soon as the shard has left it.
       until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
-      doubted := case when split_part(entry, '/', 3)::integer < greatest(pg_sequence_last_value('meridian.revoked'),
+      seen := split_part(entry, '/', 3);
+      is_unsure := ${REGROUPED} > seen;
+      if is_unsure then
+        until_ms := meridian.lease_end(${EARLIEST});
+        is_unsure := (until_ms > ${NOW_MS}) is not true;
+      end if;
+      doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
           case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
         then split_part(entry, '/', 1) end;
     end if;

@@ -31,7 +31,7 @@ export async function changing<T>(db: Database, work: (fence: FenceMirror) => Pr
 }
 
 /** See `fenceSql`. */
-export type Loss = 'narrowed' | 'revoked' | 'replaced'
+export type Loss = 'narrowed' | 'revoked' | 'replaced' | 'regrouped'
 
 export const END_CALM = `select setval('meridian.calm', 0, false);`
 

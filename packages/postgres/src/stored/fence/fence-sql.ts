@@ -7,7 +7,7 @@ import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
 import { globalSql } from './global-sql.ts'
-import { LEASES } from './lease-groups.ts'
+import { EARLIEST, LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 import { CHANGES_SQL } from './mirror.ts'
@@ -25,6 +25,7 @@ export { BASE_LOCKS } from './locks.ts'
  * Each change of rows raises the version. An old snapshot hides it, but neither a row's `xmax` nor a sequence. Three hold the
  * last version that has taken something away: `narrowed` from new writers, `revoked` from running ones, and `replaced` an
  * opening. A changed row counts until they pass the version of its reader. So a cut or a merge disturbs nobody.
+ * A fourth, `regrouped`, has the last version that gave a shard another lease. It counts only while some lease has ended.
  *
  * A row without an id holds keys of an adopted database that no shard has claimed yet. They need no lease. Each claim
  * rewrites these rows with the next layout, and a freeze waits for the writers of older ones.
@@ -84,12 +85,15 @@ create unlogged sequence if not exists meridian.calm minvalue ${-(2n ** 63n)};
 create unlogged sequence if not exists meridian.narrowed;
 create unlogged sequence if not exists meridian.revoked;
 create unlogged sequence if not exists meridian.replaced;
+create unlogged sequence if not exists meridian.regrouped;
+create unlogged sequence if not exists meridian.lease_${EARLIEST} minvalue 0;
 create unlogged sequence if not exists meridian.recalls;
 -- Until this time, the shards are frozen for a change of the schema, or about to be.
 create unlogged sequence if not exists meridian.paused_until minvalue 0;
 grant usage on schema meridian to public;
 grant select on meridian.installation, meridian.listed_table, meridian.tenant_setting, meridian.shard, meridian.fence, meridian.removed_shards,
-  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.paused_until to public;${FORCED_SQL}
+  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.regrouped, meridian.lease_${EARLIEST},
+  meridian.paused_until to public;${FORCED_SQL}
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;

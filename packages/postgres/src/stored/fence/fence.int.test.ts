@@ -304,6 +304,36 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     expect(await value(app, 'select count(*)::int from notes')).toBe(11)
   })
 
+  it.each(LEVELS)(
+    'parts the leases of shards under running transactions, and still ends each, in %s',
+    async (level) => {
+      const { database, agent, app } = await fenced()
+      const [bulk, reader, late, unchecked] = [
+        await database.session(),
+        await database.session(),
+        await database.session(),
+        await database.session(),
+      ]
+      await openShard(agent, { ...placed('bigint', 1), range: EVERY_KEY }, () => Infinity)
+      for (const session of [app, bulk, reader, late, unchecked])
+        await session.query(`begin isolation level ${level}; select`)
+      await app.query('insert into notes values (1), (10)')
+      await late.query('insert into notes values (1)')
+      await bulk.query('insert into notes select generate_series(1, 100)')
+      await openShards(agent, [LOW, HIGH], () => Infinity)
+      await renewLease(agent, [LOW.id], HOUR)
+      expect(await value(agent, 'select count(distinct lease)::int from meridian.shard')).toBe(2)
+      for (const session of [app, bulk, reader])
+        expect([await write(session, 2), await outcome(session, 'commit')]).toEqual(['ok', 'ok'])
+
+      // No row changes, and the group that these two know goes on.
+      await renewLease(agent, [LOW.id], () => 0)
+      expect(await outcome(late, 'commit')).toMatch(/NOT_LEADER|NO_REGION_LEASE/)
+      expect(await write(unchecked, 1)).toMatch(/NOT_LEADER|NO_REGION_LEASE/)
+      expect(await write(app, 10)).toBe('ok')
+    },
+  )
+
   it.each(LEVELS)('ends the lease of one shard alone, and closes one alone, in %s', async (level) => {
     const { database, agent, app } = await fenced()
     const other = await database.session()

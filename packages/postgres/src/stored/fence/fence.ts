@@ -8,7 +8,7 @@ import { compile } from './compile.ts'
 import { drain, giveNotice } from './drain.ts'
 import type { DrainOptions } from './drain.ts'
 import { withForced } from './forced.ts'
-import { LEASES } from './lease-groups.ts'
+import { EARLIEST, LEASES } from './lease-groups.ts'
 import { wantedFor, writeLeases } from './leases.ts'
 import { parseToken } from './mirror.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
@@ -169,7 +169,7 @@ export async function renewLease(db: Database, ids: readonly ShardId[], leaseLef
 export async function endLeases(db: Database, options: DrainOptions = {}): Promise<void> {
   const ended = await changing(db, async (fence) => {
     await db.query(`${versionSql(fence.version + 1, ['narrowed'])}
-      select setval('meridian.lease_' || n, 0) from generate_series(1, ${LEASES}) n`)
+      select setval('meridian.lease_' || n, 0) from generate_series(${EARLIEST}, ${LEASES}) n`)
     return fence
   })
   await drain(db, ended, ended.shards, { ...options, keepsReaders: false })

@@ -3,6 +3,7 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { changing, END_CALM, openingsSql } from './change.ts'
 import { IS_RUNNING } from './forced-sql.ts'
+import { EARLIEST } from './lease-groups.ts'
 import { wantedFor, writeLeases } from './leases.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
@@ -63,8 +64,11 @@ export function releaseForced(db: Database, leaseLeft: (id: ShardId) => number |
   })
 }
 
+/** For those who may shorten the lease of a group, and know nothing of the others. */
+export const END_EARLIEST = `select setval('meridian.lease_${EARLIEST}', 0);`
+
 /** Ends the running order, and the leases that it has given. An agent that has its own writes them again within a second. */
-export const END_FORCED = `${END_CALM}
+export const END_FORCED = `${END_CALM} ${END_EARLIEST}
   select setval('meridian.lease_' || lease, 0) from (select distinct lease from meridian.shard, meridian.forced
     where ${IS_RUNNING} and opening = any(openings) and meridian.lease_end(lease) <= until_ms) groups;
   update meridian.forced set ended_ms = meridian.now_ms() where ${IS_RUNNING};`

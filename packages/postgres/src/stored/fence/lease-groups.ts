@@ -1,5 +1,7 @@
 /** How many sequences hold leases. Shards whose leases end at about the same time share one, which has the earliest end. */
 export const LEASES = 32
+/** One more sequence has the earliest end of all groups. It holds for a shard in whichever group it is. */
+export const EARLIEST = 0
 
 /** A shard may lose this much of its lease to its group. */
 const SLACK_MS = 100

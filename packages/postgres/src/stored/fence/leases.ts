@@ -3,7 +3,7 @@ import { CALM_STEP_MS } from './admit-sql.ts'
 import { END_CALM, openingsSql, versionSql } from './change.ts'
 import type { Loss } from './change.ts'
 import { ENDLESS_MS, ENDLESS_TAG } from './endless.ts'
-import { groupLeases } from './lease-groups.ts'
+import { EARLIEST, groupLeases } from './lease-groups.ts'
 import type { Leased } from './lease-groups.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { mayHaveWriters } from './writers.ts'
@@ -39,8 +39,9 @@ export async function writeLeases(
   moreSql?: (leaseOf: (shard: Wanted) => number) => string,
 ): Promise<void> {
   const { ends, moved } = groupLeases(wanted, fence.nowMs)
+  const earliest = [EARLIEST, ends.size === 0 ? 0 : Math.min(...ends.values())] as const
   const setSql = (which: (lease: number, untilMs: number) => boolean): string =>
-    [...ends]
+    [earliest, ...ends]
       .map(([lease, ms]) =>
         which(lease, ms) ? `select setval('meridian.lease_${lease}', ${ms < ENDLESS_MS ? ms : ENDLESS_TAG});` : '',
       )
@@ -56,8 +57,7 @@ export async function writeLeases(
   const leaving = wanted.flatMap((shard) =>
     shard.from.filter(({ lease }) => lease !== leaseOf(shard)).map((row) => ({ ...row, to: leaseOf(shard) })),
   )
-  const losses: Loss[] = leaving.length === 0 ? [] : ['narrowed']
-  if (await mayHaveWriters(db, fence, leaving)) losses.push('revoked')
+  const losses: Loss[] = (await mayHaveWriters(db, fence, leaving)) ? ['regrouped'] : []
   const moves = [...Map.groupBy(leaving, ({ to }) => to)].map(
     ([to, rows]) =>
       `update meridian.shard set lease = ${to}, version = ${version} where opening = any(${openingsSql(rows)});`,
