@@ -16,7 +16,7 @@ import { BOOT_ID_SQL } from './sql/proof-sql.ts'
 import { OLDEST_WRITERS_SQL } from './sql/writer-sql.ts'
 import { UNFENCED } from './state.ts'
 import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
-import { OLD_PUBLICATIONS } from './upgrade/old-sql.ts'
+import { OLD_PUBLICATIONS, OLD_TERM } from './upgrade/old-sql.ts'
 import { assertConverted } from './upgrade/old-state.ts'
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
@@ -82,7 +82,7 @@ select json_build_object(
   'marks', ${all(`
     select term as id, n, wall_ms as "wallMs", boot, lsn, barrier, tables, columns, synchronous, level, freezes,
       frozen_at as "frozenAt", handover, has_hole as "hasHole", compared,
-      case when shard <> '' then json_build_object('epoch', epoch, 'ended', ended) end as "oldTerm"
+      ${OLD_TERM}
     from meridian.mark left join meridian.proof on id = term`)},
   'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
   'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),

@@ -1,5 +1,6 @@
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { convertFenceSql, SHUT_OLD } from '../upgrade/old-fence.ts'
 import { entrancesSql } from './admit-sql.ts'
 import { LEASES } from './lease-groups.ts'
 import { CHANGE_LOCK } from './locks.ts'
@@ -52,23 +53,13 @@ export const removeSql = (version: number, shards: readonly ShardRow[]): string 
   insert into meridian.removed_shards values (${version}, ${openingsSql(shards)});
   delete from meridian.removed_shards where version < ${version - VERSIONS_KEPT};`
 
-const old = (kind: 'open' | 'until'): string => `pg_sequence_last_value(to_regclass('meridian.${kind}_' || gate))`
-
-/** Converts a fence of 0.4.0 as it stands, and closes the shards whose leases a crash has emptied. Then those can be used again. */
+/** Converts an old fence, and closes the shards whose leases a crash has emptied. Then those can be used again. */
 async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   const version = fence.version + 1
-  const convert = `
-    update meridian.shard set version = ${version}, lease = case when ${old('until')} > ${fence.nowMs} then 1 else 2 end,
-      state = case ${old('open')} when opening then 'open' when -opening then 'frozen' else 'closed' end where id is not null;
-    select setval('meridian.lease_' || lease, coalesce(min(${old('until')}), 0)) from meridian.shard where state <> 'closed' group by lease;
-    update meridian.fence set is_old = false;
-    ${entrancesSql(fence.keyType)}`
-  await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${fence.isOld ? convert : ''}
+  const convert = fence.isOld ? convertFenceSql(fence) + entrancesSql(fence.keyType) : ''
+  await db.query(`${versionSql(version, fence.shards.length > 0 ? ['narrowed', 'revoked'] : [])} ${convert}
     update meridian.shard set state = 'closed', version = ${version} where state <> 'closed' and meridian.lease_end(lease) is null`)
-  // A running transaction may still have the functions of 0.4.0. They admit it to nothing more.
-  await db.query(`
-    select setval(oid, case relname when 'layout_floor' then ${2 ** 31} else -abs(pg_sequence_last_value(oid)) end) from pg_class
-      where relnamespace = 'meridian'::regnamespace and relname ~ '^(open_[0-9]+|layout_floor)$';
+  await db.query(`${SHUT_OLD}
     select setval('meridian.lease_' || n, 0) from generate_series(1, ${LEASES}) n where meridian.lease_end(n) is null`)
   return readFence(db)
 }

@@ -1,7 +1,7 @@
+import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
-import { ROW_FIELDS } from './mirror.ts'
 
-/** What has changed since this session asked last. Of a fence that an agent of 0.4.0 keeps, all shards. */
+/** What has changed since this session asked last. */
 export const WATCH_SQL = `
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
@@ -12,11 +12,7 @@ begin
     perform set_config('meridian.seen', changes->>'version', false);
     return changes;
   end if;
-  return changes || (select jsonb_build_object(
-      'rows', coalesce(jsonb_agg(jsonb_build_array(${ROW_FIELDS},
-        case gauge when opening then 'open' when -opening then 'frozen' else 'closed' end, gate, null)), '[]'),
-      'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
-    from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
+  ${WATCH_OLD}
 end $$;`
 
 /**

@@ -12,6 +12,9 @@ export const OLD_OBJECTS: ReadonlySet<string> = new Set([
 export const OLD_PUBLICATIONS = `pg_publication_rel join pg_publication on pg_publication.oid = prpubid
   where prrelid = 'meridian.mark'::regclass and pubname ~ '^meridian_[0-9a-f]{12}$'`
 
+/** `Mark.oldTerm`, of a row of `meridian.mark`. */
+export const OLD_TERM = `case when shard <> '' then json_build_object('epoch', epoch, 'ended', ended) end as "oldTerm"`
+
 /** For `install`. Streams of 0.4.0 never send the columns that it adds: they would stop at a standby that lacks them. */
 export const PIN_OLD_MARKS = `
 do $$
