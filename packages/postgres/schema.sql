@@ -637,6 +637,8 @@ CREATE FUNCTION meridian.check_gates() RETURNS void
     AS $$
 declare
   entry text;
+  seen integer;
+  is_unsure boolean;
   doubted bigint;
   its_lease integer;
   until_ms bigint;
@@ -648,7 +650,13 @@ begin
     else
       -- The lease first: it may be renewed for others as soon as the shard has left it.
       until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
-      doubted := case when split_part(entry, '/', 3)::integer < greatest(pg_sequence_last_value('meridian.revoked'),
+      seen := split_part(entry, '/', 3);
+      is_unsure := pg_sequence_last_value('meridian.regrouped') > seen;
+      if is_unsure then
+        until_ms := meridian.lease_end(0);
+        is_unsure := (until_ms > date_part('epoch', clock_timestamp()) * 1000) is not true;
+      end if;
+      doubted := case when is_unsure or seen < greatest(pg_sequence_last_value('meridian.revoked'),
           case when current_setting('meridian.token', true) <> '' then pg_sequence_last_value('meridian.replaced') end)
         then split_part(entry, '/', 1) end;
     end if;
@@ -1408,7 +1416,8 @@ begin
       entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
       perform pg_advisory_xact_lock_shared(1296388676, s.seen);
     end if;
-    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true;
+    exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true
+      and ((pg_sequence_last_value('meridian.regrouped') > s.seen) is not true or meridian.lease_end(0) > date_part('epoch', clock_timestamp()) * 1000);
     locked := coalesce(s.opening, -s.layout);
   end loop;
 
@@ -2243,6 +2252,13 @@ CREATE TABLE meridian.installation (
     CONSTRAINT installation_single_check CHECK (single)
 );
 
+CREATE UNLOGGED SEQUENCE meridian.lease_0
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE UNLOGGED SEQUENCE meridian.lease_1
     START WITH 0
     INCREMENT BY 1
@@ -2583,6 +2599,13 @@ CREATE TABLE meridian.read_checks (
 );
 
 CREATE UNLOGGED SEQUENCE meridian.recalls
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.regrouped
     START WITH 1
     INCREMENT BY 1
     NO MINVALUE

@@ -77,6 +77,7 @@ const ROUTINE = [
   '/op/',
   '/opening/',
   '/budget-hold/',
+  '/endless/',
   '/promise/',
   '/taking/',
   '/leader/last-move',
