@@ -29,7 +29,8 @@ function howMany({ nextPageToken, gaps }: Report, found: readonly Hit[]): string
 }
 
 /** Of a range whose owner is out. Without a standby, it writes for as long as its database runs. */
-export const outText = (standbys: readonly string[]): string => (standbys.length === 0 ? 'may be down' : 'cannot write')
+export const outText = (standbys: readonly unknown[]): string =>
+  standbys.length === 0 ? 'may be down' : 'cannot write'
 
 /** Who cannot write. It says "nobody" only if that is known. */
 export function stoppedText(report: Report): Words {
