@@ -1,5 +1,5 @@
 import type { KeyRange } from '@meridian/topology'
-import { holds, keysOf, minus, overlapping, within } from '../../db/key-sets.ts'
+import { covers, holds, keysOf, minus, overlapping, within } from '../../db/key-sets.ts'
 import { hasHome } from '../../stored/home-keys.ts'
 import { hasStream, isAtRest, isKept, isOwnership } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, StillCopy, Ownership } from '../../stored/state.ts'
@@ -36,14 +36,20 @@ export function needsPeers({ copies, standing }: DatabaseState, assignment: Assi
   return assignment.role !== 'standby' && (standing !== 'resumed' || !holds(complete, assignment))
 }
 
+/** Whether its keys still take writes in a wider fence row. That is cut before a freeze, which would stop the neighbours too. */
+const isUncut = ({ fenceRows }: DatabaseState, assignment: Assignment): boolean =>
+  overlapping(fenceRows, assignment).some((row) => row.isOpen && covers(row, assignment) && !covers(assignment, row))
+
 /** The next steps for a shard that this node leads. */
 export function planLead(facts: Facts, assignment: Assignment): Planned[] {
   const { local, limits } = facts
   const parts = ownershipsOf(local, assignment)
   const isHeld = !mayOpen(facts)
-  const opens = assignment.freeze === undefined && !local.schema.isPaused && assignment.leased && !isHeld
+  const mayWrite = !local.schema.isPaused && !isHeld
+  const freezes = assignment.freeze !== undefined && !(mayWrite && isUncut(local, assignment))
+  const opens = !freezes && mayWrite && assignment.leased
   if (parts === undefined) return planBegin(facts, assignment, opens)
-  if (assignment.freeze !== undefined)
+  if (freezes)
     return isFrozenFor(parts, assignment) ? [] : [{ kind: 'freeze-fence', on: assignment, assignment, parts }]
   if (!isOpenFor(local, assignment) || !parts.every((part) => isRunningFor(part, assignment))) {
     if (opens) return [{ kind: 'open-fence', on: assignment, assignment, parts, opens }]
