@@ -165,6 +165,7 @@ export const RESTORED_STANDBY: readonly Trace[] = (['restore eu', 'restore-disk 
     restore,
     'standby eu',
     'start eu',
+    REST,
     'takeover eu',
     REST,
     'serves us',
