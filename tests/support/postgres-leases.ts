@@ -21,7 +21,7 @@ export const untilLeases = ({ regions }: World, ...kinds: LeaseKind[]): Promise<
 
 /** Whether the global tier keeps a range of `us` from its standby. */
 export const isKeptFromTakeover = async (regions: PostgresRegions): Promise<boolean> =>
-  /endless\s+lease/.test(await regions.command('region what-if us --json', [0, 6]))
+  /endless\s+lease/.test(await regions.command('region failover us --even-alive --dry-run --json', [0, 6]))
 
 /** Runs `work` under a direct and a proxied writer of tenant 1, and an open transaction of each kind. None of them may fail. */
 export async function unnoticed({ regions, connect }: World, work: () => Promise<void>): Promise<void> {
