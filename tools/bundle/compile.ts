@@ -17,6 +17,9 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   'packages/deploy/src/etcd-start/main.ts': 'etcd-start',
   'packages/deploy/src/nats-start/main.ts': 'nats-start',
   'packages/deploy/src/health-probe/main.ts': 'health-probe',
+  'packages/deploy/src/pod-keeper/main.ts': 'pod-keeper',
+  'packages/deploy/src/pod-start/main.ts': 'pod-start',
+  'packages/deploy/src/pod-gate/main.ts': 'pod-gate',
   'packages/drill/src/faults/hook-guard.ts': 'hook-guard',
 }
 /** For the commands that run whole clusters on one machine. This `main` replaces the one above. */

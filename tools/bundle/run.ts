@@ -10,6 +10,7 @@ import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
 import { makeFolder } from '../../packages/deploy/src/write-file.ts'
 import { messageOf } from '../../packages/topology/src/errors.ts'
+import { writeChart } from './chart.ts'
 import { debianPackage } from './debian-package.ts'
 import { writeImage } from './image.ts'
 import { output } from './output.ts'
@@ -24,6 +25,7 @@ Writes to DIR (default: .meridian/bundle):
   meridian-VERSION-PLATFORM.tar.gz   unpack it anywhere and run bin/meridian
   meridian_VERSION_ARCH.deb          for Debian and Ubuntu, if dpkg-deb is there
   meridian-VERSION-oci.tar           the image of a container, for Docker, Podman and Kubernetes
+  meridian-VERSION.tgz               the Helm chart for that image
   SHA256SUMS                         their checksums
 
 --archive-only makes neither the package nor the image, which take most of the time.
@@ -55,7 +57,7 @@ async function bundle(out: string, isArchiveOnly: boolean): Promise<void> {
     if (!isArchiveOnly) {
       if (process.platform === 'linux') {
         say('making the image')
-        made.push(await writeImage(tree, scratch, version, time))
+        made.push(await writeImage(tree, scratch, version, time), await writeChart(ROOT, scratch, version, tarOptions))
       } else say('no image: it needs a Linux machine')
       const hasDpkg = await output('dpkg-deb', ['--version']).then(
         () => true,

@@ -53,3 +53,11 @@ hand_over_driver_tools() {
     fi
   done
 }
+
+# hand_over_helm: for the tests of the chart, which are skipped by name without it.
+hand_over_helm() {
+  if command -v helm >/dev/null 2>&1 || ! has_conda; then return 0; fi
+  if obtain_in_place Helm "$cache/conda-helm" 'install helm' from_conda kubernetes-helm=4; then
+    PATH=$PATH:$cache/conda-helm/bin
+  fi
+}

@@ -36,7 +36,7 @@ export function watchHangs(
 }
 
 /** Whether a connection opens, but brings no answer in time. */
-function isSilent(address: string, timeoutMs: number): Promise<boolean> {
+export function isSilent(address: string, timeoutMs: number): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<boolean>()
   const { host, port } = splitHostPort(address)
   const socket = connect({ host: dialHost(host), port }, () =>

@@ -1,3 +1,4 @@
+import { dirname } from 'node:path/posix'
 import type { NodeLabels, ZoneId } from '@meridian/topology'
 import { dialHost } from './host.ts'
 import { countOf } from './region-hosts.ts'
@@ -12,6 +13,9 @@ export interface Machine {
   /** Names of its processes begin with this. Unique in the world. */
   readonly name: string
   readonly address: string
+  /** As `TopologyHost` has them. */
+  readonly inside?: string | undefined
+  readonly aliases?: readonly string[] | undefined
   readonly listen: string
   /** IP address on which its servers and nodes answer monitoring. */
   readonly metrics: string
@@ -67,6 +71,8 @@ export function machinesOf(region: OnMachines): readonly Machine[] {
     folder: `${id}/${host.name}`,
     name: `${id}-${host.name}`,
     address: host.address,
+    inside: host.inside,
+    aliases: host.aliases,
     listen: host.listen,
     metrics: host.metrics ?? region.metrics ?? loopbackOf(host),
     voter: countOf(host.runs, 'voter') > 0,
@@ -92,8 +98,10 @@ export const nearestFirst = (from: Machine, region: TopologyRegion): readonly Ma
   machinesOf(region).toSorted((a, b) => Number(b.folder === from.folder) - Number(a.folder === from.folder))
 
 /** The host at which processes on `from` reach listeners of `to`; a machine reaches its own without a resolver. */
-export const hostFor = (from: Machine, to: Machine): string =>
-  from.folder === to.folder ? dialHost(to.listen) : to.address
+export function hostFor(from: Machine, to: Machine): string {
+  if (from.folder === to.folder) return dialHost(to.listen)
+  return dirname(from.folder) === dirname(to.folder) ? (to.inside ?? to.address) : to.address
+}
 
 /** The same for members of E. */
 export const memberHostFor = (from: Machine, to: Machine): string =>

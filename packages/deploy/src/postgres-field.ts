@@ -8,7 +8,7 @@ import {
   regionIdField,
 } from './config-fields.ts'
 import { DATABASES_MAX } from './ports.ts'
-import { agentName, proxyMachines, proxyName } from './render/postgres-places.ts'
+import { agentName, proxyIdOn, proxyMachines } from './render/postgres-places.ts'
 import type { TopologyRegion } from './topology.ts'
 import type { Problem } from './yaml-document.ts'
 
@@ -54,7 +54,7 @@ export function postgresProblems(regions: readonly TopologyRegion[]): Problem[] 
         refuse('agent', `${agent[0]} is listed twice: the second agent needs another host`)
       const names = [
         agentName(region.id, pool),
-        ...proxyMachines(region, database).map(({ name }) => proxyName(name, pool)),
+        ...proxyMachines(region, database).map((machine) => proxyIdOn(region, machine, pool)),
       ]
       const long = names.find((name) => name.length > ID_CHARS_MAX)
       if (long !== undefined) refuse('pool', `the process name ${long} is longer than ${ID_CHARS_MAX} characters`)

@@ -32,25 +32,35 @@ export async function etcdHealthy(clientUrl: string, tls?: string): Promise<bool
  * @param tls folder with a certificate, for https
  */
 export async function textAt(url: string, tls?: string): Promise<string | undefined> {
+  const answer = await answerAt(url, tls, PROBE_TIMEOUT_MS)
+  return answer?.status === 200 ? answer.body : undefined
+}
+
+/** The same, with any status. */
+export async function answerAt(
+  url: string,
+  tls: string | undefined,
+  timeoutMs: number,
+): Promise<{ readonly status: number | undefined; readonly body: string } | undefined> {
   const pems = tls === undefined ? {} : await readPems(tls)
   return new Promise((resolve) => {
     // The plain client of node:http ignores proxy settings of the environment.
     const call = (tls === undefined ? request : secureRequest)(
       url,
-      { ...pems, timeout: PROBE_TIMEOUT_MS, agent: false },
+      { ...pems, timeout: timeoutMs, agent: false },
       (response) => {
         let body = ''
         response.setEncoding('utf8')
         response.on('data', (chunk: string) => {
           body = (body + chunk).slice(0, BODY_CHARS_MAX)
         })
-        response.on('end', () => resolve(response.statusCode === 200 ? body : undefined))
+        response.on('end', () => resolve({ status: response.statusCode, body }))
         response.on('error', () => resolve(undefined))
       },
     )
     // `timeout` alone is not enough: it counts only silence on the socket, and a paused member accepts but never
     // answers.
-    const force = setTimeout(() => call.destroy(new Error('no answer')), PROBE_TIMEOUT_MS)
+    const force = setTimeout(() => call.destroy(new Error('no answer')), timeoutMs)
     call.on('close', () => {
       clearTimeout(force)
       resolve(undefined)

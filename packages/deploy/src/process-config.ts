@@ -7,10 +7,11 @@ import {
   byteSizeField,
   copyBudgetField,
   displayNameField,
+  hostField,
+  hostNameField,
   hostPortField,
   etcdEndpointField,
   labelsField,
-  listenField,
   natsEndpointField,
   nodeIdField,
   poolField,
@@ -47,7 +48,7 @@ export interface ProcessConfig {
   readonly nats: { readonly servers: readonly string[] }
   /** Folder with the certificate of a process; see `tlsFolder`. Absent: connections are plain text. */
   readonly tls?: string | undefined
-  /** Names that must resolve inside this region without a resolver: name to IP address. */
+  /** Names that this machine reaches in another way than other regions do: name to IP address, or to another name. */
   readonly hosts: Readonly<Record<string, string>>
   /**
    * The regions that the topology file had, with the API addresses of their servers. A region begins with them; a running
@@ -111,6 +112,8 @@ export interface AgentPlace extends ProcessPlace {
 
 export interface ProxyPlace extends ProcessPlace, ProxySettings {
   readonly pool: PoolName
+  /** Tells it from other proxies with the same id. */
+  readonly instance?: string | undefined
   /** Of the pool's database in this region. */
   readonly url: string
   /** `host:port` of the pool's other proxies in this region. */
@@ -151,7 +154,7 @@ const local = z.strictObject({
   nats: z.strictObject({ servers: z.array(natsEndpointField) }),
   tls: tlsFolderField.optional(),
   callsPerSecond: callRatesField.optional(),
-  hosts: z.record(z.string(), listenField),
+  hosts: z.record(z.string(), hostField),
   servers: z.array(z.strictObject(place)),
   nodes: z.array(
     z.strictObject({
@@ -184,6 +187,7 @@ const local = z.strictObject({
           ...place,
           pool: poolField,
           url: postgresUrlField,
+          instance: hostNameField.optional(),
           peers: z.array(hostPortField),
           via: z.record(z.string(), hostPortField).optional(),
           settings: proxyField.optional(),

@@ -15,7 +15,7 @@ export interface RenderedDifference {
 }
 
 /** Extra folders beside those of the rendered regions. */
-const OTHER_FOLDERS = new Set(['monitoring', 'wan'])
+const OTHER_FOLDERS = new Set(['chart', 'monitoring', 'wan'])
 
 export async function checkRendered(
   folder: string,

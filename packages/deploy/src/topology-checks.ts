@@ -18,6 +18,7 @@ interface RawRegion {
   readonly removed?: unknown
   readonly zones?: unknown
   readonly hosts?: unknown
+  readonly kubernetes?: unknown
   readonly address?: unknown
   readonly listen?: unknown
   readonly latitude?: unknown
@@ -35,7 +36,10 @@ export function topologyProblems(raw: unknown): Problem[] {
   const present = regions.filter(({ removed }) => removed !== true)
   return [
     ...repeated(regions, 'id', (region) => region.id),
-    ...repeated(regions, 'slot', (region, position) => region.slot ?? position),
+    ...repeated(regions, 'slot', ({ slot, kubernetes }, position) =>
+      isRecord(kubernetes) ? undefined : (slot ?? position),
+    ),
+    ...repeated(regions, 'kubernetes', ({ kubernetes }) => (isRecord(kubernetes) ? kubernetes['domain'] : undefined)),
     ...regions.flatMap(repeatedZones),
     ...regions.flatMap(({ latitude, longitude }, i) =>
       (latitude === undefined) === (longitude === undefined)
@@ -72,8 +76,8 @@ function voterProblems(listed: readonly RawRegion[], present: readonly RawRegion
 /** Loopback is the default only in a file with `name` and `wan`: the lab needs both, and so did earlier releases. */
 function addressProblems(raw: unknown, regions: readonly RawRegion[]): Problem[] {
   if (!isRecord(raw) || (raw['name'] !== undefined && raw['wan'] !== undefined)) return []
-  return regions.flatMap(({ hosts, address, listen }, i) => {
-    if (hosts !== undefined) return []
+  return regions.flatMap(({ hosts, kubernetes, address, listen }, i) => {
+    if (hosts !== undefined || kubernetes !== undefined) return []
     if (address === undefined)
       return [{ path: ['regions', i], message: 'say where it runs: give it "hosts", or "address" and "listen"' }]
     return listen === undefined && typeof address === 'string' && !isLoopback(address)
@@ -109,7 +113,7 @@ function voterComplaint(voters: number): string | undefined {
 
 function repeated(
   regions: readonly RawRegion[],
-  key: 'id' | 'slot',
+  key: 'id' | 'slot' | 'kubernetes',
   valueOf: (region: RawRegion, position: number) => unknown,
 ): Problem[] {
   const first = new Map<unknown, number>()
@@ -214,7 +218,7 @@ export function warnings(topology: Topology): string[] {
 const AWKWARD_IDS: readonly (readonly [RegExp, string])[] = [
   [/^none$/, 'commands read "none" as an empty list of regions'],
   [/^global$/, 'metrics and audit logs call the global tier so'],
-  [/^(wan|monitoring)$/, 'its folder has other files too, so files that it no longer needs are not removed'],
+  [/^(wan|monitoring|chart)$/, 'its folder has other files too, so files that it no longer needs are not removed'],
   [/-$/, 'DNS and Kubernetes refuse a name that ends with "-"'],
 ]
 
@@ -225,7 +229,8 @@ function nameWarnings({ id }: TopologyRegion): string[] {
 }
 
 /** When the loss of one zone stops a region that has members of E in several. */
-function zoneWarnings({ id, hosts, etcdMembers }: TopologyRegion): string[] {
+function zoneWarnings({ id, hosts, etcdMembers, kubernetes }: TopologyRegion): string[] {
+  if (kubernetes !== undefined) return []
   const membersIn = (wanted: string) =>
     hosts.filter(({ zone, runs }) => zone === wanted && runs.includes('etcd')).length
   return [...new Set(hosts.map(({ zone }) => zone))]

@@ -24,6 +24,7 @@ import { machinesOf } from './machines.ts'
 import { acceptingOldKeys } from './old-keys.ts'
 import { postgresField, postgresProblems } from './postgres-field.ts'
 import { hostsField, onMachines } from './region-hosts.ts'
+import { kubernetesField, onPods } from './region-pods.ts'
 import { topologyProblems } from './topology-checks.ts'
 import { fileRefusal } from './file-refusal.ts'
 import { parseYaml } from './yaml-document.ts'
@@ -76,7 +77,8 @@ const regionField = z
     displayName: displayNameField.optional(),
     latitude: z.number().min(-90).max(90).optional(),
     longitude: z.number().min(-180).max(180).optional(),
-    zones: z.array(zoneIdField).min(1).max(ZONES_MAX),
+    zones: z.array(zoneIdField).min(1).max(ZONES_MAX).optional(),
+    kubernetes: kubernetesField.optional(),
     hosts: hostsField.optional(),
     address: hostField.optional(),
     listen: listenField.optional(),
@@ -100,9 +102,20 @@ const regionField = z
   .transform((given, context) => {
     const refuse = (path: readonly PropertyKey[], message: string) =>
       context.issues.push({ code: 'custom', message, path: [...path], input: given })
-    const region = { ...given, ...onMachines(given, refuse) }
+    const { zones = [], kubernetes } = given
+    if (zones.length === 0 && kubernetes === undefined) {
+      refuse(['zones'], 'missing')
+      return z.NEVER
+    }
+    const region = {
+      ...given,
+      zones,
+      ...(kubernetes === undefined ? onMachines({ ...given, zones }, refuse) : onPods(given, kubernetes, refuse)),
+    }
     // Names of its processes begin with this and must still be valid node ids.
-    const longest = machinesOf(region).find(({ name }) => name.length > NAME_CHARS_MAX)
+    const longest = machinesOf(region).find(
+      ({ name, inside, servers }) => name.length > NAME_CHARS_MAX && (inside === undefined || servers > 0),
+    )
     if (longest !== undefined) refuse(['id'], `${longest.name} is longer than ${NAME_CHARS_MAX} characters`)
     return region
   })
@@ -204,15 +217,17 @@ export const topologySchema = z
 /**
  * @param around.beganInsecure whether a world without `tls` has plain text; default: TLS
  * @param around.folder that relative folders begin at; default: that of the file
+ * @param around.mayBeValues whether it may be a values file of the Helm chart, which has the topology under a key
  * @throws MeridianError CONFIG_INVALID, one line `file:line:col path: message` per problem.
  */
 export function parseTopology(
   text: string,
   file: string,
-  around: { readonly beganInsecure?: boolean; readonly folder?: string } = {},
+  around: { readonly beganInsecure?: boolean; readonly folder?: string; readonly mayBeValues?: boolean } = {},
 ): Topology {
-  const { beganInsecure = false, folder = dirname(file) } = around
-  const { tls = beganInsecure ? INSECURE : { folder: TLS_FOLDER }, ...others } = parseYaml(
+  const { beganInsecure = false, folder = dirname(file), mayBeValues = false } = around
+  const parse: typeof parseInValues = mayBeValues && /^["']?topology["']? *:/m.test(text) ? parseInValues : parseYaml
+  const { tls = beganInsecure ? INSECURE : { folder: TLS_FOLDER }, ...others } = parse(
     acceptingOldKeys(topologySchema, file),
     text,
     file,
@@ -231,11 +246,18 @@ export function parseTopology(
   }
 }
 
+function parseInValues<T>(schema: z.ZodType<T>, text: string, file: string, check: typeof topologyProblems): T {
+  const values = z.object({ topology: z.unknown() })
+  const problems: typeof check = (raw) =>
+    check(values.safeParse(raw).data?.topology).map((each) => ({ ...each, path: ['topology', ...each.path] }))
+  return parseYaml(z.object({ topology: schema }), text, file, problems).topology
+}
+
 /**
  * @throws MeridianError CONFIG_INVALID, also when the file does not exist.
  */
 export async function loadTopology(path: string): Promise<Topology> {
-  return parseTopology(await readConfig(path), path)
+  return parseTopology(await readConfig(path), path, { mayBeValues: true })
 }
 
 /**
@@ -251,7 +273,7 @@ export async function loadDeployedTopology(path: string, ...folders: readonly st
   const texts = await Promise.all(rendered.map((file) => readConfig(file)))
   const text = await readConfig(path)
   const beganInsecure = texts.some((each) => /^ETCD_LISTEN_CLIENT_URLS=http:/m.test(each))
-  const topology = parseTopology(text, path, { beganInsecure })
+  const topology = parseTopology(text, path, { beganInsecure, mayBeValues: true })
   const [name] = texts.flatMap((each) => /^ETCD_INITIAL_CLUSTER_TOKEN=(.+)-global$/m.exec(each)?.[1] ?? [])
   if (name !== undefined && name !== topology.name && !/^name:/m.test(text) && topology.name === DEFAULT_NAME)
     throw new MeridianError('CONFIG_INVALID', `${path} has no name, but was rendered with one: write "name: ${name}"`)

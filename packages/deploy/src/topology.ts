@@ -22,6 +22,10 @@ export interface TopologyHost {
   readonly name: string
   /** Name or IP address at which all other hosts, also those of other regions, reach this one. */
   readonly address: string
+  /** Name at which the hosts of its own region reach it. Some load balancers cannot be called by their own targets. */
+  readonly inside?: string | undefined
+  /** Further names for its certificates. */
+  readonly aliases?: readonly string[] | undefined
   /** IP address to listen on. */
   readonly listen: string
   readonly metrics?: string | undefined
@@ -74,6 +78,8 @@ export interface TopologyRegion {
   readonly zones: readonly ZoneId[]
   /** Empty if the region runs on one machine. Otherwise `address` and `listen` are not used, and the counts are sums. */
   readonly hosts: readonly TopologyHost[]
+  /** If the Helm chart runs it. Its hosts are then the pods. */
+  readonly kubernetes?: { readonly domain: string } | undefined
   /** Name or IP address at which other regions reach this one. */
   readonly address: string
   /** IP address to listen on. */

@@ -55,9 +55,9 @@ export function wantedCertificates(topology: Topology): readonly WantedCertifica
  * Every name and address of a machine at which others reach its processes. etcd also compares them with the address that
  * a peer calls from. Processes of one machine use loopback.
  */
-function hostsOf({ address, listen, metrics }: Machine): readonly string[] {
+function hostsOf({ address, inside = address, aliases = [], listen, metrics }: Machine): readonly string[] {
   const bound = [listen, metrics].filter((host) => host !== '0.0.0.0' && host !== '::')
-  return [...new Set([address, ...bound, ...LOOPBACK_HOSTS])]
+  return [...new Set([address, inside, ...aliases, ...bound, ...LOOPBACK_HOSTS])]
 }
 
 /** Only etcd reads the common name. The only clients that it lets in are tools that watch or repair a whole store. */

@@ -9,5 +9,7 @@ const given = Object.fromEntries(
   Object.entries(process.env).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
 )
 const say = (why: string): void => void process.stderr.write(`waiting: ${why}\n`)
+// The first process of a container ignores a signal that it does not handle.
+process.once('SIGTERM', () => process.exit(0))
 const variables = await memberVariables(given, given['ETCD_DATA_DIR'] ?? '', say)
 process.execve?.(etcd, [etcd], variables)

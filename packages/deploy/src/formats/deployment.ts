@@ -36,27 +36,14 @@ export function renderDeployment(topology: Topology, format: string): Map<string
   }
   if (format !== 'systemd') refuseUnmounted(topology, format)
   const files = render(topology)
-  const machines = topology.regions.flatMap((region) => machinesOf(region).map((machine) => ({ region, machine })))
+  // The Helm chart runs the others.
+  const machines = topology.regions
+    .filter(({ kubernetes }) => kubernetes === undefined)
+    .flatMap((region) => machinesOf(region).map((machine) => ({ region, machine })))
   for (const { region, machine } of machines) {
-    const own = [...files].flatMap(([path, text]) =>
-      path.startsWith(`${machine.folder}/`) ? [[path.slice(machine.folder.length + 1), text] as const] : [],
-    )
-    const configDir = `/etc/meridian/${machine.folder}`
-    const dataDir = `/var/lib/meridian/regions/${machine.folder}`
-    const folder = parseRegionFolder(configDir, new Map(own))
-    const plan: MachinePlan = {
-      topology,
-      region: region.id,
-      name: machine.name,
-      configDir,
-      dataDir,
-      processes: regionProcesses({ folder, dataDir, binaries: BINARIES, baseEnv: {} }).map((spec) => {
-        const tls = topology.tls === undefined ? undefined : tlsFolder(topology.tls, spec.name)
-        return { ...startedAlone(spec, tls), ...listenersOf(spec, folder), tls }
-      }),
-      // The processes get what is in the others as environment variables.
-      configFiles: own.map(([file]) => file).filter((file) => !file.endsWith('.env')),
-    }
+    const { folder, name } = machine
+    const where = { folder, configDir: `/etc/meridian/${folder}`, dataDir: `/var/lib/meridian/regions/${folder}` }
+    const plan: MachinePlan = { topology, region: region.id, name, ...where, ...planProcesses(topology, files, where) }
     for (const [file, text] of filesOf(plan)) files.set(`${machine.folder}/${file}`, text)
   }
   if (format !== 'kustomize') return files
@@ -64,8 +51,28 @@ export function renderDeployment(topology: Topology, format: string): Map<string
   return new Map([...files, ...disruptionBudgetFiles(topology), ...certManagerFiles(topology)])
 }
 
+/** The processes of a machine, each of which starts alone. @param files all rendered files */
+export function planProcesses(
+  topology: Topology,
+  files: ReadonlyMap<string, string>,
+  { folder: name, configDir, dataDir }: Readonly<Record<'folder' | 'configDir' | 'dataDir', string>>,
+): Pick<MachinePlan, 'processes' | 'configFiles'> {
+  const own = [...files].flatMap(([path, text]) =>
+    path.startsWith(`${name}/`) ? [[path.slice(name.length + 1), text] as const] : [],
+  )
+  const folder = parseRegionFolder(configDir, new Map(own))
+  return {
+    processes: regionProcesses({ folder, dataDir, binaries: BINARIES, baseEnv: {} }).map((spec) => {
+      const tls = topology.tls === undefined ? undefined : tlsFolder(topology.tls, spec.name)
+      return { ...startedAlone(spec, tls), ...listenersOf(spec, folder), tls }
+    }),
+    // The processes get what is in the others as environment variables.
+    configFiles: own.map(([file]) => file).filter((file) => !file.endsWith('.env')),
+  }
+}
+
 /** Containers get one folder for each pool. The files of streams are read by PostgreSQL. */
-function refuseUnmounted({ regions, secrets }: Topology, format: string): void {
+export function refuseUnmounted({ regions, secrets }: Topology, format: string): void {
   for (const { id, postgres = [] } of regions) {
     for (const { pool, url, proxy } of postgres) {
       const folders = format === 'kustomize' ? podFolders(pool) : [secretsFolder(pool)]

@@ -75,7 +75,11 @@ function localPart(topology: Topology, region: TopologyRegion, machine: Machine)
     nats: { servers: natsUrls(topology, region, machine) },
     ...(topology.tls === undefined ? {} : { tls: topology.tls }),
     ...(topology.callsPerSecond && { callsPerSecond: topology.callsPerSecond }),
-    hosts: isIP(address) === 0 ? { [address]: hostFor(machine, machine) } : {},
+    hosts: Object.fromEntries(
+      machinesOf(region)
+        .map((to) => [to.address, hostFor(machine, to)] as const)
+        .filter(([name, dialled]) => isIP(name) === 0 && dialled !== name),
+    ),
     servers: serverPlaces(topology, region, machine),
     nodes: machine.nodeZones.map((zone, i) => ({
       id: nodeName(machine.name, i + 1),

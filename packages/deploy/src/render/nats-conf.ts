@@ -84,9 +84,9 @@ function clusterPart(region: TopologyRegion, machine: Machine, port: number, tls
   return `cluster {
   name: "${region.id}"
   listen: "${hostPort(machine.listen, port)}"
-  advertise: "${hostPort(machine.address, port)}"
+  advertise: "${hostPort(machine.inside ?? machine.address, port)}"
   no_advertise: true
-${tls}  routes: [${quoted(others.map(({ address }) => url(address, port)))}]
+${tls}  routes: [${quoted(others.map((other) => url(hostFor(machine, other), port)))}]
 }
 `
 }

@@ -17,6 +17,10 @@ export const podFolders = (pool: string): string[] => [secretsFolder(pool), `/pr
 export const agentName = (region: string, pool: string): string => `${region}-${pool}-agent`
 export const proxyName = (machine: string, pool: string): string => `${machine}-${pool}-proxy`
 
+/** Pods share one identity, so that a further proxy needs no further role. */
+export const proxyIdOn = ({ id, kubernetes }: TopologyRegion, { name }: Machine, pool: string): string =>
+  proxyName(kubernetes === undefined ? name : id, pool)
+
 /** Default: those that run a server. */
 export const proxyMachines = (region: TopologyRegion, { proxies }: TopologyDatabase): readonly Machine[] =>
   machinesOf(region).filter(({ host, servers }) => (proxies === undefined ? servers > 0 : proxies.includes(host ?? '')))
@@ -73,7 +77,8 @@ export function postgresPlaces(
         forwards?.[region.id] === undefined ? [] : [[addressIn(theirs), forwards[region.id]]],
       )
       proxies.push({
-        id: proxyName(machine.name, pool),
+        id: proxyIdOn(region, machine, pool),
+        instance: region.kubernetes && machine.host,
         ...at(ports.proxy(index + 1), ports.proxyMetrics(index + 1)),
         pool,
         url,

@@ -39,8 +39,10 @@ export function usageHandlers(parts: () => ServerParts, startedMs: number): Hand
 function checkReport(server: ServerParts, report: ReportUsageRequest, { caller }: Call): void {
   const { keyspace, proxy, run, fromAgoMs, toAgoMs, rows } = report
   const { type } = tenantKeyspace(server, keyspace)
-  if (!NAME.test(proxy) || !NAME.test(run)) throw invalidField('proxy', 'proxy, run: 1 to 128 letters and digits')
-  if (caller !== undefined && caller.name !== proxy)
+  // Proxies that share a certificate report as NAME/INSTANCE.
+  const name = proxy.replace(/\/[a-z0-9-]{1,64}$/, '')
+  if (!NAME.test(name) || !NAME.test(run)) throw invalidField('proxy', 'proxy, run: 1 to 128 letters and digits')
+  if (caller !== undefined && caller.name !== name)
     throw new MeridianError('FORBIDDEN', `${caller.name} may report only for itself`)
   if (!(toAgoMs >= 0 && fromAgoMs >= toAgoMs && fromAgoMs <= USAGE_KEPT_MS))
     throw invalidField('fromAgoMs', 'fromAgoMs, toAgoMs: a time within the last day')

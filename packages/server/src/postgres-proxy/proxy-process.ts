@@ -103,7 +103,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     if (process.env['MERIDIAN_PROXY_COUNTS'] !== 'off')
       meter = new UsageReporter({
         region,
-        proxy: id,
+        proxy: place.instance === undefined ? id : `${id}/${place.instance}`,
         get proxies() {
           return peers.length + 1
         },

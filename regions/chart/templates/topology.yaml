@@ -1,0 +1,8 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: meridian-topology
+  labels: {{ include "meridian.labels" "topology" }}
+data:
+  region: {{ quote .Values.region }}
+  topology.yaml: {{ toYaml .Values.topology | toJson }}
