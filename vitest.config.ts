@@ -20,6 +20,7 @@ const LONG_PARTS = {
   timed: ['tests/long/{timed,hosts}/*.test.ts'],
   postgres: ['tests/long/postgres/*.test.ts'],
   quiet: ['tests/long/quiet/*.test.ts'],
+  kubernetes: ['tests/long/kubernetes/*.test.ts'],
 }
 const UNIT_MS_MAX = 180_000
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
@@ -82,6 +83,7 @@ export default defineConfig({
       long('postgres', { include: LONG_PARTS.postgres }),
       long('cluster', { include: LONG, exclude: Object.values(LONG_PARTS).flat() }),
       long('quiet', { include: LONG_PARTS.quiet }),
+      long('kubernetes', { include: LONG_PARTS.kubernetes, globalSetup: [] }),
     ],
   },
 })

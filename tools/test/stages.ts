@@ -89,6 +89,8 @@ export const STAGES: readonly Stage[] = [
   long('cluster', 'clusters of reference nodes, API, console', 'clusters'),
   // It compares two measured times, so it runs alone.
   long('quiet', 'the RTO of a drill beside that of an application', 'clusters', ['long postgres']),
+  // Its pods need both cores.
+  long('kubernetes', 'the Helm chart on a real node', 'clusters', ['long quiet']),
 ]
 
 function full(name: string, purpose: string, run: Stage['run'], place: Pick<Stage, 'part' | 'lane'> = {}): Stage {
