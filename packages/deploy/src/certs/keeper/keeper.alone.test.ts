@@ -7,17 +7,21 @@ import { certificatesIn, isTrusted } from '@meridian/topology'
 import { afterEach, expect, inject, it, vi } from 'vitest'
 import { KeptCluster, LIFE_MS } from '../../../test/kept-cluster.ts'
 import type { TestMachine } from '../../../test/kept-cluster.ts'
+import { splitHostPort } from '../../host.ts'
 import type { TopologyRegion } from '../../topology.ts'
 import { parseTopology } from '../../topology-file.ts'
 import { authoritiesIn, DAY_MS, initCerts } from '../authorities.ts'
 import { issueCerts } from '../certs-folder.ts'
+import { machineCredential } from '../issuer.ts'
 import { addRoot, retireRoot, switchRoot } from '../root-rotation.ts'
+import { addressOf, placeOf } from './entitlements.ts'
+import { openPort } from './exchange.ts'
 import { refoundCluster, revokeMachine } from './first-machine.ts'
 import { keeperProblem } from './keeper-note.ts'
 import { askMachine } from './others.ts'
 import { renewMachine } from './renewal.ts'
 import { Reports } from './reports.ts'
-import { nameOf, readRoster } from './roster.ts'
+import { machineKey, nameOf, readRoster } from './roster.ts'
 import { pemsSchema, Requests } from './signing.ts'
 
 const PROCESSES = {
@@ -262,4 +266,25 @@ it('a cluster with copied certificates changes over, and keeps its root and its 
   await renewMachine(sidecar.state, sidecar.topology, sidecar.id)
   await renewed(sidecar, PROCESSES.europe)
   expect(existsSync(sidecar.folder('admin'))).toBe(false)
+})
+
+it('renews, and lets the processes start, while a question to the first machine hangs', async () => {
+  pass(0)
+  await using cluster = await KeptCluster.start()
+  const { first, whole } = cluster
+  const { europe, host, witness } = await cluster.grow()
+  for (const each of [first, host, witness]) await each.stop()
+  let questions = 0
+  await using _ = await openPort({
+    ...splitHostPort(addressOf(whole, placeOf(whole, 'us-east/h1'), 'renewal')),
+    credential: await machineCredential(await machineKey(first.dir), 'keeper'),
+    admit: () => new Promise(() => void (questions += 1)),
+  })
+  await waitFor('a question', () => questions > 0)
+  for (const atStart of [true, false]) {
+    pass(0.6 * LIFE_MS)
+    if (atStart) await europe.renew()
+    await renewed(europe, PROCESSES.europe)
+  }
+  expect(questions).toBe(1)
 })

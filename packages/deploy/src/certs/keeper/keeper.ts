@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemClock } from '@meridian/loop'
+import { systemClock, unlessAborted, withTimeLimit } from '@meridian/loop'
 import { isMeridianError, messageOf } from '@meridian/topology'
 import type { Topology } from '../../topology.ts'
 import { AUTHORITY_LIFE_MS } from '../authorities.ts'
@@ -67,6 +67,8 @@ class Keeper implements AsyncDisposable {
   #topology: Topology | undefined
   #portFailures: readonly unknown[] = []
   #report: Report | undefined
+  #following: Promise<void> | undefined
+  #followFailures: readonly unknown[] = []
   #followedMs = performance.now()
   #told = ''
 
@@ -97,6 +99,7 @@ class Keeper implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ended.abort()
     await this.#loops
+    await this.#following
     for (const { port } of this.#ports.values()) await port[Symbol.asyncDispose]()
     this.#ports.clear()
   }
@@ -123,15 +126,10 @@ class Keeper implements AsyncDisposable {
     this.#topology = topology
     const [dir, name, patienceMs] = [this.#dir, this.#name, ROUNDS_MISSED * this.#roundMs]
     const keeping: Keeping = { state: this.#options.state, dir, name, topology, signal: this.#ended.signal }
-    try {
-      await followFirstMachine(keeping, this.#report)
-      this.#followedMs = performance.now()
-    } catch (error) {
-      if (!isMeridianError(error) || error.code !== 'UNAVAILABLE') failures.push(error)
-      else if (performance.now() - this.#followedMs > patienceMs) {
-        failures.push(`no CA is renewed and no machine can join without the first machine: ${error.message}`)
-      }
-    }
+    // New roots should count in this round, but a first machine that hangs must not let certificates expire.
+    const following = (this.#following ??= this.#follow(keeping, patienceMs))
+    await withTimeLimit(systemClock, LOOK_MS, (late) => unlessAborted(following, late)).catch(() => {})
+    failures.push(...this.#followFailures)
     const roots = await readRoots(dir)
     const round = await renewDue(keeping)
     if (this.#ended.signal.aborted) return
@@ -143,6 +141,20 @@ class Keeper implements AsyncDisposable {
     const problems = [...(own === '' ? [] : [own]), ...(await this.#ofCluster(topology, this.#report, patienceMs))]
     this.#tell(problems)
     for (const folder of round.serverFolders) await leaveNote(folder, { untilMs: Date.now() + patienceMs, problems })
+  }
+
+  /** Never rejects. */
+  async #follow(keeping: Keeping, patienceMs: number): Promise<void> {
+    try {
+      await followFirstMachine(keeping, this.#report)
+      this.#followedMs = performance.now()
+      this.#followFailures = []
+    } catch (error) {
+      if (!isMeridianError(error) || error.code !== 'UNAVAILABLE') this.#followFailures = [error]
+      else if (performance.now() - this.#followedMs > patienceMs)
+        this.#followFailures = [`no CA is renewed and no machine can join without the first machine: ${error.message}`]
+    }
+    this.#following = undefined
   }
 
   /** What only the first machine knows. */

@@ -53,13 +53,17 @@ export function signersOf({ name, topology }: Keeping, roster: Roster): Member[]
   return signers.toSorted((a, b) => Number(b.name === roster.first) - Number(a.name === roster.first))
 }
 
-/** Takes over the roots and the keys of the machines from the first machine, and renews the CAs of this one. */
+/**
+ * Takes over the roots and the keys of the machines from the first machine, and renews the CAs of this one. A renewal waits only
+ * while this writes, and never while it asks.
+ */
 export const followFirstMachine = (keeping: Keeping, report?: Report): Promise<void> =>
-  inTurn(keeping.dir, async () => {
+  inTurn(`following for ${keeping.dir}`, async () => {
     const { dir, name, topology } = keeping
     const known = await readRoster(dir)
     if (known === undefined || known.first === name) {
-      await renewAuthorities(dir, topology.name, ownAuthorities(keeping, known), Date.now()).catch((cause: unknown) => {
+      const names = ownAuthorities(keeping, known)
+      await inTurn(dir, () => renewAuthorities(dir, topology.name, names, Date.now())).catch((cause: unknown) => {
         throw invalid(`a CA is due for renewal, but ${messageOf(cause)}`)
       })
       return
@@ -69,10 +73,13 @@ export const followFirstMachine = (keeping: Keeping, report?: Report): Promise<v
       throw invalid(`the first machine, ${known.first}, has left the topology: name another, as SECURITY.md says`)
     }
     const trust = await askMachine(keeping, first, { wants: 'trust', report }, trustSchema)
-    // A person may have made this machine the first meanwhile.
-    if ((await readRoster(dir))?.first !== known.first) return
-    await storeTrust(dir, trust)
-    await renewThrough(keeping, trust.roster, first)
+    const isStored = await inTurn(dir, async () => {
+      // A person may have made this machine the first meanwhile.
+      if ((await readRoster(dir))?.first !== known.first) return false
+      await storeTrust(dir, trust)
+      return true
+    })
+    if (isStored) await renewThrough(keeping, trust.roster, first)
   })
 
 /** The first machine signs for every other that asks. */
@@ -94,5 +101,5 @@ async function renewThrough(keeping: Keeping, roster: Roster, first: Member): Pr
   const requests = await Requests.for(wanted.filter((_, at) => areDue[at]))
   if (requests.pems.length === 0) return
   const answers = await askMachine(keeping, first, { wants: 'authorities', requests: requests.pems }, pemsSchema)
-  await storeAuthorities(dir, requests.answered(answers, await trustedRoots(dir)))
+  await inTurn(dir, async () => storeAuthorities(dir, requests.answered(answers, await trustedRoots(dir))))
 }
