@@ -1,10 +1,8 @@
 import { join } from 'node:path'
 import { systemClock } from '@meridian/loop'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
-import { hostPort, splitHostPort } from './host.ts'
 import { machinesOf } from './machines.ts'
 import { serverAddresses } from './planned-members.ts'
-import { regionPorts } from './ports.ts'
 import { loadRegionFolder, tlsProcesses } from './region-folder.ts'
 import type { RegionFolder } from './region-folder.ts'
 import { storeTopology, TOPOLOGY_FILE } from './stored-topology.ts'
@@ -50,9 +48,12 @@ export async function followRecord(options: FollowOptions, signal: AbortSignal):
   const certificate = (processes.find(({ role }) => role !== 'client') ?? processes[0])?.folder
   await using opened = new AsyncDisposableStack()
   let source: TopologySource | undefined
-  let servers = serversFor(folder, await loadTopology(join(regionsDir, TOPOLOGY_FILE)).catch(() => undefined))
+  let servers: readonly string[] = []
   let [known, turn, told] = [NONE_KNOWN, 0, '']
   for (; ; await systemClock.sleep(everyMs, signal)) {
+    if (servers.length === 0)
+      servers = serversFor(folder, await loadTopology(join(regionsDir, TOPOLOGY_FILE)).catch(() => undefined))
+    if (servers.length === 0) continue
     try {
       source ??= opened.use(await openSource({ certificate, hosts: folder.data?.config.hosts ?? {} }))
       const answer = await source.ask(servers[turn % servers.length] ?? '', known, signal).catch((error: unknown) => {
@@ -82,19 +83,12 @@ export async function followRecord(options: FollowOptions, signal: AbortSignal):
   }
 }
 
-/** Nearest first. */
-function serversFor({ data, globalVoter }: RegionFolder, topology: Topology | undefined): readonly string[] {
+/** Nearest first. The folder of a witness names no server, so that follows only once it has the topology file. */
+function serversFor({ data }: RegionFolder, topology: Topology | undefined): readonly string[] {
   if (data !== undefined) {
     const { servers, regions, region } = data.config
     const listed = regions.toSorted((a, b) => Number(b.id === region) - Number(a.id === region))
     return [...new Set([...servers.map(({ advertise }) => advertise), ...listed.flatMap((each) => each.servers)])]
   }
-  // A witness may have only the file of its voter. The machine of another voter usually has a server too.
-  const ports = regionPorts(0, 0)
-  const besideVoters = (globalVoter?.variables['ETCD_INITIAL_CLUSTER'] ?? '').split(',').map((member) => {
-    const { host, port } = splitHostPort(member.slice(member.indexOf('//') + 2))
-    return hostPort(host, port - ports.globalPeer + ports.server(1))
-  })
-  const listed = topology?.regions.flatMap((region) => serverAddresses(topology, region)) ?? []
-  return [...new Set([...listed, ...besideVoters])]
+  return topology?.regions.flatMap((region) => serverAddresses(topology, region)) ?? []
 }
