@@ -42,6 +42,18 @@ export function readMachine(): ThisMachine | undefined {
   }
 }
 
+/** The machine that a command names. After `init` or `join` it need name none. @throws MeridianError INVALID_ARGUMENT */
+export function namedMachine(
+  id: string | undefined,
+  host: string | undefined,
+): { region: string; host: string | undefined } {
+  const joined = readMachine()
+  const region = id ?? joined?.region
+  if (region === undefined)
+    throw new MeridianError('INVALID_ARGUMENT', 'name the region, or first run "meridian init" or "meridian join"')
+  return { region, host: host ?? (region === joined?.region ? joined.host : undefined) }
+}
+
 export async function writeMachine(machine: ThisMachine): Promise<void> {
   const { replaceFile } = await import('@meridian/deploy')
   await replaceFile(MACHINE_FILE, `${JSON.stringify(machine, null, 2)}\n`)

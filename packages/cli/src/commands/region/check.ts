@@ -9,6 +9,7 @@ import type { Tone } from '../../print/paint.ts'
 import { tableLines } from '../../print/table.ts'
 import { printable } from '../../print/printable.ts'
 import { contextOf } from '../../program/program.ts'
+import { namedMachine } from '../cluster/this-machine.ts'
 
 const TONES: Readonly<Record<Verdict, Tone>> = { ok: 'good', warning: 'title', failure: 'bad' }
 
@@ -22,21 +23,22 @@ export function addRegionCheck(region: Command, main: string): void {
         'Creates the data folder, and leaves nothing else behind. ' +
         'Exits with 6 after a failure. It is not for the regions of "meridian up".',
     )
-    .argument('<id>', 'the region')
+    .argument('[id]', 'the region; after init or join, that of this machine')
     .option('--host <name>', 'which of its hosts this machine is, if the region has several')
     .option('--regions <dir>', 'folder that has the region folders', REGIONS)
     .addHelpText(
       'after',
       '\nThe disk is that of --data; the default is .meridian/regions/<id> in the checkout.\n\nExample:\n  meridian region check us-east --data /srv/meridian/us-east',
     )
-    .action(async (id: string, _: unknown, command: Command) => {
+    .action(async (named: string | undefined, _: unknown, command: Command) => {
       const options = command.optsWithGlobals<{ regions: string; host?: string; data?: string }>()
       const context = contextOf(command)
+      const { region: id, host } = namedMachine(named, options.host)
       const { regionFolderName } = await import('@meridian/deploy')
       const { checkRegion } = await import('./check-machine.ts')
       const findings = await checkRegion({
-        folder: join(options.regions, regionFolderName(id, options.host)),
-        dataDir: options.data ?? regionData(id, options.host),
+        folder: join(options.regions, regionFolderName(id, host)),
+        dataDir: options.data ?? regionData(id, host),
         binaries: regionBinaries(main),
         signal: context.signal,
       })

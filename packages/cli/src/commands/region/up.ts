@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { aborted } from '@meridian/loop'
-import { MeridianError, messageOf } from '@meridian/topology'
+import { messageOf } from '@meridian/topology'
 import type { Command } from 'commander'
 import { regionData, REGIONS, STATE } from '../../paths.ts'
 import { contextOf } from '../../program/program.ts'
-import { readMachine } from '../cluster/this-machine.ts'
+import { namedMachine } from '../cluster/this-machine.ts'
 import { regionBinaries } from './binaries.ts'
 import { progressLine } from './progress-line.ts'
 
@@ -37,12 +37,8 @@ export function addRegionUp(region: Command, main: string): void {
 }
 
 async function runRegion(id: string | undefined, options: Options, main: string, signal: AbortSignal): Promise<void> {
-  const joined = readMachine()
-  const region = id ?? joined?.region
-  if (region === undefined)
-    throw new MeridianError('INVALID_ARGUMENT', 'name the region, or first run "meridian init" or "meridian join"')
-  const machine = { region, host: options.host ?? (region === joined?.region ? joined.host : undefined) }
-  const { host } = machine
+  const machine = namedMachine(id, options.host)
+  const { region, host } = machine
   const [{ loadTopology, regionUp }, { isKept, keepCertificates, renewMachine }, { openTopologySource }] =
     await Promise.all([
       import('@meridian/deploy'),
