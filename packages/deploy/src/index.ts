@@ -106,6 +106,8 @@ export type { PlannedMember } from './planned-members.ts'
 /** @internal */
 export type { OpenTopologySource } from './follow-record.ts'
 /** @internal */
+export { secretsOf } from './secrets-folder.ts'
+/** @internal */
 export { machineUnit } from './formats/machine-unit.ts'
 /** @internal */
 export { openLog } from './log-file.ts'

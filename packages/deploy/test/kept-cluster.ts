@@ -52,7 +52,7 @@ export class TestMachine {
 
   get topology(): Topology {
     const life = { certificateLifeMs: this.#cluster.lifeMs }
-    return { ...this.#cluster.topology, ...life, tls: this.folder('{process}') }
+    return { ...this.#cluster.topology, ...life, tls: this.folder('{process}'), secrets: join(this.state, 'postgres') }
   }
 
   folder(process: string): string {
@@ -60,7 +60,7 @@ export class TestMachine {
   }
 
   redeem(token: string, witness = this.id.region === 'us-west'): Promise<{ topology: string }> {
-    return redeemToken(this.state, token, { ...this.id, witness })
+    return redeemToken(this.state, token, { ...this.id, witness, secrets: join(this.state, 'postgres') })
   }
 
   renew(): Promise<void> {

@@ -1,5 +1,5 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { rename, writeFile } from 'node:fs/promises'
+import { createPrivateKey, randomUUID, X509Certificate } from 'node:crypto'
+import { rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { MeridianError } from '@meridian/topology'
 import { fileRefusal } from '../file-refusal.ts'
@@ -48,11 +48,14 @@ export const filesOf = (path: string, { key, certificate }: Credential): FileTex
  */
 export async function writeTogether(files: readonly FileText[], { flush = false } = {}): Promise<void> {
   const [[path] = ['']] = files
+  // A command and the running keeper may write at the same time.
+  const draft = `.${randomUUID()}.draft`
   try {
     await makeFolder(dirname(path))
-    for (const [each, text] of files) await writeFile(`${each}.draft`, text, { mode: PRIVATE_FILE, flush })
-    for (const [each] of files) await rename(`${each}.draft`, each)
+    for (const [each, text] of files) await writeFile(each + draft, text, { mode: PRIVATE_FILE, flush })
+    for (const [each] of files) await rename(each + draft, each)
   } catch (error) {
+    await Promise.allSettled(files.map(([each]) => rm(each + draft)))
     throw fileRefusal(path, 'written', error)
   }
 }

@@ -9,6 +9,8 @@ export { listenersStatus } from './listener-status.ts'
 export type { ListenerStatus } from './listener-status.ts'
 export { addRoot, RETIRED_ROOTS, retireRoot, switchRoot } from './root-rotation.ts'
 /** @internal */
+export { inspectFolder, isUsable } from './certificate-state.ts'
+/** @internal */
 export { enrollMachine } from './keeper/enroll.ts'
 /** @internal */
 export { foundCluster, revokeMachine } from './keeper/first-machine.ts'

@@ -51,7 +51,7 @@ export function furtherDatabase(
         : `name one of these with --pool: ${pools.join(', ')}`,
     )
   const url = agentUrl(typed, parseAddress(first.url).user)
-  return { region, pool: first.pool, url, admin, agent: agentAddress(first.pool, url) }
+  return { region, pool: first.pool, url, admin, agent: agentAddress(first.pool, url, topology) }
 }
 
 /** The URLs of the other regions' databases in its pool. */

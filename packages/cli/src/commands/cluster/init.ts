@@ -20,7 +20,7 @@ import { planFirstDatabase } from './first-database.ts'
 import type { FirstDatabase, FirstDatabaseOptions } from './first-database.ts'
 import { listenAddress, ownAddress } from './own-address.ts'
 import { checkShareable, databasesIn, loginWarnings, usersFile } from './pool.ts'
-import { runningService, serviceStep, startService } from './service.ts'
+import { runningService, serviceSteps, startService } from './service.ts'
 import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines, untilProxiesListen } from './setup.ts'
 import type { SetupOutcome } from './setup.ts'
 import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
@@ -53,7 +53,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
   const steps = [
     ...(before === undefined ? [`found the cluster ${planned.name}, and keep its root key in ${ROOT_KEY}`] : []),
     `let the application's roles into the proxy: their SCRAM secrets go to ${usersFile(pool)}`,
-    ...((await runningService(machine)) === undefined ? [serviceStep()] : []),
+    ...(await serviceSteps(machine)),
     `write a context to ${options.contexts}, and make tokens for further machines`,
   ]
   const facts = { ...machine, keyspace, pool, steps, plan: plan ?? null }

@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto'
 import { parseTopology, readConfig, splitHostPort, storeTopology } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
-import { lookAtCluster, machineClient, redeemToken, renewMachine } from '@meridian/deploy/certs'
+import {
+  inspectFolder,
+  isUsable,
+  lookAtCluster,
+  machineClient,
+  redeemToken,
+  renewMachine,
+} from '@meridian/deploy/certs'
 import { changeTopology, readTopology, settleMembers } from '@meridian/operations'
 import { formatAddress } from '@meridian/postgres'
 import { counted, MeridianError } from '@meridian/topology'
@@ -15,15 +22,16 @@ import type { CommandContext } from '../../program/program.ts'
 import type { Outcome } from '../postgres/adopt-steps.ts'
 import { agentOf, until } from '../postgres/open-keyspace.ts'
 import { asOperator, serversIn, writeContext } from './cluster-context.ts'
+import { checkWritable, foldersOf } from './folders.ts'
 import { becomeStandby, checkAdministrator, fenceLikePeers, furtherDatabase, peersOf } from './further-database.ts'
 import type { FurtherDatabase, FurtherDatabaseOptions } from './further-database.ts'
 import { joinerOf, withJoiner } from './joiner.ts'
 import { ownAddress } from './own-address.ts'
 import { checkShareable, databasesIn, loginWarnings } from './pool.ts'
-import { runningService, serviceStep, startService } from './service.ts'
+import { runningService, serviceSteps, startService } from './service.ts'
 import { grantSoon, lockSetup, misused, proxiesOf, showOutcome, stepLines, untilProxiesListen } from './setup.ts'
 import type { SetupOutcome } from './setup.ts'
-import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
+import { asStateOwner, OPERATOR_TLS, readMachine, TOPOLOGY_FILE, writeMachine } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
 
 export interface JoinOptions extends FurtherDatabaseOptions {
@@ -38,6 +46,8 @@ interface JoinPlan {
   readonly database: FurtherDatabase | undefined
   /** The topology before this machine is in it. */
   readonly topology: Topology
+  /** The same with this machine. */
+  readonly planned: Topology
   /** The token, unless this machine has used it. */
   readonly unused: string | undefined
   readonly becomesStandby: boolean
@@ -63,13 +73,15 @@ async function join(context: CommandContext, options: JoinOptions): Promise<Setu
   await using _ = await lockSetup()
   const { unused } = plan
   if (unused !== undefined) {
+    const { secrets } = foldersOf(plan.topology)
     await asStateOwner(async () => {
-      const { topology } = await redeemToken(STATE, unused, machine, context.signal)
+      const { topology } = await redeemToken(STATE, unused, { ...machine, secrets }, context.signal)
       // A member follows the topology by itself, and may have a later one.
       if (readMachine() === undefined) await storeTopology(FOLLOWED, topology)
       await writeMachine({ region, host, address, token: machine.token })
     })
   }
+  if ((await runningService(machine)) === undefined) await becomeOperator(context, plan)
   const published = await publish(asOperator(context, plan.topology, region), plan, options)
   if (typeof published !== 'string') return { ...published, details: facts }
   const topology = parseTopology(published, TOPOLOGY_FILE)
@@ -124,8 +136,11 @@ async function planJoin(context: CommandContext, options: JoinOptions): Promise<
     await checkShareable(database.admin, address)
     await checkAdministrator(database, context)
   }
+  const { tls, secrets } = foldersOf(topology)
+  for (const folder of machine.witness ? [tls] : [tls, secrets]) await checkWritable(folder)
   const grown = withJoiner(text, machine, database)
-  const voters = parseTopology(grown, TOPOLOGY_FILE).regions.filter(
+  const planned = parseTopology(grown, TOPOLOGY_FILE)
+  const voters = planned.regions.filter(
     ({ id, voter }) => voter && !topology.regions.some((each) => each.id === id && each.voter),
   )
   const becomesStandby = options.standby && database !== undefined && peersOf(topology, database).length === 1
@@ -140,13 +155,26 @@ async function planJoin(context: CommandContext, options: JoinOptions): Promise<
           'set what its server needs for replication, try streams with the other databases, and install the fence',
         ]),
     ...(grown === text ? [] : [`enter the topology of the cluster ${topology.name}`]),
-    ...((await runningService(machine)) === undefined ? [serviceStep()] : []),
+    ...(await serviceSteps(machine)),
     ...(voters.length === 0 ? [] : [`give a vote in the global tier to ${voters.map(({ id }) => id).join(' and ')}`]),
     ...(becomesStandby ? [`copy all tenants without a standby to ${region}, unless their residency forbids it`] : []),
     ...(machine.witness ? [] : [`write a context to ${options.contexts}`]),
   ]
   const replaces = before === undefined && seen?.grant.kind === 'machine'
-  return { machine, database, topology, unused, becomesStandby, replaces, steps }
+  return { machine, database, topology, planned, unused, becomesStandby, replaces, steps }
+}
+
+/** The certificate of a token lasts an hour, and the restart of a database may have to wait for longer. */
+async function becomeOperator(
+  { signal, terminal }: CommandContext,
+  { machine, topology, planned }: JoinPlan,
+): Promise<void> {
+  if (isUsable(await inspectFolder(OPERATOR_TLS, Date.now()))) return
+  if (machine.witness && !topology.regions.some(({ id }) => id === machine.region)) {
+    const advice = 'Make a new one with "meridian token --witness" on the first machine, and join with that'
+    throw new MeridianError('FORBIDDEN', `the token has expired before this witness had joined. ${advice}`)
+  }
+  await asStateOwner(() => renewMachine(STATE, planned, machine, signal, (why) => terminal.progress(why)))
 }
 
 const isListed = (topology: Topology, { region, pool }: FurtherDatabase): boolean =>

@@ -11,10 +11,12 @@ import { loginsIn } from '@meridian/postgres-proxy'
 import { codeOf, isLoopback, MeridianError } from '@meridian/topology'
 import type { PoolName, RegionId } from '@meridian/topology'
 import { STATE } from '../../paths.ts'
+import { foldersOf, storedTopology } from './folders.ts'
 import { asStateOwner } from './this-machine.ts'
 
-export const passwordFile = (pool: PoolName): string => join(STATE, 'postgres', pool, 'password')
-export const usersFile = (pool: PoolName): string => join(STATE, 'postgres', pool, 'users')
+export const passwordFile = (pool: PoolName, topology = storedTopology()): string =>
+  join(foldersOf(topology).secrets, pool, 'password')
+export const usersFile = (pool: PoolName): string => join(foldersOf(storedTopology()).secrets, pool, 'users')
 
 export const newPassword = (): string => `${randomBytes(24).toString('base64url')}\n`
 
@@ -23,9 +25,9 @@ export const databasesIn = ({ regions }: Topology): { region: RegionId; pool: Po
   regions.flatMap(({ id, postgres = [] }) => postgres.map(({ pool, url }) => ({ region: id, pool, url })))
 
 /** How an agent on this machine reaches a database of the topology. */
-export function agentAddress(pool: PoolName, url: string): DatabaseAddress {
+export function agentAddress(pool: PoolName, url: string, topology?: Topology): DatabaseAddress {
   const address = parseAddress(url)
-  return { ...address, passwordFile: address.passwordFile ?? passwordFile(pool) }
+  return { ...address, passwordFile: address.passwordFile ?? passwordFile(pool, topology) }
 }
 
 /** The URL for the topology: that of an administrator, with the agent's role and without the administrator's password file. */

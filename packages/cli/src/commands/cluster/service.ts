@@ -7,6 +7,7 @@ import { pollUntil } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
 import { regionData, STATE } from '../../paths.ts'
 import type { CommandContext } from '../../program/program.ts'
+import { foldersOf, storedTopology } from './folders.ts'
 import { asStateOwner, stateOwner } from './this-machine.ts'
 import type { ThisMachine } from './this-machine.ts'
 
@@ -33,11 +34,16 @@ const installsUnit = (): boolean => hasSystemd() && process.geteuid?.() === 0
 export const runningService = ({ region, host }: ThisMachine): Promise<number | undefined> =>
   lockHolder(regionData(region, host))
 
-/** For a plan. */
-export const serviceStep = (): string =>
-  installsUnit()
-    ? `install and start ${UNIT_FILE}`
-    : `start "meridian region up" in the background, because ${hasSystemd() ? 'only root can install a unit' : 'systemd does not run here'}`
+/** For a plan. The unit is written again each time, so that it starts the installation that was called. */
+export async function serviceSteps(machine: ThisMachine): Promise<string[]> {
+  const isRunning = (await runningService(machine)) !== undefined
+  if (installsUnit())
+    return [
+      isRunning ? `write ${UNIT_FILE} for this installation, without a restart` : `install and start ${UNIT_FILE}`,
+    ]
+  const why = hasSystemd() ? 'only root can install a unit' : 'systemd does not run here'
+  return isRunning ? [] : [`start "meridian region up" in the background, because ${why}`]
+}
 
 /**
  * Starts `region up` unless it runs, and waits until it holds its data folder.
@@ -77,10 +83,13 @@ export async function startService(context: CommandContext, machine: ThisMachine
 }
 
 async function installUnit(command: readonly string[]): Promise<void> {
-  const env = Object.entries(process.env).filter(([name]) => LAUNCHER_VARIABLES.test(name))
+  const env = Object.entries(process.env).flatMap(([name, value]) =>
+    value !== undefined && LAUNCHER_VARIABLES.test(name) ? [[name, value] as const] : [],
+  )
+  const { tls } = foldersOf(storedTopology())
   await replaceFile(
     UNIT_FILE,
-    machineUnit({ command, env: Object.fromEntries(env), state: resolve(STATE), ...stateOwner() }),
+    machineUnit({ command, env: Object.fromEntries(env), tls, state: resolve(STATE), ...stateOwner() }),
   )
   for (const args of [['daemon-reload'], ['enable', '--now', UNIT]])
     await promisify(execFile)('systemctl', args).catch((error: unknown) => {

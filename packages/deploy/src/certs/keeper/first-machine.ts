@@ -12,6 +12,7 @@ import {
   checkFirstMachine,
   isFirstMachine,
   keyHash,
+  lockRoster,
   machineKey,
   memberNamed,
   nameOf,
@@ -31,6 +32,7 @@ import { pruneTokens } from './tokens.ts'
  */
 export async function foundCluster(state: string, topology: Topology, machine?: MachineId): Promise<void> {
   const dir = certsOf(state)
+  await using _ = await lockRoster(dir)
   const known = await checkFirstMachine(dir)
   const name = machine === undefined ? (known?.first ?? machinesIn(topology)[0]?.machine.folder ?? '') : nameOf(machine)
   const member = await firstMember(dir, topology, name)
@@ -75,6 +77,7 @@ async function firstMember(dir: string, topology: Topology, name: string): Promi
  */
 export async function revokeMachine(state: string, name: string | undefined): Promise<Member['kind'] | undefined> {
   const dir = certsOf(state)
+  await using _ = await lockRoster(dir)
   const roster = await checkFirstMachine(dir)
   if (roster === undefined) throw invalid(`no machine has enrolled at ${dir}: run the command on the first machine`)
   const others = roster.machines.map((each) => each.name).filter((each) => each !== roster.first)

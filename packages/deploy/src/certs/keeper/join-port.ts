@@ -2,6 +2,7 @@
 import { MeridianError } from '@meridian/topology'
 import { z } from 'zod'
 import { regionFolderName } from '../../region-folder.ts'
+import { secretsOf } from '../../secrets-folder.ts'
 import type { Topology } from '../../topology.ts'
 import { readConfig } from '../../topology-file.ts'
 import { authorityFor } from '../authorities.ts'
@@ -10,7 +11,16 @@ import { requestedKey, signCertificate } from '../issuer.ts'
 import { wantedCertificates } from '../wanted.ts'
 import { authoritiesOfRegion, COMMANDS, findMachine, kindOf, lifeFrom, operatorOf, placeOf } from './entitlements.ts'
 import { readSecrets, secretsSchema } from './pool-secrets.ts'
-import { certsOf, checkFirstMachine, nameOf, readRoots, trustSchema, withMember, writeRoster } from './roster.ts'
+import {
+  certsOf,
+  checkFirstMachine,
+  lockRoster,
+  nameOf,
+  readRoots,
+  trustSchema,
+  withMember,
+  writeRoster,
+} from './roster.ts'
 import type { Member, Roster } from './roster.ts'
 import { inTurn, pemsSchema, signAuthorities } from './signing.ts'
 import type { Pems } from './signing.ts'
@@ -52,6 +62,8 @@ export function answerJoiner(options: Welcoming, key: string, request: unknown):
   const dir = certsOf(options.state)
   // Two callers with one token must not both find it unused.
   return inTurn(`tokens of ${dir}`, async () => {
+    // A caller without a token must not keep a revocation waiting.
+    await using _ = claim && (await readToken(dir, secret)) && (await lockRoster(dir))
     const [record, roster] = [await readToken(dir, secret), await checkFirstMachine(dir)]
     if (record === undefined || roster === undefined) {
       throw forbidden(`the cluster does not know this token, which is wrong or was revoked: ${NEW_TOKEN}`)
@@ -129,7 +141,7 @@ async function giftsFor(state: string, topology: Topology, admitted: Admitted) {
       authorities: [],
       // A witness that has lost its disk replaces its voter.
       certificates: member.kind === 'witness' ? await operatorFor(dir, topology, roster, claim) : [],
-      secrets: hasWork || member.kind === 'server' ? await readSecrets(state) : [],
+      secrets: hasWork || member.kind === 'server' ? await readSecrets(secretsOf(topology)) : [],
     }
   }
   const allowed = member.kind === 'server' ? authoritiesOfRegion(claim.region) : []
@@ -138,7 +150,7 @@ async function giftsFor(state: string, topology: Topology, admitted: Admitted) {
     authorities: await signAuthorities(dir, topology.name, asked),
     // A joiner adds itself to the topology and to the voters.
     certificates: await operatorFor(dir, topology, roster, claim),
-    secrets: member.kind === 'witness' ? [] : await readSecrets(state),
+    secrets: member.kind === 'witness' ? [] : await readSecrets(secretsOf(topology)),
   }
 }
 

@@ -46,12 +46,13 @@ export async function lookAtCluster(
  * Uses a token up, and enrolls this machine. Stores the roots, the CAs of a machine with a server, and the secrets of the pools. A
  * new machine also gets an operator's certificate for an hour. This machine can repeat it until the token expires.
  *
+ * @param secrets the folder for those. Without it, the machine has its own
  * @throws MeridianError as `lookAtCluster`; CONFIG_INVALID if the machine belongs to another cluster
  */
 export async function redeemToken(
   state: string,
   text: string,
-  { region, host, witness }: MachineId & { readonly witness: boolean; readonly address?: string },
+  { region, host, witness, secrets }: MachineId & { readonly witness: boolean; readonly secrets?: string },
   signal?: AbortSignal,
 ): Promise<{ topology: string }> {
   const [token, dir] = [parseToken(text), certsOf(state)]
@@ -71,7 +72,7 @@ export async function redeemToken(
   const roots = rootsIn(welcome.roots).join('')
   const commands = operator.answered(welcome.certificates, roots).get(COMMANDS)
   await storeAuthorities(dir, authorities.answered(welcome.authorities, roots))
-  await storeSecrets(state, welcome.secrets)
+  if (secrets !== undefined) await storeSecrets(secrets, welcome.secrets)
   await inTurn(dir, () => storeTrust(dir, welcome))
   if (commands !== undefined) await storeCertificate(dir, commandsFolder(state), commands)
   return { topology: welcome.topology }

@@ -5,7 +5,6 @@ import { z } from 'zod'
 import { readConfig } from '../../topology-file.ts'
 import { PRIVATE_FILE, replaceFile } from '../../write-file.ts'
 
-const FOLDER = 'postgres'
 /** `POOL/FILE` */
 const PATH = /^\w[\w.-]*\/\w[\w.-]*$/
 
@@ -13,8 +12,7 @@ export const secretsSchema = z.array(z.object({ path: z.string().regex(PATH), te
 type Secrets = z.output<typeof secretsSchema>
 
 /** Private keys stay where they are. */
-export async function readSecrets(state: string): Promise<Secrets> {
-  const folder = join(state, FOLDER)
+export async function readSecrets(folder: string): Promise<Secrets> {
   const paths = globSync('*/*', { cwd: folder }).filter(
     (path) => PATH.test(path) && !path.endsWith('.draft') && statSync(join(folder, path)).isFile(),
   )
@@ -23,9 +21,9 @@ export async function readSecrets(state: string): Promise<Secrets> {
 }
 
 /** Replaces no file. */
-export async function storeSecrets(state: string, secrets: Secrets): Promise<void> {
+export async function storeSecrets(folder: string, secrets: Secrets): Promise<void> {
   for (const { path, text } of secrets) {
-    const file = join(state, FOLDER, path)
+    const file = join(folder, path)
     if (!existsSync(file)) await replaceFile(file, text, PRIVATE_FILE)
   }
 }

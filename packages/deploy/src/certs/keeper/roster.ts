@@ -5,17 +5,21 @@
 import { createHash, createPublicKey } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { systemClock } from '@meridian/loop'
+import { isMeridianError } from '@meridian/topology'
 import { z } from 'zod'
 import { readIfThere } from '../../rendered-folder.ts'
 import { readConfig } from '../../topology-file.ts'
+import { lockWorld } from '../../world-lock.ts'
 import { PRIVATE_FILE, replaceFile } from '../../write-file.ts'
 import { ROOTS } from '../authorities.ts'
-import { invalid } from '../credential-files.ts'
+import { invalid, writeTogether } from '../credential-files.ts'
 import { newKey } from '../issuer.ts'
 
 const [ROSTER_FILE, KEY_FILE] = ['machines.json', 'machine.key']
+const [LOCK_TRIES, LOCK_EVERY_MS] = [300, 50]
 
 export interface MachineId {
   readonly region: string
@@ -79,15 +83,27 @@ export const writeJson = (path: string, value: unknown): Promise<void> =>
   writeIfOther(path, `${JSON.stringify(value, undefined, 2)}\n`)
 
 async function writeIfOther(path: string, text: string): Promise<void> {
-  if ((await readIfThere(path)) === text) return
-  // A command and the running keeper may write at the same time, so each has its own draft.
-  const draft = `${path}.${process.pid}.draft`
-  await replaceFile(draft, text, PRIVATE_FILE)
-  await rename(draft, path)
+  if ((await readIfThere(path)) !== text) await writeTogether([[path, text]], { flush: true })
 }
 
 export const readRoster = (dir: string): Promise<Roster | undefined> => readJson(join(dir, ROSTER_FILE), rosterSchema)
 export const writeRoster = (dir: string, roster: Roster): Promise<void> => writeJson(join(dir, ROSTER_FILE), roster)
+
+/**
+ * On the first machine, hold it from reading the roster or a token until writing it. Otherwise a join could undo a revocation.
+ *
+ * @throws MeridianError WORLD_IN_USE if another process keeps it
+ */
+export async function lockRoster(dir: string): Promise<AsyncDisposable> {
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await lockWorld(dir)
+    } catch (error) {
+      if (!isMeridianError(error, 'WORLD_IN_USE') || tries === LOCK_TRIES) throw error
+    }
+    await systemClock.sleep(LOCK_EVERY_MS)
+  }
+}
 
 export const memberNamed = ({ machines }: Roster, name: string): Member | undefined =>
   machines.find((each) => each.name === name)

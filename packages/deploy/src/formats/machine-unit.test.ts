@@ -1,0 +1,20 @@
+import { spawnSync } from 'node:child_process'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { tempDir } from '@meridian/testkit'
+import { expect, it } from 'vitest'
+import { machineUnit } from './machine-unit.ts'
+
+const skipped = spawnSync('systemd-analyze', ['--help']).error === undefined ? '' : ' (skipped: no systemd-analyze)'
+
+it.skipIf(skipped !== '')(`is accepted by systemd-analyze, also with awkward paths${skipped}`, async () => {
+  await using folder = await tempDir('unit-')
+  const [file, state] = [join(folder.path, 'meridian-machine.service'), '/srv/100%z "of" $HOME']
+  const command = [process.execPath, `${state}/main.mjs`, 'region', 'up']
+  await writeFile(
+    file,
+    machineUnit({ command, env: { MERIDIAN_HOME: state }, state, tls: '/etc/t l s', uid: 999, gid: 999 }),
+  )
+  const { status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' })
+  expect([status, stderr.split('\n').filter((line) => line.includes('meridian'))]).toEqual([0, []])
+})
