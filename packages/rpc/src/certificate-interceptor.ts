@@ -28,7 +28,11 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
     const certificate = call.getAuthContext().sslPeerCertificate
     if (certificate === undefined) return UNNAMED
     const leftMs = lifeLeftMs(certificate)
-    if (leftMs <= 0) return 'has expired: connect with a new one'
+    if (leftMs <= 0) {
+      // It has expired since the handshake. The caller would keep this connection, even with a new certificate.
+      connection.close()
+      return 'has expired: connect with a new one'
+    }
     const { subjectaltname: names, issuer } = certificate
     const caller = identityIn(names, issuer)
     if (caller === undefined) return identityIn(names) === undefined ? UNNAMED : UNVOUCHED

@@ -46,6 +46,8 @@ it('a connection ends with the certificate of its caller, who is asked before to
   })
   await expect(once(old, 'secureConnect')).rejects.toThrow('protocol version')
   const rpc = connect(`https://${server.address}`, stolen)
+  const idle = connect(`https://${server.address}`, stolen)
+  await once(idle, 'remoteSettings')
   const watch = rpc.request({
     ':method': 'POST',
     ':path': '/grpc.health.v1.Health/Watch',
@@ -75,4 +77,15 @@ it('a connection ends with the certificate of its caller, who is asked before to
 
   await Promise.all([web, rpc].map(async (each) => each.destroyed || once(each, 'close')))
   expect(Date.now()).toBeGreaterThanOrEqual(new X509Certificate(stolen.cert).validToDate.getTime())
+
+  // Its first call comes after the end of its certificate.
+  const closed = once(idle, 'close')
+  const late = idle
+    .request({ ...watch.sentHeaders })
+    .end(Buffer.alloc(5))
+    .resume()
+  expect(await once(late, 'response')).toContainEqual(
+    expect.objectContaining({ 'grpc-message': expect.stringContaining('expired') }),
+  )
+  await closed
 })
