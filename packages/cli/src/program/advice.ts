@@ -64,5 +64,7 @@ export function withContext(text: string, name: string | undefined): string {
 /** What the user can do about an error; undefined when the message already says it. */
 export function adviceFor(code: ErrorCode, message: string): string | undefined {
   if (/meridian |--operation|try again/.test(message)) return undefined
+  // It names a database, and before `init` there is no region to ask.
+  if (code === 'UNAVAILABLE' && message.includes('postgres://')) return 'check the URL, and that its server runs'
   return BY_CODE[code] ?? BY_CLASS[ERROR_TABLE[code].retry]
 }
