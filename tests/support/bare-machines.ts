@@ -1,9 +1,11 @@
 import { execFile } from 'node:child_process'
+import { globSync } from 'node:fs'
 import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { outputOf } from '@meridian/chaos/drills'
 import type { Ended } from '@meridian/chaos/drills'
+import { logTail } from '@meridian/deploy'
 import { findPostgres } from '@meridian/postgres'
 import { startHosts, tempDir, waitFor } from '@meridian/testkit'
 import type { Host, HostProcess } from '@meridian/testkit'
@@ -12,13 +14,14 @@ import pg from 'pg'
 export const APP_PASSWORD = 'password-of-the-application'
 const NOBODY = 65_534
 const AS_NOBODY = ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups']
-/** `ip netns exec` gives each program its own mounts. */
-const WITH_ETC = 'mount -t overlay -o "lowerdir=$0:/etc" overlay /etc && exec "$@"'
+/** `ip netns exec` gives each program its own mounts. `etc` in the home of a host is its /etc/meridian. */
+const WITH_ETC = 'mount -t overlay -o "lowerdir=$0:/etc" overlay /etc && mount --bind etc /etc/meridian && exec "$@"'
 /** As root, with what `init` and `join` ask of systemd. `$0` is the folder of the units. */
 const WITH_SYSTEMD =
   'mount -t tmpfs tmpfs /run && mkdir -p /run/systemd/system && mount --bind "$0" /etc/systemd/system && exec "$@"'
 const SYSTEMCTL = `#!/bin/sh
 [ "$1 $2" = 'enable --now' ] || exit 0
+[ -e "/proc/$(grep -hsoP '"pid":\\K[0-9]+' "$MERIDIAN_STATE"/regions/*/*/lock)/exe" ] && exit 0
 of() { sed -n "s/^$1=//p" "/etc/systemd/system/$2" | tr '\\n' ' '; }
 eval "exec setsid setpriv --reuid $(of User "$3") --regid $(of Group "$3") --clear-groups env -i -C / $(of Environment "$3") $(of ExecStart "$3")" >>"$HOME/log" 2>&1 &
 `
@@ -53,9 +56,10 @@ export async function startBareMachines(names: readonly string[], sites: readonl
   await using started = new AsyncDisposableStack()
   const { path: folder } = started.use(await tempDir('bare-'))
   await chmod(folder, 0o755)
-  const { list } = started.use(await startHosts([...names, ...sites.map((site) => `db.${site}`)]))
+  const hosts = started.use(await startHosts([...names, ...sites.map((site) => `db.${site}`)]))
+  const { list } = hosts
   const etc = join(folder, 'etc')
-  for (const each of ['ssl', 'systemd/system']) await mkdir(join(etc, each), { recursive: true })
+  for (const each of ['meridian', 'ssl', 'systemd/system']) await mkdir(join(etc, each), { recursive: true })
   await writeFile(join(etc, 'systemctl'), SYSTEMCTL, { mode: 0o755 })
   await writeFile(
     join(etc, 'hosts'),
@@ -69,7 +73,7 @@ export async function startBareMachines(names: readonly string[], sites: readonl
   for (const host of list) {
     const home = join(folder, host.name)
     // As the Debian package leaves /var/lib/meridian.
-    for (const each of [home, join(home, 'state'), join(home, 'units')]) {
+    for (const each of [home, join(home, 'etc'), join(home, 'state'), join(home, 'units')]) {
       await mkdir(each)
       await chown(each, NOBODY, NOBODY)
     }
@@ -79,6 +83,7 @@ export async function startBareMachines(names: readonly string[], sites: readonl
       PATH: `${home}/bin:${bin}:${etc}:/usr/bin:/bin`,
       HOME: home,
       MERIDIAN_STATE: join(home, 'state'),
+      MERIDIAN_REGIONS: '/etc/meridian',
       MERIDIAN_POSTGRES: bin,
     }
     const shell = (line: string, env = {}): string[] => {
@@ -95,6 +100,7 @@ export async function startBareMachines(names: readonly string[], sites: readonl
     })
   }
   const machine = (name: string): BareMachine => machines.get(name) ?? assertFail(name)
+  const hostNamed = (name: string): Host => list.find((each) => each.name === name) ?? assertFail(name)
   const databases = new Map<string, BareDatabase>()
   await Promise.all(
     sites.map(async (site) => databases.set(site, await startDatabase(machine(`db.${site}`), site, ca, caKey))),
@@ -103,6 +109,13 @@ export async function startBareMachines(names: readonly string[], sites: readonl
   return {
     folder,
     machine,
+    /** Drops all packets between two hosts, until `heal`. */
+    cut: (one: string, other: string): Promise<void> => hosts.cut(hostNamed(one), hostNamed(other)),
+    logTails: (): string =>
+      globSync('*/{log,state/*.log,state/regions/**/logs/*.log}', { cwd: folder })
+        .map((log) => `\n== ${log}\n${logTail(join(folder, log))}\n`)
+        .join(''),
+    heal: (): Promise<void> => hosts.heal(),
     database: (site: string): BareDatabase => databases.get(site) ?? assertFail(site),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   }

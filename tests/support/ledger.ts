@@ -7,6 +7,13 @@ import type { BareMachine } from './bare-machines.ts'
 const WRITER = join(import.meta.dirname, 'ledger-writer.ts')
 const WRITES_MS_MAX = 120_000
 
+export const LEDGER_SCHEMA = `
+create role owner; create role app login password '${APP_PASSWORD}'; grant create on schema public to owner; set role owner;
+create table organizations (id bigint primary key, name text not null);
+create table orders (id bigserial primary key, organization_id bigint not null references organizations, entry text not null);
+insert into organizations select id, 'number ' || id from generate_series(1, 50) id;
+grant all on all tables in schema public to app; grant all on all sequences in schema public to app`
+
 export interface Target {
   readonly host: string
   readonly port: number

@@ -1,33 +1,27 @@
 import { X509Certificate } from 'node:crypto'
-import { existsSync, globSync, readFileSync } from 'node:fs'
-import { cp, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { existsSync, globSync, readFileSync, readlinkSync } from 'node:fs'
+import { readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { outputOf } from '@meridian/chaos/drills'
 import type { Ended } from '@meridian/chaos/drills'
 import { HOME } from '@meridian/cli'
-import { childrenOf, lockHolder, logTail } from '@meridian/deploy'
-import { thisMachine, waitFor, whyNoHosts } from '@meridian/testkit'
+import { childrenOf, lockHolder } from '@meridian/deploy'
+import { waitFor, whyNoHosts } from '@meridian/testkit'
 import type { HostProcess } from '@meridian/testkit'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { parseDocument } from 'yaml'
-import { adminPassword, APP_PASSWORD, startBareMachines, succeeded } from '../../support/bare-machines.ts'
-import { LedgerWriter } from '../../support/ledger.ts'
+import { adminPassword, startBareMachines, succeeded } from '../../support/bare-machines.ts'
+import { install, nextPatch, unpack } from '../../support/installations.ts'
+import { LEDGER_SCHEMA, LedgerWriter } from '../../support/ledger.ts'
 
 // Types the commands of docs/operating/deploy.md on hosts of their own, with the installed archive, while an application
-// writes. It adds only the tokens and --yes. The tests share one cluster, in this order. `MERIDIAN_TEST_ARCHIVE` may name an
-// archive that is built already.
+// writes. It adds only the tokens and --yes. The tests share one cluster, in this order.
 
 const PAGE = [...readFileSync(join(HOME, 'docs/operating/deploy.md'), 'utf8').matchAll(/^(\w+)\$ +(.+)$/gm)].map(
   ([, on = '', line = '']) => ({ on, line }),
 )
 const MACHINES = ['us', 'eu', 'w', 'ap', 'us2']
 const STEP_MS_MAX = 600_000
-const SCHEMA = `
-create role owner; create role app login password '${APP_PASSWORD}'; grant create on schema public to owner; set role owner;
-create table organizations (id bigint primary key, name text not null);
-create table orders (id bigserial primary key, organization_id bigint not null references organizations, entry text not null);
-insert into organizations select id, 'number ' || id from generate_series(1, 50) id;
-grant all on all tables in schema public to app; grant all on all sequences in schema public to app`
 
 const forbidden = await whyNoHosts()
 const opened = new AsyncDisposableStack()
@@ -44,9 +38,9 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
   beforeAll(async () => {
     site = opened.use(await startBareMachines([...MACHINES, 'app'], ['us', 'eu', 'ap']))
     await unpack(join(site.folder, 'first'))
-    for (const name of MACHINES) await install(name, 'first')
+    for (const name of MACHINES) await install(site.machine(name), join(site.folder, 'first'))
     await site.database('us').query('create database shop', 'postgres')
-    await site.database('us').query(SCHEMA)
+    await site.database('us').query(LEDGER_SCHEMA)
     direct = write('direct', { host: 'db.us', port: 5432, ca: '/etc/ssl/db-ca.crt' }, 7)
     await expectFailures()
   }, STEP_MS_MAX)
@@ -56,8 +50,7 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
   afterEach(({ task }) => {
     if (task.result?.state !== 'fail') return
     hasFailed = true
-    for (const log of globSync('*/{log,state/*.log,state/regions/**/logs/*.log}', { cwd: site.folder }))
-      process.stderr.write(`\n== ${log}\n${logTail(join(site.folder, log))}\n`)
+    process.stderr.write(site.logTails())
   })
 
   afterAll(() => opened.disposeAsync())
@@ -104,6 +97,10 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
   it('a second region joins, also after kills, and its token works only once', async () => {
     const command = next('meridian join')
     expect(JSON.parse((await done(command, '--dry-run --json')).out)).toMatchObject({ state: 'planned', host: 'h1' })
+    const mistyped = async (from: RegExp, to: string) =>
+      (await ended({ on: 'eu', line: command.line.replace(from, to) })).err
+    expect(await mistyped(/\?sslrootcert=[^']+/, '')).toContain('Add sslrootcert=FILE to the URL')
+    expect(await mistyped(/db\.eu/, 'db.eu:5433')).toContain('ECONNREFUSED')
     expect(await readdir(state('eu'))).toEqual([])
     await killWhen(command, () => existsSync(state('eu', 'certs/root.crt')))
     await killWhen(
@@ -132,6 +129,8 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
     tokens.set('T3', tokensIn((await done(next('meridian token'), '')).out)[0] ?? '')
     const region = next('meridian join')
     await restartFor(region, 'ap')
+    // As if the restart had come after the hour for which the token gives a certificate.
+    await rm(state('ap', 'tls/admin/tls.crt'))
     expect((await done(region)).out).toContain('This machine runs meridian-machine.service')
     tokens.set('T4', tokensIn((await done(next('meridian token'), '')).out)[0] ?? '')
     expect((await done(next('meridian join'))).out).toContain('us-east/h2 has joined')
@@ -161,18 +160,26 @@ describe.skipIf(forbidden !== '')(`the manual's way in and out${forbidden}`, { t
     expect(existsSync(state('w', 'postgres'))).toBe(false)
   })
 
-  it('every machine restarts with a new installation, and only the sessions of its proxy end', async () => {
-    await cp(join(site.folder, 'first'), join(site.folder, 'second'), { recursive: true, verbatimSymlinks: true })
+  it('every machine restarts with a new version, and only the sessions of its proxy end', async () => {
+    const [first, second] = [join(site.folder, 'first'), join(site.folder, 'second')]
+    const version = await nextPatch(first, second)
     const through: Record<string, string> = { us: 'moving', eu: 'moved', us2: 'far' }
     for (const name of MACHINES) {
-      await install(name, 'second')
+      await install(site.machine(name), second)
+      if (name === 'ap') await done({ on: name, line: 'meridian join' })
       process.kill((await supervisor(name)) ?? Number.NaN, 'SIGTERM')
       await waitFor(`${name} to stop`, async () => (await supervisor(name)) === undefined, { timeoutMs: 120_000 })
       await start(name)
       await healthy('eu')
       await expectFailures(...writers.filter((writer) => writer.name === through[name]))
     }
-    await rm(join(site.folder, 'first'), { recursive: true })
+    const programs = (await Promise.all(MACHINES.map(processes))).flat().map((pid) => readlinkSync(`/proc/${pid}/exe`))
+    expect(new Set(programs)).toEqual(
+      new Set(['node', 'etcd', 'nats-server'].map((name) => join(second, 'libexec', name))),
+    )
+    const { out } = await done({ on: 'us', line: 'meridian upgrade status --json' }, '')
+    expect(new Set(out.match(/(?<="version": ?")[^"]+/g))).toEqual(new Set([version]))
+    await rm(first, { recursive: true })
   })
 
   it('certificates that live for a minute renew by themselves', async () => {
@@ -308,9 +315,10 @@ async function processes(name: string): Promise<number[]> {
   return [pid, ...childrenOf(pid)]
 }
 
-/** As a service manager does. */
+/** As a service manager does. Linux shares the CPU among sessions, and in that of the test the keeper would starve. */
 async function start(name: string): Promise<void> {
-  site.machine(name).begin('exec meridian region up >>state/region-up.log 2>&1')
+  if (name === 'ap') await done({ on: name, line: 'systemctl enable --now meridian-machine.service' }, '')
+  else site.machine(name).begin('exec setsid meridian region up >>state/region-up.log 2>&1')
   await waitFor(`${name} to start`, () => supervisor(name), { timeoutMs: 120_000 })
 }
 
@@ -353,22 +361,4 @@ async function expectOwner(owner: string, tenant: number): Promise<void> {
   await expect(
     site.database('us').query(`insert into orders (organization_id, entry) values (${tenant}, 'stray')`),
   ).rejects.toThrow('NOT_LEADER')
-}
-
-async function unpack(folder: string): Promise<void> {
-  const root = (command: string, ...args: string[]) => succeeded(thisMachine('root').spawn(command, args))
-  let archive = process.env['MERIDIAN_TEST_ARCHIVE']
-  if (archive === undefined) {
-    const out = join(site.folder, 'bundle')
-    await root(join(HOME, 'meridian'), 'bundle', '--archive-only', '--out', out)
-    archive = join(out, (await readdir(out)).find((name) => name.endsWith('.tar.gz')) ?? 'no archive')
-  }
-  await mkdir(folder)
-  await root('tar', '-xf', archive, '-C', folder, '--strip-components=1')
-}
-
-async function install(machine: string, version: string): Promise<void> {
-  const link = join(site.machine(machine).home, 'bin')
-  await rm(link, { force: true })
-  await symlink(join(site.folder, version, 'bin'), link)
 }
