@@ -5,7 +5,8 @@ import { tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { machineUnit } from './machine-unit.ts'
 
-const skipped = spawnSync('systemd-analyze', ['--help']).error === undefined ? '' : ' (skipped: no systemd-analyze)'
+const PROGRAM = 'systemd-analyze'
+const skipped = spawnSync(PROGRAM, ['--help']).error === undefined ? '' : ' (skipped: no systemd-analyze)'
 
 it.skipIf(skipped !== '')(`is accepted by systemd-analyze, also with awkward paths${skipped}`, async () => {
   await using folder = await tempDir('unit-')
@@ -15,6 +16,6 @@ it.skipIf(skipped !== '')(`is accepted by systemd-analyze, also with awkward pat
     file,
     machineUnit({ command, env: { MERIDIAN_HOME: state }, state, tls: '/etc/t l s', uid: 999, gid: 999 }),
   )
-  const { status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' })
+  const { status, stderr } = spawnSync(PROGRAM, ['verify', file], { encoding: 'utf8' })
   expect([status, stderr.split('\n').filter((line) => line.includes('meridian'))]).toEqual([0, []])
 })
