@@ -15,7 +15,7 @@ import { issueCerts } from '../certs-folder.ts'
 import { machineCredential } from '../issuer.ts'
 import { addRoot, retireRoot, switchRoot } from '../root-rotation.ts'
 import { addressOf, placeOf } from './entitlements.ts'
-import { openPort } from './exchange.ts'
+import { EXCHANGE_LIMITS, openPort } from './exchange.ts'
 import { refoundCluster, revokeMachine } from './first-machine.ts'
 import { keeperProblem } from './keeper-note.ts'
 import { askMachine } from './others.ts'
@@ -274,6 +274,7 @@ it('renews, and lets the processes start, while a question to the first machine 
   const { first, whole } = cluster
   const { europe, host, witness } = await cluster.grow()
   for (const each of [first, host, witness]) await each.stop()
+  using _endless = vi.spyOn(EXCHANGE_LIMITS, 'connectionMs', 'get').mockReturnValue(DAY_MS)
   let questions = 0
   await using _ = await openPort({
     ...splitHostPort(addressOf(whole, placeOf(whole, 'us-east/h1'), 'renewal')),
