@@ -1,5 +1,5 @@
 import { keyField, list, object, RecordCodec } from '@meridian/topology'
-import type { KeyRange, PoolName, RegionId } from '@meridian/topology'
+import type { Field, KeyRange, PoolName, RegionId } from '@meridian/topology'
 
 export const ENDLESS_PREFIX = '/endless/'
 
@@ -10,6 +10,9 @@ interface EndlessRecord {
   readonly keys: readonly KeyRange[]
 }
 
-export const endlessCodec = new RecordCodec<EndlessRecord>('endless leases', {
-  keys: list(object<KeyRange>({ start: keyField, end: keyField })),
-})
+const span: Field<KeyRange> = {
+  ...object<KeyRange>({ start: keyField, end: keyField }),
+  write: ({ start, end }) => ({ start: keyField.write(start), end: keyField.write(end) }),
+}
+
+export const endlessCodec = new RecordCodec<EndlessRecord>('endless leases', { keys: list(span) })

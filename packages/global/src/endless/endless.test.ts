@@ -55,6 +55,13 @@ test.each(['the record lets them go', 'the region is powered off'])(
   },
 )
 
+test('the record has exactly the keys that were set', async () => {
+  await using w = await world()
+  const keys = [{ start: keyOfText('10'), end: keyOfText('é') }]
+  await w.set(keys)
+  expect((await w.get()).recorded).toEqual(keys.map(toWireSpan))
+})
+
 test('a record that comes between the plan of a takeover and its commit wins', async () => {
   await using w = await world()
   w.hooks.beforeCommit = async (count) => count === 1 && w.set([EVERY_KEY])
