@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, copyData, execute, isReady, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
@@ -168,6 +168,15 @@ describe('a global write is replayed', () => {
     const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
     await attempt()
     expect([await attempt(), await written()]).toEqual(['D west, Z I', [1, 0]])
+  })
+
+  it('but not with the next transaction, once the client knows that it has failed', async () => {
+    await using proxy = await regions.startProxy()
+    const [second, first] = [write(), write()]
+    const peer = await rawSession(proxy.port, 'shop/100')
+    onTestFinished(() => peer.end())
+    const heard = await play(peer, ['begin', first, 'commit', 'begin', 'set local work_mem = 200'].map(query), second)
+    expect([heard, await written()]).toEqual(['E 40001, E 40001, Z E', [0, 0]])
   })
 })
 

@@ -35,6 +35,7 @@ export class Recorder {
   /** How much more it may have, bytes. 0: it is not kept. */
   #room = 0
   #readies = 0
+  #hasEnded = false
   #firstTag: string | undefined
 
   get isKept(): boolean {
@@ -58,7 +59,7 @@ export class Recorder {
   restart(unnamed: Buffer | undefined, told: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
-    this.hasWritten = this.isShared = false
+    this.hasWritten = this.isShared = this.#hasEnded = false
     this.#room = RECORDING_BYTES_MAX
     this.#readies = 0
     this.#firstTag = undefined
@@ -84,8 +85,8 @@ export class Recorder {
     if (this.#takes(bytes.length)) this.#told.add(bytes)
   }
 
-  /** Of each answer, also one that the client has not got. @param isRefused the fence has ended the transaction */
-  heard(type: number, detail: string, isRefused: boolean): void {
+  /** Of each answer, also one that the client has not got. @param isKeptBack from the client, like all since the fence's refusal */
+  heard(type: number, detail: string, isKeptBack: boolean): void {
     if (type === SERVER.commandComplete) {
       this.#firstTag ??= detail
       this.hasWritten ||= WRITE_TAG.test(detail)
@@ -93,10 +94,12 @@ export class Recorder {
         this.forget()
     } else if (type === SERVER.ready) {
       this.#readies++
-      if (detail.charCodeAt(0) !== IDLE || isRefused) return
-      this.isShared = true
-      this.forget()
+      this.#hasEnded ||= detail.charCodeAt(0) === IDLE
     } else if (type === SERVER.copyIn || type === SERVER.notification) this.forget()
+    // The client learns how the transaction has ended. A replay could commit what it takes for failed.
+    if (!this.#hasEnded || isKeptBack) return
+    this.isShared = true
+    this.forget()
   }
 
   /** Once all is answered. Undefined if a part of it has committed, or it was too long. */
