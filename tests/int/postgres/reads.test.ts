@@ -1,5 +1,6 @@
 import { install, tablesFile } from '@meridian/postgres'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { answers, isReady, query, rawSession } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { uncheckedLines } from '../../../packages/postgres/src/stored/read-checks.ts'
 import { CODE, SCHEMA, startReading } from '../../support/postgres-reads.ts'
@@ -40,7 +41,7 @@ describe('a session without a tenant', () => {
     onTestFinished(() => db.end())
     await db.query(`begin; set local session_replication_role = replica;
       insert into meridian.shard (id, start_key, end_key)
-      select '9.9', end_key, (select min(start_key) from meridian.shard where start_key > s.start_key)
+      select '9.9', end_key, (select start_key from meridian.shard where start_key > s.start_key order by 1 limit 1)
       from meridian.shard s where start_key = '' on conflict do nothing`)
     const { rows } = await db.query(
       `select meridian.coverage() -> 'isAllOwned' as all, meridian.watch_copy(false, 0) ->> 'state' as state`,
@@ -139,6 +140,23 @@ describe('a session without a tenant', () => {
     expect(await failure(report, TOTAL)).toMatch(/^22023/)
     regions.cutStreams('eu', false)
     expect(await total).toBeGreaterThanOrEqual(2000)
+  })
+
+  it('reads a write that has another transaction behind it in a pipeline', async () => {
+    const app = await connect()
+    const peer = await rawSession(app.port, 'shop/57')
+    const holder = await regions.eu.database.connect('postgres')
+    await holder.query('begin; lock public.jobs')
+    await regions.until('the copy is current', async () => (await one(app, TOTAL)) === 2001)
+    regions.cutStreams('eu', true)
+    onTestFinished(async () => {
+      regions.cutStreams('eu', false)
+      peer.end()
+      await holder.end()
+    })
+    peer.socket.write(Buffer.concat(['update accounts set balance = 3000 where tenant = 57', 'table jobs'].map(query)))
+    expect(await answers(peer, isReady)).toEqual(['C', 'Z I'])
+    expect(await one(app, 'select balance from accounts where tenant = 57')).toBe(3000)
   })
 
   it('is only counted while the checks are off', async () => {

@@ -87,7 +87,7 @@ export class SharedCatalog {
     return analysis
   }
 
-  /** False if the statement surely uses no advisory lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
+  /** False if the statement surely uses no advisory lock, row lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
   mayNeedHome({ sql = '' }: Statement): boolean {
     return this.#analyzer?.hasCodeOfHome === true || WORD_OF_HOME.test(sql)
   }

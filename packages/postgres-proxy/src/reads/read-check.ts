@@ -1,6 +1,6 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
-import { namedBy } from '@meridian/postgres/statements'
+import { namedBy, usesOf } from '@meridian/postgres/statements'
 import type { Analysis, Named } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -121,7 +121,7 @@ export class ReadCheck {
     let analysis = this.#pending?.analysis
     if (analysis === undefined && !catalog.mayNeedHome(statement)) return RUN
     analysis ??= catalog.analyze(statement, server)
-    const uses = analysis?.verdict.perDatabase
+    const uses = analysis && usesOf(analysis.verdict, tenancy.current !== undefined)
     if (uses?.length === 0 || (hasFailed(line) && exchange.isAnswered && statement.shape.isAtomic)) return RUN
 
     const nowMs = systemClock.nowMs()
@@ -146,7 +146,7 @@ export class ReadCheck {
     if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
     else if (decision === 'wait') return this.#wait(copy, pending)
     else if (decision !== 'run') return { kind: 'refuse', error: decision }
-    else if (isHome === true && uses.some((use) => use !== 'ids')) line.homeUsedAt = server.address
+    else if (isHome === true && (uses.includes('locks') || uses.includes('notify'))) line.homeUsedAt = server.address
     return RUN
   }
 
@@ -206,6 +206,11 @@ export class ReadCheck {
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#transaction.writing
     if (lookUp !== undefined && others.length === 0) this.#remember(lookUp, tenant)
+  }
+
+  /** See `RemoteWrite.mayWait`. */
+  get mayCommitWait(): boolean {
+    return this.#write.mayWait(this.#line)
   }
 
   /** The transaction has ended. @returns what its last answers wait for, if it has written elsewhere */

@@ -38,6 +38,7 @@ describe('what each database has for itself', () => {
   it.each([
     'select pg_try_advisory_lock(7)',
     'select pg_advisory_xact_lock_shared(7, 8)',
+    'select from people for no key update',
     'listen news',
     'notify news',
     `do $$ begin perform pg_notify('news', ''); end $$`,

@@ -24,6 +24,7 @@ export class RemoteWrite {
   /** Of the session's last commit that the reading database may lack. */
   floorMs = -Infinity
   #mayHaveWritten = false
+  #writesGlobal = false
   #hasCommitted = false
   /** The last statement has failed or rolled back. */
   #isUndone = false
@@ -32,6 +33,7 @@ export class RemoteWrite {
   note(verdict: Verdict | undefined): boolean {
     const mayWrite = verdict === undefined || verdict.isOpaque || verdict.writes.has('tenant')
     this.#mayHaveWritten ||= mayWrite
+    this.#writesGlobal ||= verdict?.writes.has('global') === true
     return mayWrite
   }
 
@@ -53,12 +55,15 @@ export class RemoteWrite {
     } else if (type === SERVER.ready) this.#hasCommitted ||= detail.charCodeAt(0) === IDLE && !this.#isUndone
   }
 
+  /** Whether the answer to its commit may have to wait for the reading database. */
+  mayWait({ destinations, server }: Line): boolean {
+    if (!(this.#mayHaveWritten || this.#writesGlobal) || server.address === destinations.reading.address) return false
+    return destinations.copyAt(server.address)?.view?.isOn !== false
+  }
+
   /** The transaction has ended. @param allowsOld see `awaitCopy` @returns what its last answers wait for */
   waitFor(line: Line, allowsOld: boolean): (() => Promise<void>) | undefined {
-    const { destinations, server } = line
-    if (!this.#mayHaveWritten || !this.#hasCommitted || server.address === destinations.reading.address)
-      return undefined
-    if (destinations.copyAt(server.address)?.view?.isOn === false) return undefined
+    if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(line)) return undefined
     return async () => {
       const atMs = systemClock.nowMs()
       if (!(await awaitCopy(line, allowsOld))) this.floorMs = atMs
@@ -66,7 +71,7 @@ export class RemoteWrite {
   }
 
   clear(): void {
-    this.#mayHaveWritten = this.#hasCommitted = this.#isUndone = false
+    this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
   }
 }
 

@@ -6,7 +6,7 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /** A list of what a session is content to share only with the sessions in its own database. */
 export const REGIONAL_SETTING = 'meridian.regional'
-const PER_DATABASE: readonly PerDatabase[] = ['locks', 'notify', 'ids']
+const PER_DATABASE: readonly PerDatabase[] = ['locks', 'row-locks', 'notify', 'ids']
 
 export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation', REGIONAL_SETTING]
   .map((name) => `pg_catalog.current_setting('${name}', true)`)

@@ -125,7 +125,10 @@ function mayFollow(line: Line): boolean {
   if (exchange.isAnswered) return true
   // It would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return line.isAnswered()
-  return !(line.shared.hasPipelineFailed && !exchange.isInBatch && mayBeNext(line))
+  if (exchange.isInBatch || !mayBeNext(line)) return true
+  // The answer to a commit can be held back only while nothing follows it.
+  const mayHaveEnded = !seams.hasBegin || seams.hasEnding
+  return !line.shared.hasPipelineFailed && !(mayHaveEnded && line.reads.mayCommitWait)
 }
 
 /** See `Seam`. False until it is seen to. */

@@ -14,6 +14,8 @@ export type Seam = 'end' | 'chain' | 'tenant'
 export class Seams {
   /** After the statement that was sent last. */
   due: Seam | undefined
+  /** A statement has begun a block. */
+  hasBegin = false
   /** A statement may have ended a transaction. */
   hasEnding = false
   /** A statement may have changed the tenant of the session unseen. */
@@ -50,10 +52,11 @@ export class Seams {
 
   clear(): void {
     this.due = undefined
-    this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
+    this.hasBegin = this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
   }
 
   #seamOf({ sql, shape, maySetKey }: Statement, change: 'names' | 'clears' | undefined): Seam | undefined {
+    this.hasBegin ||= shape.begins
     this.hasEnding ||= sql === undefined || shape.afterEnd !== undefined
     this.isUnsure ||= maySetKey
     this.#hasSavepoint ||= shape.hasSavepoint

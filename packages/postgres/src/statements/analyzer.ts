@@ -16,8 +16,8 @@ const CACHE_BYTES = 8 * 2 ** 20
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
 const HAS_CODE = /(?:^|;)\s*(?:(do)|prepare)\b/i
-/** A text without it uses no advisory lock, LISTEN or NOTIFY by itself. */
-export const WORD_OF_HOME = /advisory_(?:xact_)?lock|notify|listen/i
+/** A text without it uses no advisory lock, row lock, LISTEN or NOTIFY by itself. */
+export const WORD_OF_HOME = /advisory_(?:xact_)?lock|notify|listen|\b(?:for|key)\s+(?:update|share)\b/i
 
 const bytesOf = ({ shape, pins }: Verdict): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)

@@ -3,8 +3,11 @@ import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table, TableKind } from './catalog.ts'
 import { shapeOf } from './shape.ts'
 
-/** What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, LISTEN and NOTIFY, and sequences. */
-export type PerDatabase = 'locks' | 'notify' | 'ids'
+/**
+ * What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, the locks of global rows,
+ * LISTEN and NOTIFY, and sequences.
+ */
+export type PerDatabase = 'locks' | 'row-locks' | 'notify' | 'ids'
 
 /** Functions of PostgreSQL that read what an argument names. */
 const RUNS_SQL = /^(?:(?:query|table|cursor|schema|database)_to_xml|ts_stat$|ts_rewrite$)/

@@ -9,7 +9,7 @@ export { parseCatalog } from './catalog.ts'
 /** @internal */
 export type { Catalog, TableKind } from './catalog.ts'
 /** @internal */
-export { needsOf, USES } from './need.ts'
+export { needsOf, USES, usesOf } from './need.ts'
 /** @internal */
 export type { Need } from './need.ts'
 /** @internal */

@@ -32,11 +32,16 @@ export interface Needed {
 /** Each continues "This statement". */
 export const USES: Readonly<Record<PerDatabase, string>> = {
   locks: 'takes an advisory lock',
+  'row-locks': 'locks global rows',
   notify: 'uses LISTEN or NOTIFY',
   ids: 'draws an id beforehand by nextval()',
 }
 
 const holds = ({ writes, locks }: Verdict, kind: TableKind): boolean => writes.has(kind) || locks.has(kind)
+
+/** Without a tenant, the proxy takes a lock of global rows to the home. So it does with a write of them, in every session. */
+export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boolean): readonly PerDatabase[] =>
+  hasTenant && locks.has('global') && !writes.has('global') ? [...perDatabase, 'row-locks'] : perDatabase
 
 /** @param regional what its session is content to share with one region only */
 export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): Needed[] {
@@ -44,7 +49,7 @@ export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly 
   const needs: Needed[] = ofRows === undefined ? [] : [{ need: ofRows, why: reasonOf(verdict, ofRows) }]
   if (!hasTenant && verdict.regional !== undefined && holds(verdict, 'global'))
     needs.push({ need: 'at-home', why: `${verdict.regional}, and writes or locks global rows` })
-  for (const use of verdict.perDatabase) {
+  for (const use of usesOf(verdict, hasTenant)) {
     if (regional.includes(use) || (hasTenant && use === 'ids')) continue
     const need = use === 'ids' ? 'one-owner' : hasTenant ? 'owner-at-home' : 'at-home'
     if (!needs.some((each) => each.need === need)) needs.push({ need, why: USES[use] })
