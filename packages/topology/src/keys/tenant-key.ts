@@ -12,6 +12,7 @@ export const TENANT_ORDERS_MAX = 10_000
 
 const BIGINT_MAX = 2n ** 63n - 1n
 const UUID_MAX = 2n ** 128n - 1n
+const PRINTED_UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 const CHARACTER_MAX = 0x10_ffff
 const SURROGATES = { first: 0xd800, count: 0x800 }
 
@@ -34,9 +35,12 @@ export function keyOfTenant(type: KeyType, tenant: string): Key {
   }
   switch (type) {
     case 'bigint':
+      // Proxies come here for each write. ASCII is its own key.
+      if (/^\d{1,18}$/.test(tenant)) return tenant.padStart(19, '0') as Key
       if (!/^\d{1,19}$/.test(tenant) || BigInt(tenant) > BIGINT_MAX) refuse(`an integer from 0 to ${BIGINT_MAX}`)
       return keyOfText(digitsOf(BigInt(tenant)))
     case 'uuid':
+      if (PRINTED_UUID.test(tenant)) return tenant as Key
       if (!/^[\da-f]{8}(-?[\da-f]{4}){3}-?[\da-f]{12}$/i.test(tenant)) refuse('a UUID')
       return keyOfText(uuidOf(BigInt(`0x${tenant.replaceAll('-', '')}`)))
     case 'text':
@@ -50,7 +54,7 @@ export function tenantAtOrAbove(type: KeyType, bound: Key): string | undefined {
   if (type === 'text') return textAtOrAbove(bound)
   const isBigint = type === 'bigint'
   if (isBigint && /^[0-8]\d{18}$/.test(bound)) return String(BigInt(bound))
-  if (!isBigint && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(bound)) return bound
+  if (!isBigint && PRINTED_UUID.test(bound)) return bound
   const value = lowest(0n, isBigint ? BIGINT_MAX : UUID_MAX, (each) => (isBigint ? digitsOf : uuidOf)(each) >= bound)
   if (value === undefined) return undefined
   return isBigint ? String(value) : uuidOf(value)
