@@ -1,14 +1,15 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { findPostgres, value } from '@meridian/postgres'
+import { findPostgres } from '@meridian/postgres'
 import { distributionOf } from '../distribution.ts'
 import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { Shop, SHOP } from './shop.ts'
 import type { ShopOptions } from './shop.ts'
 
-const ROWS_PER_INSERT = 100_000
+/** The time differs between the databases, so the row is also copied. */
+const UPDATE = 'update documents set body = clock_timestamp() where tenant = 0 and id = 1'
 
 export interface MigrationPauseOptions extends ShopOptions {
   /** The two sizes of the table in which one row is updated. */
@@ -18,37 +19,16 @@ export interface MigrationPauseOptions extends ShopOptions {
 
 /** How long `meridian schema run`, in the owner's region, pauses the writes. It takes the command's own figures. */
 export async function runMigrationPause(options: MigrationPauseOptions): Promise<SpeedLine[]> {
-  const { binaries, fewRows, manyRows, rounds, signal, progress } = options
-  await using shop = await Shop.open(options, 1)
-  const { owner, standby, third, cluster } = shop
-  const [source, copy] = [await shop.connect(owner), await shop.connect(standby)]
-
-  /** The median of one run with a statement for each round. One more comes first, and warms the sessions up. */
-  const pauseMs = async (statement: (round: number) => string): Promise<number> => {
-    const psql = [join(findPostgres()[0].bin, 'psql'), '-Xq', '-v', 'ON_ERROR_STOP=1']
-    const statements = Array.from({ length: rounds + 1 }, (_, round) => ['-c', statement(round)]).flat()
-    const command = ['--region', owner.id, 'schema', 'run', SHOP, '--json', '--pause', '60s', '--']
-    const words = [binaries.main, '--data', cluster.world.dataDir, ...command, ...psql, ...statements]
-    const { stdout } = await promisify(execFile)(process.execPath, words, { signal })
-    const { pauses }: { pauses: { ms: number }[] } = JSON.parse(stdout)
-    progress(`${statement(0)}: pauses of ${pauses.map(({ ms }) => ms).join(', ')} ms`)
-    return distributionOf(pauses.slice(1).map(({ ms }) => ms)).p50
-  }
-  let filled = 0
-  /** The time differs between the databases, so the row is also copied. */
-  const updateMs = async (rows: number): Promise<number> => {
-    while (filled < rows) {
-      const bounds = [filled + 1, (filled = Math.min(rows, filled + ROWS_PER_INSERT))]
-      await source.query(`insert into public.documents select 0, generate_series($1::int, $2::int), 'new'`, bounds)
-    }
-    const last = `select true from public.documents where tenant = 0 and id = ${rows}`
-    await shop.until(`${figure(rows)} rows in ${standby.id}`, async () => (await value(copy, last)) === true)
-    return pauseMs(() => 'update documents set body = clock_timestamp() where tenant = 0 and id = 1')
-  }
-
+  const { fewRows, manyRows } = options
+  // Each size gets a cluster: a first copy brings millions of rows far sooner than a stream.
+  await using small = await Shop.open(options, 1, { documents: fewRows })
+  const { owner, standby, third, cluster } = small
   const farthestMs = Math.max(...[standby, third].map(({ id }) => cluster.world.matrix.rttMs(owner.id, id)))
-  const trips = (await pauseMs((round) => `alter table accounts add note_${round} text`)) / farthestMs
-  const [few, many] = [await updateMs(fewRows), await updateMs(manyRows)]
+  const trips = (await pauseMs(options, small, (round) => `alter table accounts add note_${round} text`)) / farthestMs
+  const few = await pauseMs(options, small, () => UPDATE)
+  await small[Symbol.asyncDispose]()
+  await using large = await Shop.open(options, 1, { documents: manyRows })
+  const many = await pauseMs(options, large, () => UPDATE)
   return [
     speedLine('schema run, pause of ADD COLUMN', 'round trips', trips, { most: 8 }),
     speedLine(`schema run, pause of an update of one row in ${figure(manyRows)}`, 'ms', many, { within: 1.5 }, [
@@ -56,4 +36,20 @@ export async function runMigrationPause(options: MigrationPauseOptions): Promise
       few,
     ]),
   ]
+}
+
+/** The median of one run with a statement for each round. One more comes first, and warms the sessions up. */
+async function pauseMs(
+  { binaries, rounds, signal, progress }: ShopOptions,
+  { owner, cluster }: Shop,
+  statement: (round: number) => string,
+): Promise<number> {
+  const psql = [join(findPostgres()[0].bin, 'psql'), '-Xq', '-v', 'ON_ERROR_STOP=1']
+  const statements = Array.from({ length: rounds + 1 }, (_, round) => ['-c', statement(round)]).flat()
+  const command = ['--region', owner.id, 'schema', 'run', SHOP, '--json', '--pause', '60s', '--']
+  const words = [binaries.main, '--data', cluster.world.dataDir, ...command, ...psql, ...statements]
+  const { stdout } = await promisify(execFile)(process.execPath, words, { signal })
+  const { pauses }: { pauses: { ms: number }[] } = JSON.parse(stdout)
+  progress(`${statement(0)}: pauses of ${pauses.map(({ ms }) => ms).join(', ')} ms`)
+  return distributionOf(pauses.slice(1).map(({ ms }) => ms)).p50
 }

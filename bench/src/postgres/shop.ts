@@ -63,11 +63,11 @@ export class Shop implements AsyncDisposable {
     this.#open = open
   }
 
-  /** @param tenants they are numbered from 0. With `hasPeople`, there is a global table */
+  /** @param tenants they are numbered from 0. With `hasPeople`, there is a global table. Tenant 0 has the `documents` */
   static async open(
     options: ShopOptions,
     tenants: number,
-    { connections = 200, timing = {}, hasPeople = false } = {},
+    { connections = 200, timing = {}, hasPeople = false, documents = 0 } = {},
   ): Promise<Shop> {
     const postgres: WorldPostgres = {
       programs: findPostgres()[0],
@@ -85,6 +85,7 @@ export class Shop implements AsyncDisposable {
         if (position > 0) return
         await db.query(`insert into accounts
           select tenant, id, 0 from generate_series(0, ${tenants - 1}) tenant, generate_series(1, ${ACCOUNTS}) id`)
+        await db.query(`insert into documents select 0, generate_series(1, ${documents}), 'new'`)
       },
     }
     const open = new AsyncDisposableStack()
