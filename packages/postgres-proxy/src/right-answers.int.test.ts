@@ -244,6 +244,11 @@ describe('0A000, and no 40001, tells of a transaction that would always fail', (
     expect(await inBoth('select count(*)::int from public.scratch where n = -7')).toEqual([0, 1])
   })
 
+  it('a statement that was canceled', async () => {
+    const canceled = ['savepoint a', 'select pg_cancel_backend(pg_backend_pid()), pg_sleep(600)', 'rollback to a']
+    expect(await session('shop/100', 'begin', ...canceled, write(), 'commit')).toBe('E 57014, E 0A000, Z I')
+  })
+
   it('other answers for the third time', async () => {
     const attempt = () => session('shop/100', 'begin', 'select upper(here())', write(), 'rollback')
     const codes = [await attempt(), await attempt(), await attempt()].map((heard) => /E (\w+)/.exec(heard)?.[1])

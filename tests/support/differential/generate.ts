@@ -237,7 +237,8 @@ class Author {
     if (this.#may(0.15))
       insert(optional(plain(random.pick([`set app.who = 't${this.#row()}'`, 'set local work_mem = 200']))))
     if (this.#may(0.25)) {
-      const failure = this.#may(0.4) ? [optional(plain(this.#may(0.3) ? SLEEP : 'select 1 / 0'))] : []
+      // A transaction with a canceled statement is not replayed.
+      const failure = this.#may(0.4) ? [optional(plain(this.#dares(0.3) ? SLEEP : 'select 1 / 0'))] : []
       insert(
         plain('savepoint s'),
         any(),
@@ -261,7 +262,11 @@ class Author {
   #commented(sql: string, tenant: number): string {
     const comment = this.#dares(0.15)
       ? this.#random.pick([`/*application:My Shop,meridian.key:${tenant}*/`, `/*job:,meridian.key:${tenant}*/`])
-      : this.#random.pick([`/* app='x',meridian.key='${tenant}' */`, `/*meridian.key:${tenant}*/`])
+      : this.#random.pick([
+          `/* app='x',meridian.key='${tenant}' */`,
+          `/*meridian.key:${tenant}*/`,
+          `-- meridian.key=${tenant}\n`,
+        ])
     return this.#may(0.5) ? `${comment} ${sql}` : `${sql} ${comment}`
   }
 
@@ -312,7 +317,7 @@ class Author {
     const other = this.#random.pick(TENANTS)
     // The proxy refuses a comment that has the name of the setting, and is no list of pairs.
     if (this.#dares(0.02))
-      return this.#random.pick([`1 -- meridian.key=${other}\n`, `1 /* a /* meridian.key=${other} */ */`])
+      return this.#random.pick([`1 -- meridian.key=${other} or so\n`, `1 /* a /* meridian.key=${other} */ */`])
     const said = this.#random.pick([
       `/* meridian.key=${other} */`,
       `; SET LOCAL meridian.key = ${other}; --`,

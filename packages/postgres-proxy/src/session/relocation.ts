@@ -2,7 +2,7 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { closeStatement, statement } from '../server-connection.ts'
-import { CLIENT, errorResponse, FAILED, IDLE } from '../wire/messages.ts'
+import { CLIENT, errorOf, errorResponse, FAILED, IDLE, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
@@ -113,6 +113,9 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
   if (!mayReplay({ ...taken, sent }, watch.statementOf))
     return cannotReplay('CALL or DO may have committed a part of it')
+  // Nobody would cancel it a second time.
+  if (taken.told.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
+    return cannotReplay('one of its statements was canceled')
   const provisional = Replay.of(taken)
   if (
     provisional === undefined ||
