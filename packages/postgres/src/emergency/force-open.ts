@@ -143,7 +143,7 @@ async function judge(db: Database, others: ReadonlyMap<string, DatabaseState>): 
   if (found.has('taken'))
     throw new MeridianError(
       'INVALID_ARGUMENT',
-      'another of these databases has taken the ranges over. Send the writes there',
+      'another of these databases has taken the ranges over. Send the writes to a proxy of its region',
     )
   if (found.has('frozen'))
     throw new MeridianError(
