@@ -24,9 +24,20 @@ describe('a session without a tenant', () => {
   it('may do anything while one database owns all tenants', async () => {
     const app = await connect()
     expect(await one(app, 'select count(*)::int from (select from accounts for update) locked')).toBe(2)
+    const early = await connect()
+    await early.query('prepare held (int) as select from accounts where tenant = $1 for update')
+    await early.query('prepare plain as table accounts')
     await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'))
     await regions.settled()
     expect(await failure(app, 'select from accounts for update')).toMatch(/^0A000 .* locks rows that several regions/)
+    expect(await failure(early, 'execute plain')).toBe('none')
+    for (const hidden of [
+      'execute held (57)',
+      'prepare late as select from accounts for share; execute late',
+      'do $$ begin perform from accounts where tenant = 57 for update; end $$',
+      `select from accounts where tenant = 57 ${'and true '.repeat(2000)} for update`,
+    ])
+      expect(await failure(early, hidden), hidden.slice(0, 80)).toMatch(/^0A000 .* locks rows that several regions/)
     expect(await failure(app, 'update accounts set balance = balance')).toMatch(/^0A000 /)
     expect(await failure(app, `set meridian.rows = 'owned'`)).toBe('none')
     expect(await failure(app, 'select from accounts where meridian.owns(tenant) for update')).toBe('none')
@@ -96,6 +107,20 @@ describe('a session without a tenant', () => {
     expect(await failure(app, 'update accounts set balance = 0 where tenant = 57')).toMatch(/^0A000/)
     await app.query('rollback')
     expect(await one(app, TOTAL)).toBe(1004)
+  })
+
+  it('is told the cause when it asks for a distant id, or writes at a second owner after a rollback', async () => {
+    const app = await connect()
+    const touch = (tenant: number) => `update accounts set note = 'a' where tenant = ${tenant}`
+    await app.query(touch(57))
+    await expect(app.query('select lastval()')).rejects.toMatchObject({
+      code: '55000',
+      hint: expect.stringContaining('RETURNING'),
+    })
+    expect(await failure(app, `begin; savepoint s; ${touch(57)}; rollback to s; ${touch(1)}`)).toMatch(
+      /^0A000 .* different owners/,
+    )
+    await app.end()
   })
 
   it('leaves no job in another region', async () => {

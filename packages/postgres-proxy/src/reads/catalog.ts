@@ -81,7 +81,7 @@ export class SharedCatalog {
     let analysis = isPrepared ? this.#known.get(prepared) : undefined
     if (analysis !== undefined) return analysis
     const { sql = UNREADABLE } = prepared
-    const text = NOT_ASCII.test(sql) ? (isUtf8(parameters) ? decoded(sql) : UNREADABLE) : sql
+    const text = NOT_ASCII.test(sql) ? (isUtf8(parameters) ? decoded(sql) : UNREADABLE + sql) : sql
     analysis = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
     if (analysis !== undefined && isPrepared) this.#known.set(prepared, analysis)
     return analysis

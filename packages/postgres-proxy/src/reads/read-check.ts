@@ -26,6 +26,7 @@ import type { Found } from './owners.ts'
 import { decideUses } from './per-database.ts'
 import { RemoteWrite } from './remote-write.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
+import { SqlPrepared } from './sql-prepared.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
@@ -91,6 +92,7 @@ export class ReadCheck {
   readonly #line: Line
   readonly #settings = new ReadSettings()
   readonly #write = new RemoteWrite()
+  readonly #prepared = new SqlPrepared()
   #transaction = new Transaction()
   #pending: Pending | undefined
 
@@ -106,7 +108,8 @@ export class ReadCheck {
   }
 
   /** See `verdictOn`. */
-  judge(statement: Statement): Verdict {
+  judge(given: Statement): Verdict {
+    const statement = this.#prepared.expand(given)
     const { upstream, permit } = this.#line
     const isPlaced = permit !== undefined || upstream.isSettled
     const verdict = this.#judgeRows(statement, isPlaced)
@@ -168,7 +171,10 @@ export class ReadCheck {
   sent(statement: Statement, isRefused: boolean): void {
     const [line, transaction, pending] = [this.#line, this.#transaction, this.#pending]
     this.#pending = undefined
-    if (!isRefused) this.#settings.sent(statement)
+    if (!isRefused) {
+      this.#settings.sent(statement)
+      this.#prepared.sent(statement)
+    }
     const { destinations, server } = line
     const { regional } = this.#settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
@@ -179,7 +185,7 @@ export class ReadCheck {
     }
     const verdict = pending?.analysis?.verdict
     if (line.phase.name !== 'replaying' && !this.#settings.keepsToOwned) {
-      if (verdict === undefined) this.#sample(statement)
+      if (verdict === undefined) this.#sample(this.#prepared.expand(statement))
       else destinations.catalog.seen.note(verdict, false, regional)
     }
     const copy = destinations.copyAt(server.address)

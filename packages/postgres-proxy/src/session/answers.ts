@@ -3,6 +3,7 @@ import { detailOf } from './exchange.ts'
 import { fenceRefusal } from './fence-words.ts'
 import type { Refusal } from './fence-words.ts'
 import type { Line } from './line.ts'
+import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
 import { keepsAnswers, PASSING } from './phase.ts'
 import { DETOURS_MAX, forGood, giveUp, repeat } from './relocation.ts'
@@ -30,6 +31,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
     return true
   }
   let changed = isError ? line.refusals.errorFor(reader) : translated
+  if (isError && line.hasMoved) changed ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
     if (whole === undefined) return false

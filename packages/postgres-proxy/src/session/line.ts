@@ -60,6 +60,8 @@ export class Line {
   isBlocked = false
   /** A message has gone to the database since the last transaction ended. */
   hasSent = false
+  /** The session has been in another database. */
+  hasMoved = false
   /** Ends the session after its transaction. */
   stop: SqlError | undefined
   /** The last message of the database is an error. If it closes now, that is the reason. */

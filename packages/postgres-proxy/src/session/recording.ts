@@ -88,7 +88,8 @@ export class Recorder {
   /** Of each answer, also one that the client has not got. @param isKeptBack from the client, like all since the fence's refusal */
   heard(type: number, detail: string, isKeptBack: boolean): void {
     if (type === SERVER.commandComplete) {
-      this.#firstTag ??= detail
+      // A replay puts a setting before the BEGIN.
+      if (detail !== 'SET') this.#firstTag ??= detail
       this.hasWritten ||= WRITE_TAG.test(detail)
       if (detail === 'COMMIT' || detail === 'PREPARE TRANSACTION' || (detail === 'ROLLBACK' && !this.#isBlock))
         this.forget()

@@ -172,6 +172,7 @@ export class Session {
     const { server, destinations } = line
     left.peer.listener = left.onNotification = undefined
     if (line.hasEnded) return server.close()
+    line.hasMoved = true
     line.meter?.moved(destinations.link(server.address), line.tenancy.current)
     line.tellParameters(left.parameters)
     const { typeLists } = destinations

@@ -39,7 +39,7 @@ export const cannotLeave = (obstacles: readonly string[]): SqlError =>
   new SqlError(
     SQLSTATE.notSupported,
     `meridian: this transaction has to run in another region, and its session cannot go there: it has ${obstacles.join(' and ')}`,
-    'Use another connection for this transaction.',
+    'Use another connection for this transaction: one without such state, or one whose login names the tenant.',
   )
 
 /** Why a statement must not run where its transaction is. */

@@ -1,6 +1,6 @@
 import type { Catalog } from './catalog.ts'
 import { shapeOf } from './shape.ts'
-import { doubtOf, judge, perDatabaseIn, unreadable } from './verdict.ts'
+import { doubtOf, judge, unreadable, withCode } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 export interface Analysis {
@@ -16,8 +16,9 @@ const CACHE_BYTES = 8 * 2 ** 20
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
 const HAS_CODE = /(?:^|;)\s*(?:(do)|prepare)\b/i
+const ROW_LOCK = /\b(?:for|key)\s+(?:update|share)\b/i
 /** A text without it uses no advisory lock, row lock, LISTEN or NOTIFY by itself. */
-export const WORD_OF_HOME = /advisory_(?:xact_)?lock|notify|listen|\b(?:for|key)\s+(?:update|share)\b/i
+export const WORD_OF_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|${ROW_LOCK.source}`, 'i')
 
 const bytesOf = ({ shape, pins }: Verdict): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)
@@ -27,6 +28,12 @@ const copyOf = (text: string): string => Buffer.from(text).toString()
 const UNCLEAR_QUOTES = unreadable('', 'has an open quote or comment, a continued string, or Unicode escapes')
 const OLD_STRINGS = unreadable('', 'has a backslash while standard_conforming_strings is off')
 const NOT_UTF8 = unreadable('', 'is not in UTF-8')
+
+/** Of a text that is not parsed. If it has the words of a row lock, those may be rows of any tenant. */
+const unread = (verdict: Verdict, text: string): Analysis => ({
+  verdict: ROW_LOCK.test(text) ? { ...verdict, locks: new Set(['tenant']) } : verdict,
+  literals: [],
+})
 
 /** Judges statements by one version of a catalog. */
 export class Analyzer {
@@ -55,14 +62,14 @@ export class Analyzer {
    * @param hasStandardStrings the session's `standard_conforming_strings`
    */
   analyze(sql: string, hasStandardStrings = true): Analysis {
-    if (!hasStandardStrings && sql.includes('\\')) return { verdict: OLD_STRINGS, literals: [] }
-    if (sql.includes('\ufffd') || sql.includes('\0')) return { verdict: NOT_UTF8, literals: [] }
+    if (!hasStandardStrings && sql.includes('\\')) return unread(OLD_STRINGS, sql)
+    if (sql.includes('\ufffd') || sql.includes('\0')) return unread(NOT_UTF8, sql)
     const shaped = shapeOf(sql)
-    if (shaped === undefined) return { verdict: UNCLEAR_QUOTES, literals: [] }
+    if (shaped === undefined) return unread(UNCLEAR_QUOTES, sql)
     const { shape, literals } = shaped
     if (shape.length > SHAPE_CHARS_MAX) {
       const why = `has more than ${SHAPE_CHARS_MAX} characters beside its literals`
-      return { verdict: unreadable(copyOf(shape.slice(0, SHOWN_CHARS)), why), literals: [] }
+      return unread(unreadable(copyOf(shape.slice(0, SHOWN_CHARS)), why), shape)
     }
     const known = this.#verdicts.get(shape)
     if (known !== undefined) return { verdict: known, literals }
@@ -73,8 +80,7 @@ export class Analyzer {
       return { verdict, literals }
     }
     // The code of DO is a literal, so this holds for no other statement of the shape.
-    const hidden = perDatabaseIn(code[1] === undefined ? [shape] : literals, this.#catalog)
-    return { verdict: { ...verdict, perDatabase: [...new Set([...verdict.perDatabase, ...hidden])] }, literals }
+    return { verdict: withCode(verdict, code[1] === undefined ? [shape] : literals, this.#catalog), literals }
   }
 
   #keep(verdict: Verdict): void {

@@ -105,13 +105,16 @@ export class Effects {
     // As a command, and not as the name of a column.
     if (/(?:^| ;| begin| then| else| loop) (?:notify|listen) (?![:=])/.test(text)) this.perDatabase.add('notify')
     const names = tokens.map(nameOf)
+    const locks = / for (?:no key |key )?(?:update|share) /.test(text)
     if (isDynamic) {
       for (const name of names) this.#notePerDatabase(name)
+      for (const name of locks ? names : [])
+        for (const { kind, stored } of this.#catalog.tables.get(name) ?? [])
+          this.locksOfCode.add(stored.view === null ? kind : 'tenant')
       return
     }
     this.operators(tokens.join(''))
     const writes = isWritten || / (?:insert|delete|merge|truncate|copy|(?<! for | key )update) /.test(text)
-    const locks = / for (?:no key |key )?(?:update|share) /.test(text)
     if (/ (?:notify|listen) /.test(text)) this.regional ??= 'uses NOTIFY'
     for (const [at, name] of names.entries()) {
       const schema = tokens[at - 1] === '.' ? names[at - 2] : undefined

@@ -106,7 +106,11 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
       const { verdict } = analyzer.analyze(query)
       if (CONTROL.test(verdict.shape) || KEY_CHECK.test(query)) continue
       const run = PREPARED.test(verdict.shape)
-        ? { ...analyzer.analyze('execute p').verdict, shape: verdict.shape, perDatabase: verdict.perDatabase }
+        ? {
+            ...analyzer.analyze(`${verdict.shape}; execute p`).verdict,
+            shape: verdict.shape,
+            perDatabase: verdict.perDatabase,
+          }
         : verdict
       if (run.reach !== 'none' || run.perDatabase.length > 0) judged.push({ verdict: run, calls })
     }

@@ -73,11 +73,17 @@ export function doubtOf(catalog: Catalog): string | undefined {
 const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
   [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
 
-/** Of code whose statements no verdict shows, as that of DO and PREPARE. */
-export function perDatabaseIn(sources: readonly (string | undefined)[], catalog: Catalog): PerDatabase[] {
+/** A write ends at the owner of its rows, and so do the locks of its triggers. */
+const locksOf = ({ writes, locks, locksOfCode }: Effects): ReadonlySet<TableKind> =>
+  writes.has('tenant') ? locks : locks.union(locksOfCode)
+
+/** Adds the effects of code whose statements the verdict does not show, as that of DO and PREPARE. */
+export function withCode(verdict: Verdict, sources: readonly (string | undefined)[], catalog: Catalog): Verdict {
   const effects = new Effects(catalog)
   for (const source of sources) effects.follow({ source: source ?? null }, 'runs code')
-  return perDatabaseOf(effects)
+  const perDatabase = [...new Set([...verdict.perDatabase, ...perDatabaseOf(effects)])]
+  // PREPARE alone locks nothing.
+  return { ...verdict, perDatabase, locks: verdict.isOpaque ? verdict.locks.union(locksOf(effects)) : verdict.locks }
 }
 
 function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
@@ -102,8 +108,7 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   if (walk.hasExpressions) effects.operators(shape)
   const { touches, writes, regional, hasUnknownName } = effects
   const perDatabase = perDatabaseOf(effects)
-  // A write ends at the owner of its rows, and so do the locks of its triggers.
-  const locks = writes.has('tenant') ? effects.locks : effects.locks.union(effects.locksOfCode)
+  const locks = locksOf(effects)
   const { uses, setsTenant } = walk
   const doubt = effects.doubt ?? (walk.hasExpressions ? standing : undefined)
   const byUse = pinsOf(walk.equalities)
