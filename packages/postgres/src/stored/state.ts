@@ -73,7 +73,7 @@ export type RefusedCopy = Copy & { readonly refusal: Refusal }
 export interface VoidCopy extends Held {
   readonly state: 'void'
   /**
-   * How far they had come, or the start of the ownership that they were given up for. They are deleted only when these writes
+   * How far they had come, or how far the rows had that they were given up for. They are deleted only when these writes
    * are known to be elsewhere, or were saved.
    */
   readonly was?: Position | undefined

@@ -25,9 +25,13 @@ interface Kept {
   /** The rows stay in their tables. */
   readonly keeps: boolean
   readonly at?: Position | undefined
+  readonly peerAt?: Position
 }
 
-async function store({ db, local, log }: StepContext, { copy, successor, documents, keeps, at }: Kept): Promise<void> {
+async function store(
+  { db, local, log }: StepContext,
+  { copy, successor, documents, keeps, at, peerAt }: Kept,
+): Promise<void> {
   const { shard, was } = copy
   const generation = was?.generation ?? 0
   await durably(db, async () => {
@@ -44,7 +48,7 @@ async function store({ db, local, log }: StepContext, { copy, successor, documen
         documents,
       ],
     )
-    await storeCopies(db, local, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
+    await storeCopies(db, local, [keeps ? { ...voided(copy), isKept: true } : voided(copy, peerAt ?? successor?.since)])
   })
   if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
 }
@@ -68,7 +72,7 @@ export async function saveRows(context: StepContext, actions: Batch<ActionOf<'sa
     storeCopies(
       context.db,
       context.local,
-      equal.map(({ copy, ownership }) => voided(copy, ownership?.since)),
+      equal.map(({ copy, peerAt }) => voided(copy, peerAt)),
     ),
   )
   for (const action of saved) await saveCopy(context, owner, action)
@@ -92,7 +96,7 @@ async function withOwnRows(
 async function saveCopy(
   context: StepContext,
   owner: Database,
-  { copy, ownership, at }: ActionOf<'save-rows'>,
+  { copy, ownership, at, peerAt }: ActionOf<'save-rows'>,
 ): Promise<void> {
   const { db, self, local } = context
   const why = unlistedText(
@@ -124,7 +128,7 @@ async function saveCopy(
   }
   const saved = await collect()
   const documents = saved ?? [unlistedDocument(`${why} It keeps its rows.`, copy)]
-  await store(context, { copy, successor: ownership, documents, keeps: saved === undefined, at })
+  await store(context, { copy, successor: ownership, documents, keeps: saved === undefined, at, peerAt })
 }
 
 /** Drops saved rows whose writer has them too. Others stay until a person drops them. */

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { clip, holds, within } from '../../db/key-sets.ts'
 import { isAtRest, isBefore, isSamePosition, standsStill } from '../../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../../stored/state.ts'
@@ -29,8 +30,9 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
     return [{ obstacle: what, ...waitForPeers(facts, own, what) }]
   }
   const copy = { ...clip(own, best.copy), shard: assignment.shard }
-  if (own.was && isKnownToWriter(facts, own.was) === undefined)
-    return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, at: own.was }]
+  const { doubted: _doubted, differs: _differs, ...peerAt } = best.copy.position
+  if (own.was && !isDeepStrictEqual(own.was, peerAt) && isKnownToWriter(facts, own.was) === undefined)
+    return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, peerAt, at: own.was }]
   if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))
     return [{ kind: 'wait', on: own }]
   const from = { ...best.copy, shard: assignment.shard }

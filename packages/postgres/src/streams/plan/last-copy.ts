@@ -58,16 +58,22 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     was.generation < ownership.since.generation &&
     (ownership.history[was.node]?.generation ?? 0) < was.generation
   if (was.differs || skipsOwnOwnership || (was.node === facts.self && !isIncluded))
-    return [{ kind: 'save-rows', on: copy, copy, ownership, peer: ownership.position.node, at: undefined }]
+    return [saveBeside(facts, copy, ownership, undefined)]
   if (isKnown === undefined && !isIncluded) {
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
-    return [{ kind: 'save-rows', on: copy, copy, ownership, peer: ownership.position.node, at: was }]
+    return [saveBeside(facts, copy, ownership, was)]
   }
   // Its backup is from before an ownership of its own that ended in a takeover.
   const taken = ownership.history[facts.self]
   if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
     return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: false }]
   return []
+}
+
+function saveBeside(facts: Facts, copy: VoidCopy, ownership: Ownership, at: Position | undefined): Step {
+  const peer = ownership.position.node
+  const peerAt = positionOf(peerState(facts, peer) ?? facts.local, ownership)
+  return { kind: 'save-rows', on: copy, copy, ownership, peer, peerAt, at }
 }
 
 /** Rows that were saved while their writer was away are dropped when it is back with them: its list is exact. */

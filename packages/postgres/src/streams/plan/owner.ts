@@ -9,6 +9,7 @@ import { isSent } from './filters.ts'
 import { planLastCopy, waitForPerson } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
+import { planStops } from './streams.ts'
 import { mayOpen, whyClosed } from './synchronous.ts'
 
 const isOwnershipOf = (copy: Copy, assignment: Assignment): copy is Ownership =>
@@ -87,6 +88,8 @@ function planBegin(facts: Facts, assignment: Assignment, opens: boolean): Planne
     const why = whyNoStandbyOfHome(facts) ?? 'it opens when the home has sent them'
     return [{ kind: 'wait', on: assignment, obstacle: `the range stays closed without the global rows: ${why}` }]
   }
+  const stops = isServed ? [] : planStops(facts, assignment, parts)
+  if (stops.length > 0) return stops
   // A standby whose filter is not ready misses the ownership, and copies everything again.
   const isEarly = parts.some((part) => !isOwnership(part) && !isSent(facts, part))
   return [{ kind: 'begin-ownership', on: assignment, assignment, parts, opens, ...(isEarly && settling(facts)) }]

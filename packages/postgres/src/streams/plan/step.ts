@@ -127,7 +127,7 @@ export type Action =
   | { readonly kind: 'release-copy' | 'delete-rows'; readonly copy: Copy }
   // The receiver of a stream
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
-  | { readonly kind: 'start-stream' | 'refresh-stream'; readonly stream: Stream }
+  | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
   | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string }
@@ -142,6 +142,8 @@ export type Action =
   | {
       readonly kind: 'save-rows'
       readonly copy: VoidCopy
+      /** How far the rows of `peer` have come. If a restore goes back behind that, the unsaved rows may be the last ones. */
+      readonly peerAt: Position
       /** Undefined: this database is the owner, and will fetch the rows of `peer`. */
       readonly ownership: Ownership | undefined
       readonly peer: NodeId

@@ -15,11 +15,11 @@ import {
   subscriptionOf,
   usableSlot,
 } from '../../stored/state-queries.ts'
-import type { DatabaseState, Mark, Stream, Subscription } from '../../stored/state.ts'
+import type { DatabaseState, FilledCopy, Mark, Stream, Subscription } from '../../stored/state.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
-import type { Facts, Planned, Step } from './step.ts'
+import type { Assignment, Facts, Planned, Step } from './step.ts'
 
 /** How long a subscription has no worker before it gets its connection string again, with the present password, ms. */
 const RESTART_AFTER_MS = 3_000
@@ -164,14 +164,33 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
     if (steady !== undefined && (markOf(local, steady.name)?.n ?? 0) < mark.handover.n) return false
   }
   const source = peerState(facts, stream.source)
-  if (source === undefined) return false
-  if (!source.synchronousNames.includes(stream.name)) return true
-  // Commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them.
-  return !ownOwnerships(source.copies).some(
+  return source !== undefined && !awaitsLostCommits(source, stream, assignments)
+}
+
+/** Whether commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them. */
+const awaitsLostCommits = (source: DatabaseState, stream: Stream, assignments: readonly Assignment[]): boolean =>
+  source.synchronousNames.includes(stream.name) &&
+  ownOwnerships(source.copies).some(
     (ownership) =>
       ownership.state === 'leading' &&
       overlapping(assignments, ownership).some(({ generation }) => generation > ownership.position.generation),
   )
+
+/**
+ * Before an ownership begins with these copies. Sealing has stopped their streams, but a copy may have missed the last owner.
+ * A database that has frozen them has no commit left that waits.
+ */
+export function planStops(facts: Facts, assignment: Assignment, copies: readonly FilledCopy[]): Step[] {
+  const { local, self } = facts
+  return local.streams.flatMap((stream): Step[] => {
+    const hasFrozen = copies.every(({ position }) => position.node === stream.source && position.barrier !== undefined)
+    if (hasFrozen || subscriptionOf(local, stream.name)?.enabled !== true) return []
+    const source = peerState(facts, stream.source)
+    const mayConfirm = source
+      ? awaitsLostCommits(source, stream, [assignment])
+      : markOf(local, stream.name)?.synchronous === self
+    return mayConfirm ? [{ kind: 'stop-stream', on: stream.name, stream }] : []
+  })
 }
 
 function planTables(

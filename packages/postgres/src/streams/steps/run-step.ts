@@ -1,7 +1,7 @@
 import { quoteName } from '../../db/quoting.ts'
 import { closeShards, removeShards } from '../../stored/fence/fence.ts'
 import { releaseForced } from '../../stored/fence/forced.ts'
-import { dropSlot } from '../../stored/remove-streams.ts'
+import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
 import type { Action, ActionOf } from '../plan/step.ts'
@@ -63,6 +63,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
 
   'create-stream': (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
   'start-stream': (context, [{ stream }]) => start(context, stream),
+  'stop-stream': ({ db }, [{ stream }]) => stopSubscription(db, stream.name),
   'refresh-stream': (context, [{ stream }]) => refresh(context, stream),
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),

@@ -32,10 +32,10 @@ export function unlisted(context: Context, { copy, keeps, successor }: ActionOf<
   note(context.db, copy, 'unlisted', [])
 }
 
-export function save(context: Context, { copy, ownership, peer, at }: ActionOf<'save-rows'>): void {
+export function save(context: Context, { copy, peer, peerAt, at }: ActionOf<'save-rows'>): void {
   const owner = connectTo(context, peer)
   const own = context.db.rowsOf(copy).filter((row) => !owner.disk.rows.has(row))
-  storeCopies(context, [voided(copy, ownership?.since)])
+  storeCopies(context, [voided(copy, peerAt)])
   if (own.length > 0) note(context.db, copy, 'saved', own, JSON.stringify(at))
 }
 

@@ -82,6 +82,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'start-stream'({ db, local }, [{ stream }]) {
     if (!local.subscriptions.some(({ name, enabled }) => name === stream.name && enabled)) db.enable(stream.name, true)
   },
+  'stop-stream': ({ db }, [{ stream }]) => db.enable(stream.name, false),
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     void Object.assign(db.disk.subscriptions.get(stream.name) ?? {}, { flushes }),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
