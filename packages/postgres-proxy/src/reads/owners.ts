@@ -44,7 +44,8 @@ export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean
   try {
     fields.string()
     fields.string()
-    const formats = Array.from({ length: fields.int16() }, () => fields.int16())
+    const formats: number[] = []
+    for (let left = fields.int16(); left > 0; left--) formats.push(fields.int16())
     for (let left = fields.int16(); left > 0; left--) {
       const [at, length] = [bound.length, fields.int32()]
       const value = length === -1 ? null : fields.bytes(length)
