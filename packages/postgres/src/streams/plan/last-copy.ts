@@ -57,7 +57,10 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     was.node === ownership.position.node &&
     was.generation < ownership.since.generation &&
     (ownership.history[was.node]?.generation ?? 0) < was.generation
-  if (was.differs || skipsOwnOwnership || (was.node === facts.self && !isIncluded))
+  // Behind a hole no mark tells the boot of a commit, so the owner may have been restored since.
+  const { node, boot, lsn = Infinity } = ownership.position
+  const mayBeAhead = was.doubted === true && was.node === node && was.boot !== boot && (was.lsn ?? 0) > lsn
+  if (was.differs || skipsOwnOwnership || mayBeAhead || (was.node === facts.self && !isIncluded))
     return [saveBeside(facts, copy, ownership, undefined)]
   if (isKnown === undefined && !isIncluded) {
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]

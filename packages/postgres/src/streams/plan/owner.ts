@@ -88,7 +88,7 @@ function planBegin(facts: Facts, assignment: Assignment, opens: boolean): Planne
     const why = whyNoStandbyOfHome(facts) ?? 'it opens when the home has sent them'
     return [{ kind: 'wait', on: assignment, obstacle: `the range stays closed without the global rows: ${why}` }]
   }
-  const stops = isServed ? [] : planStops(facts, assignment, parts)
+  const stops = planStops(facts, assignment, parts)
   if (stops.length > 0) return stops
   // A standby whose filter is not ready misses the ownership, and copies everything again.
   const isEarly = parts.some((part) => !isOwnership(part) && !isSent(facts, part))

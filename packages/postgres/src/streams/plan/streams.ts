@@ -164,26 +164,39 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
     if (steady !== undefined && (markOf(local, steady.name)?.n ?? 0) < mark.handover.n) return false
   }
   const source = peerState(facts, stream.source)
-  return source !== undefined && !awaitsLostCommits(source, stream, assignments)
+  // A range that this database has taken may be missing from its assignments.
+  const taken = ownOwnerships(local.copies).map(({ start, end, position: { generation } }) => ({
+    start,
+    end,
+    generation,
+  }))
+  return source !== undefined && ![assignments, taken].some((ranges) => awaitsLostCommits(source, stream, ranges))
 }
 
 /** Whether commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them. */
-const awaitsLostCommits = (source: DatabaseState, stream: Stream, assignments: readonly Assignment[]): boolean =>
+const awaitsLostCommits = (
+  source: DatabaseState,
+  stream: Stream,
+  ranges: readonly Pick<Assignment, 'start' | 'end' | 'generation'>[],
+): boolean =>
   source.synchronousNames.includes(stream.name) &&
   ownOwnerships(source.copies).some(
     (ownership) =>
       ownership.state === 'leading' &&
-      overlapping(assignments, ownership).some(({ generation }) => generation > ownership.position.generation),
+      overlapping(ranges, ownership).some(({ generation }) => generation > ownership.position.generation),
   )
 
 /**
  * Before an ownership begins with these copies. Sealing has stopped their streams, but a copy may have missed the last owner.
- * A database that has frozen them has no commit left that waits.
+ * A database that has just frozen them has no commit left that waits.
  */
 export function planStops(facts: Facts, assignment: Assignment, copies: readonly FilledCopy[]): Step[] {
   const { local, self } = facts
   return local.streams.flatMap((stream): Step[] => {
-    const hasFrozen = copies.every(({ position }) => position.node === stream.source && position.barrier !== undefined)
+    const hasFrozen = copies.every(
+      ({ position: { node, barrier, generation } }) =>
+        node === stream.source && barrier !== undefined && generation === assignment.generation - 1,
+    )
     if (hasFrozen || subscriptionOf(local, stream.name)?.enabled !== true) return []
     const source = peerState(facts, stream.source)
     const mayConfirm = source
