@@ -4,18 +4,7 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { keysOf } from '../../db/key-sets.ts'
 import { digestOf } from '../names.ts'
-import type {
-  Copy,
-  DatabaseState,
-  FilledCopy,
-  History,
-  Mark,
-  Position,
-  Stream,
-  StreamCopy,
-  Ownership,
-  VoidCopy,
-} from '../state.ts'
+import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Ownership, VoidCopy } from '../state.ts'
 
 // What an agent of 0.4.0 has stored, and what that is today. It had an ownership for each shard. Each ownership had its own mark and
 // publication, and a stream to each standby, named after the ownership.
@@ -76,20 +65,6 @@ export async function readOldState(db: Database): Promise<Converted | undefined>
   if (old === undefined) return undefined
   const streams = old.copies.filter((copy) => 'stream' in copy).map(streamOf)
   return { copies: old.copies.map((copy) => copyOf(old, copy)), streams, ownerships: old.ownerships }
-}
-
-/** What `verify` needs of such a database. Undefined: it is converted. */
-export async function readOldHoldings(
-  db: Database,
-): Promise<Pick<DatabaseState, 'node' | 'copies' | 'filters'> | undefined> {
-  const old = await readOldState(db)
-  return (
-    old && {
-      node: (await value<NodeId>(db, 'select node from meridian.agent')) ?? null,
-      copies: old.copies,
-      filters: [],
-    }
-  )
 }
 
 function streamOf(copy: OldStreamCopy): Stream {

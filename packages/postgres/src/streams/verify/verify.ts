@@ -1,5 +1,6 @@
 import { isMeridianError, MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
+import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { holds, union } from '../../db/key-sets.ts'
 import { rangeIndexSql, rangesCondition } from '../../db/keys.ts'
@@ -16,7 +17,7 @@ import { tablesWith } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { observe } from '../../stored/observe.ts'
 import { hasStream } from '../../stored/state-queries.ts'
-import { readOldHoldings } from '../../stored/upgrade/old-state.ts'
+import { readOldState } from '../../stored/upgrade/old-state.ts'
 import { atHome } from '../home/home-copy.ts'
 import { findOpenCascades } from './cascades.ts'
 import type { OpenCascade } from './cascades.ts'
@@ -79,7 +80,13 @@ interface Task extends Required<VerifyOptions> {
 }
 
 async function holdingsOf({ db }: Member): Promise<Holdings> {
-  return (await readOldHoldings(db)) ?? observe(db)
+  const old = await readOldState(db)
+  if (old === undefined) return observe(db)
+  return {
+    node: (await value<Holdings['node']>(db, 'select node from meridian.agent')) ?? null,
+    copies: old.copies,
+    filters: [],
+  }
 }
 
 /** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
