@@ -55,6 +55,9 @@ describe('a copy that differs', () => {
     const { us, eu } = regions
     const copy = `select version, document #>> '{unproven,difference}' as difference from meridian.copy`
     await regions.until('the steady stream has the copy', () => us.agent.status().streams === 1)
+    // Only a row from before the agent's last look tells VACUUM FULL from a rewrite.
+    const old = `select from notes where xmin::text::bigint < pg_sequence_last_value('meridian.seen_before')`
+    for (const site of [us, eu]) await regions.until('a look has seen the row', async () => (await site.sql(old))[0])
     const before = await eu.sql(copy)
     for (const site of [us, eu]) await site.sql('vacuum full notes')
     await regions.write(us, 2)
