@@ -5,20 +5,18 @@ import { speedLine } from './speed-line.ts'
 it.each([
   [{ most: 10 }, 10, true],
   [{ most: 9.99 }, 9.99, false],
-  [{ better: 4 }, 10, true],
-  [{ better: 5 }, 8, false],
-  [{ rate: 0.8 }, 50, true],
-  [{ rate: 5 }, 8, false],
+  [{ atLeast: 0.25 }, 10, true],
+  [{ atLeast: 0.3 }, 12, false],
   [{ within: 0.25 }, 10, true],
   [{ within: 0.2 }, 8, false],
-])('10 ms beside 40 ms with the goal %j: at most %d ms, met: %s', (goal, most, met) => {
+])('10 ms beside 40 ms with the goal %j: the limit is %d ms, met: %s', (goal, most, met) => {
   expect(speedLine('x', 'ms', 10, goal, ['peer', 40]).goal).toMatchObject({ most, met })
 })
 
 it('the page counts the goals, draws one chart for each question, and escapes the results', () => {
   const lines = [
     { bench: 'run', date: '2026-01-02T', cores: 2, cpu: '<cpu>' },
-    speedLine('route', 'ns', 10, { better: 2 }, ['tree', 40]),
+    speedLine('route', 'ns', 10, { within: 0.5 }, ['tree', 40]),
     speedLine('route', 'ns', 10, { most: 5 }),
     speedLine('memory', 'bytes', 0),
   ]

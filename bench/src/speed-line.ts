@@ -1,6 +1,6 @@
 import { readLines } from './results-file.ts'
 
-/** One figure of Meridian beside one goal, and beside a peer of the same run if there is one. Less is better. */
+/** One figure of Meridian beside one goal, and beside a peer of the same run if there is one. */
 export interface SpeedLine {
   readonly bench: 'speed'
   readonly what: string
@@ -8,7 +8,7 @@ export interface SpeedLine {
   readonly ours: number
   readonly peer?: string
   readonly theirs?: number
-  /** Absent: there is no goal. */
+  /** Absent: there is no goal. `most` is the worst figure that meets it. */
   readonly goal?: { readonly text: string; readonly most: number; readonly met: boolean }
 }
 
@@ -22,13 +22,9 @@ export interface SpeedRun {
   readonly load?: number
 }
 
-/**
- * `better`: the peer's figure divided by ours. `rate`: the same, for the time of one operation. `within`: ours divided by
- * the peer's. `above`: ours less the peer's. `most`: ours, in its unit.
- */
+/** `atLeast` and `within`: ours divided by the peer's. `above`: ours less the peer's. `most`: ours, in its unit. */
 export type SpeedGoal =
-  | { readonly better: number }
-  | { readonly rate: number }
+  | { readonly atLeast: number }
   | { readonly within: number }
   | { readonly above: number }
   | { readonly most: number }
@@ -41,16 +37,15 @@ export function speedLine(what: string, unit: string, ours: number, goal?: Speed
   const line = { bench: 'speed' as const, what, unit, ours: rounded(ours) }
   const compared = peer === undefined ? line : { ...line, peer: peer[0], theirs: rounded(peer[1]) }
   if (goal === undefined) return compared
-  const judged = (text: string, most: number) => ({
+  const judged = (text: string, most: number, met = ours <= most) => ({
     ...compared,
-    goal: { text, most: rounded(most), met: ours <= most },
+    goal: { text, most: rounded(most), met },
   })
   if ('most' in goal) return judged(`at most ${goal.most} ${unit}`, goal.most)
   if (peer === undefined) throw new Error(`assertion: the goal of ${what} needs a peer`)
   if ('above' in goal) return judged(`at most ${goal.above} ${unit} more`, peer[1] + goal.above)
-  if ('rate' in goal) return judged(`at least ${goal.rate} of its rate`, peer[1] / goal.rate)
-  return 'better' in goal
-    ? judged(`${goal.better} times better`, peer[1] / goal.better)
+  return 'atLeast' in goal
+    ? judged(`at least ${goal.atLeast} times as much`, peer[1] * goal.atLeast, ours >= peer[1] * goal.atLeast)
     : judged(`at most ${goal.within} times as much`, peer[1] * goal.within)
 }
 

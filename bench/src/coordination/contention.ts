@@ -97,9 +97,9 @@ export async function runContention(options: ContentionOptions): Promise<readonl
 
   const rawMs = farMs('raw')
   return [
-    speedLine(`${CLIENTS} clients: time between two splits`, 'ms', distributionOf(splitsMs).p50, { rate: 0.8 }, [
+    speedLine(`${CLIENTS} clients: splits`, 'changes/s', 1000 / distributionOf(splitsMs).p50, { atLeast: 0.8 }, [
       'assigns',
-      distributionOf(assignsMs).p50,
+      1000 / distributionOf(assignsMs).p50,
     ]),
     ...['assign', 'split'].flatMap((name) => [
       speedLine(`${name} from the farthest region, p50`, 'ms', farMs(name).p50, undefined, ['raw etcd', rawMs.p50]),

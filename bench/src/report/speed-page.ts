@@ -35,7 +35,7 @@ export function renderSpeedPage(results: ReadonlyMap<string, string>): string {
   }
   return markup`<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1"><meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"><title>The speed of Meridian</title><style>${trusted(PAGE_STYLE)}.pair>figure{width:${WIDTH}px}.pair .goals{margin:0;font-size:14px}.pair .goals li{padding:3px 0;grid-template-columns:6em 1fr}</style></head>
-<body><main><header><p class="over">Meridian · speed</p><h1>Meridian beside plain solutions</h1><p class="finding">Shorter bars are better. Meridian is orange. The blue bars are plain solutions, measured in the same run. Dashed lines are goals. A guard has none: it shows if a figure gets worse. Compare ratios: times depend on the machine.</p></header>
+<body><main><header><p class="over">Meridian · speed</p><h1>Meridian beside plain solutions</h1><p class="finding">Shorter bars are better, except for rates. Meridian is orange. The blue bars are plain solutions, measured in the same run. Dashed lines are goals. A guard has none: it shows if a figure gets worse. Compare ratios: times depend on the machine.</p></header>
 <div class="tiles">${sections.map(({ title, lines }) => markup`<div class="tile"><b>${tally(lines)}</b><span>${title}</span></div>`)}</div>
 ${sections.map(
   ({ name, title, text, run, lines }) =>
@@ -58,9 +58,8 @@ function question(id: string, lines: readonly SpeedLine[]): Markup {
   const marks = lines.flatMap(({ goal }) => goal?.most ?? [])
   const verdicts = lines.map(({ goal, peer, theirs = 0 }) => {
     if (goal === undefined) return null
-    const ratio =
-      ours > theirs ? `${(ours / theirs).toFixed(1)} times as much` : `${(theirs / ours).toFixed(1)} times better`
-    const beside = peer === undefined || ours <= 0 ? '' : `; beside ${peer}: ${ratio}`
+    const beside =
+      peer === undefined || ours <= 0 ? '' : `; beside ${peer}: ${(ours / theirs).toFixed(2)} times as much`
     return markup`<li><b class="${goal.met ? 'met' : 'missed'}">${verdictOf(goal.met)}</b><span>goal: ${goal.text}${beside}</span></li>`
   })
   return markup`<figure><figcaption>${what}</figcaption>${chart(id, what, unit, bars, marks)}<ul class="goals">${verdicts}</ul></figure>`

@@ -58,12 +58,12 @@ export async function runRouter(options: OutageOptions & { readonly seconds: num
       if (round > 0 && answers !== undefined) runs.push({ name, ...answers })
     }
   }
-  const microseconds = (of: keyof typeof loads): number | undefined =>
-    runs.flatMap(({ name, perS }) => (name === of ? 1e6 / perS : [])).toSorted((a, b) => a - b)[ROUNDS >> 1]
+  const rateOf = (of: keyof typeof loads): number | undefined =>
+    runs.flatMap(({ name, perS }) => (name === of ? perS : [])).toSorted((a, b) => a - b)[ROUNDS >> 1]
   const compared = (what: string, our: keyof typeof loads, peer: string, their: keyof typeof loads): SpeedLine[] => {
-    const [ours, theirs] = [microseconds(our), microseconds(their)]
+    const [ours, theirs] = [rateOf(our), rateOf(their)]
     if (ours === undefined || theirs === undefined) return []
-    return [speedLine(`time for each look-up, ${what}`, 'µs', ours, { rate: 0.5 }, [peer, theirs])]
+    return [speedLine(what, 'look-ups/s', ours, { atLeast: 0.5 }, [peer, theirs])]
   }
   const refused = runs.reduce((sum, each) => sum + each.refused, 0)
   return [
