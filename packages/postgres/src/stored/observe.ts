@@ -27,12 +27,49 @@ const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_
     from meridian.shard join unnest(openings) opening using (opening) order by start_key`)})
   from meridian.forced where ${IS_RUNNING} limit 1)`
 
-/** One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known; an upper bound makes PostgreSQL use its index. */
+const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
+
+/**
+ * It changes with each row that {@link FORM} reads, and costs a third of that. `format_type` reads a cache instead, which
+ * learns of a commit a moment late. So no stamp lasts longer than ten seconds.
+ */
+const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search_path'), ${[
+  'listed',
+  'pg_attribute where attrelid = any(array(select oid from listed)) and attnum > 0',
+  'pg_type where oid > 16383',
+  'pg_namespace',
+  'pg_inherits',
+  'pg_trigger',
+  'meridian.listed_table',
+  'meridian.hidden',
+]
+  .map(versionsOf)
+  .join(', ')})`
+
+/** What depends on each column of each table. A transaction that writes gives no stamp: all its changes have one xmin. */
+const FORM = `json_build_object(
+  'stamp', case when pg_current_xact_id_if_assigned() is null then stamp end,
+  'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
+  'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from named),
+  'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
+                or exists (select from parts where not exists (select from pg_trigger where tgrelid = parts.oid and tgname = '${TRUNCATE_TRIGGER}'))
+                or exists (select from parts join pg_trigger on tgrelid = parts.oid where tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled <> 'R')
+              then '${UNFENCED}' else (select left(encode(sha256(convert_to(string_agg(format('%s %I %s', name, attname, format_type(atttypid, atttypmod)), ',' order by name, attname), 'UTF8')), 'hex'), 16)
+              from named join pg_attribute on attrelid = named.oid and attnum > 0 and not attisdropped
+              where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end)`
+
+/**
+ * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known;
+ * an upper bound makes PostgreSQL use its index. $2 is the stamp that is known.
+ */
 const stateSql = (forced: string): string => `
 with recursive listed as (
-  select c.oid, format('%I.%I', n.nspname, c.relname) collate "C" as name, t.tenant_column
-  from meridian.listed_table t join pg_class c on c.oid = t.relation join pg_namespace n on n.oid = c.relnamespace
-  where t.tenant_column is not null
+  select c.oid, c.xmin, relnamespace, relname, tenant_column from meridian.listed_table join pg_class c on c.oid = relation
+  where tenant_column is not null
+), named as (
+  select listed.oid, format('%I.%I', nspname, relname) collate "C" as name, tenant_column from listed join pg_namespace n on n.oid = relnamespace
+), stamped as materialized (
+  select ${STAMP} as stamp
 ), parts as (
   select oid from listed union all select inhrelid from parts join pg_inherits on inhparent = parts.oid
 ), streamed as (
@@ -46,20 +83,13 @@ select json_build_object(
   'node', (select node from meridian.agent),
   'keyspace', keyspace,
   'keyType', key_type,
-  'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
   'installed', complete,
   'major', current_setting('server_version_num')::int / 10000,
   'system', (select system_identifier::text from pg_control_system()),
   'timeline', meridian.timeline(),
   'nowMs', meridian.now_ms(),
   'lsn', pg_current_wal_flush_lsn() - '0/0',
-  'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from listed),
-  'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
-                or exists (select from parts where not exists (select from pg_trigger where tgrelid = parts.oid and tgname = '${TRUNCATE_TRIGGER}'))
-                or exists (select from parts join pg_trigger on tgrelid = parts.oid where tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled <> 'R')
-              then '${UNFENCED}' else (select left(encode(sha256(convert_to(string_agg(format('%s %I %s', name, attname, format_type(atttypid, atttypmod)), ',' order by name, attname), 'UTF8')), 'hex'), 16)
-              from listed join pg_attribute on attrelid = listed.oid and attnum > 0 and not attisdropped
-              where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end,
+  'form', (select case when stamp is distinct from $2 then ${FORM} end from stamped),
   'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
                'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms() or ${MIGRATION_PAUSES})
              from meridian.schema left join meridian.schema_version on version = expanded),
@@ -127,19 +157,30 @@ type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 
 /** By connection, because none outlives a crash or a restore, which take versions back. */
 const known = new WeakMap<Database, Known>()
 
+interface Form extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
+  readonly stamp: string | null
+}
+
+const forms = new WeakMap<Database, Form>()
+
 async function read(db: Database, version: number): Promise<Reading> {
   if (!upgraded.has(db) && (await value(db, `select to_regclass('meridian.forced')`))) upgraded.add(db)
-  const { rows } = await db.query<{ state: Reading }>({
+  const before = forms.get(db)
+  const { rows } = await db.query<{ state: Omit<Reading, keyof Form> & { form: Form | null } }>({
     ...(upgraded.has(db) ? STATE : EARLIER_STATE),
-    values: [version],
+    values: [version, before?.stamp],
   })
-  const state = rows[0]?.state
-  if (state === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
+  if (rows[0] === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
+  const { form: changed, ...state } = rows[0].state
+  const form = changed ?? before
+  if (form === undefined) throw new Error('assertion: a first reading lacks the tables')
+  if (form.stamp !== null) forms.set(db, form)
+  const { stamp: _stamp, ...tables } = form
   const forced = state.forced && {
     ...state.forced,
     shards: state.forced.shards.map((each) => ({ ...each, ...rangeOfHex(each) })),
   }
-  return { ...state, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
+  return { ...state, ...tables, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
 }
 
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
