@@ -67,6 +67,20 @@ export async function draw(db: Database, { name, step }: IdSequence, floor: bigi
     ) drawn where id > ${floor - step} limit 1`)
 }
 
+/** As {@link draw}, in one statement for many sequences that cache no values. */
+export async function drawAll(db: Database, floors: ReadonlyMap<IdSequence, bigint>): Promise<void> {
+  const due = [...floors].map(([sequence, floor]) => ({
+    sequence: sequence.name,
+    steps: String(stepsTo(sequence, floor)),
+    above: String(floor - sequence.step),
+  }))
+  await db.query(
+    `select count(id) from json_to_recordset($1) due (sequence regclass, steps bigint, above numeric), lateral (
+       select id from (select nextval(sequence) as id from (select generate_series(1, steps)) each) drawn where id > above limit 1) last`,
+    [JSON.stringify(due)],
+  )
+}
+
 /**
  * Moves it past `floor` at once, and ends the values that sessions have cached. `setval` alone would race with writers, and
  * repeat ids. `ALTER SEQUENCE` holds them back, but has to wait for their transactions.

@@ -2,6 +2,8 @@ import { silentLogger, systemClock as clock } from '@meridian/loop'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { A, B, C, startPool } from '../../../test/played-pool.ts'
 import { value } from '../../db/connection.ts'
+import { tablesFile } from '../../db/tables-file.ts'
+import { install } from '../../setup/install/install.ts'
 import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { IdFollower } from './follow-ids.ts'
@@ -117,4 +119,18 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   await passIds({ db: agentB, clock, log: silentLogger }, [base])
   await b.sql('commit')
   expect(await nextOf(agentB, 'public.notes_id_seq')).toBeGreaterThan((told ?? Infinity) + 16e6)
+})
+
+it('passes the ids of many sequences in a few statements', async () => {
+  const columns = Array.from({ length: 20 }, (_, at) => `c${at} bigint generated always as identity (increment 16)`)
+  const db = await (await server.createDatabase('many', `create table t (tenant int, ${columns.join()})`)).connect()
+  await install(db, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['t'] }), { keyType: 'bigint' })
+  await db.query(
+    `insert into meridian.drawn select 'a', 1, 0, jsonb_object_agg(name, 162) from meridian.id_sequences()`,
+  )
+  const query = vi.spyOn(db, 'query')
+  const base = { node: A, term: '', generation: 1, epoch: 1, n: 1, wallMs: 0, barrier: 'b' }
+  await passIds({ db, clock, log: silentLogger }, [base])
+  expect(query.mock.calls.length).toBeLessThanOrEqual(5)
+  expect(await value(db, 'select count(*)::int from meridian.id_sequences() where nextval(sequence) = 177')).toBe(20)
 })

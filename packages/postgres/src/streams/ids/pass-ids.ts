@@ -3,7 +3,7 @@ import { rows, transaction, value } from '../../db/connection.ts'
 import type { Position } from '../../stored/state.ts'
 import type { StepContext } from '../steps/context.ts'
 import { findHighestIds } from './highest-ids.ts'
-import { draw, jump, OF_THIS_SCHEMA, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
+import { draw, drawAll, jump, OF_THIS_SCHEMA, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
 import type { IdSequence } from './id-sequences.ts'
 
 /** Up to the first, drawing is as quick as a jump. The second takes about a second. */
@@ -31,21 +31,23 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
   const highest = bases.every(isTold) ? undefined : await findHighestIds(db, sequences, clock)
   if (highest?.unread.length)
     log.warn({ tables: highest.unread }, 'the highest ids were not found in time, so the sequences skip a margin')
+  const near = new Map<IdSequence, bigint>()
   for (const sequence of sequences) {
     const [told, found] = [sequence.told, highest?.floors.get(sequence.name)]
     const floor = found !== undefined && found > (told ?? found - 1n) ? found : told
     if (floor === undefined) continue
-    const why = whyStuck(sequence, floor)
-    if (why === undefined) await pass(context, sequence, floor)
-    else log.warn({ reason: why }, 'a sequence was not moved on')
+    const [why, steps] = [whyStuck(sequence, floor), stepsTo(sequence, floor)]
+    if (why !== undefined) log.warn({ reason: why }, 'a sequence was not moved on')
+    else if (steps > STEPS.few || sequence.cache > 1n) await pass(context, sequence, floor)
+    else if (steps > 0n) near.set(sequence, floor)
   }
+  if (near.size > 0) await transaction(db, () => drawAll(db, near), { lock_timeout: LAST_WAIT })
 }
 
 async function pass({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
-  const { name, cache } = sequence
+  const { name } = sequence
   const steps = stepsTo(sequence, floor)
-  if ((steps > STEPS.few || cache > 1n) && (await jump(db, sequence, floor))) return
-  if (steps === 0n) return
+  if ((await jump(db, sequence, floor)) || steps === 0n) return
   if (steps > STEPS.most) {
     if (await jump(db, sequence, floor, LAST_WAIT)) return
     // As at a freeze: an error for a few transactions is better than a range that stays closed.
