@@ -45,6 +45,7 @@ export async function runAdopt(
     triesStreams: options.streams !== false,
     connecting: { connectTimeoutMs: context.options.timeoutMs, statementTimeoutMs: options.statementTimeout },
     lockTimeoutMs: options.lockTimeout,
+    onProgress: (line) => terminal.progress(line),
     signal,
   }
   try {

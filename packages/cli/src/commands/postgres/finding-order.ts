@@ -26,6 +26,7 @@ const ROUTINE = [
   'setting',
   'publication',
   'no-key',
+  'tenant-index',
   'sequence-small',
   'shared',
   'child',

@@ -41,9 +41,9 @@ export async function adoptDatabases(
       await letAgentIn(member)
       members.push({ ...member, own: await connections.to(member.agent) })
     }
-    const { addresses, signal, tables, lockTimeoutMs } = adoption
+    const { addresses, signal, tables, lockTimeoutMs, onProgress } = adoption
     const dbs = members.map(({ own }) => own)
-    const { databases: checked } = await check(dbs, tables)
+    const { databases: checked } = await check(dbs, tables, undefined, onProgress)
     const all = members.map((member, at) => ({
       member,
       ...sortFindings(checked[at]?.findings ?? [], member, adoption),
@@ -57,6 +57,7 @@ export async function adoptDatabases(
         fixed.add(key)
         // In the first round, the agent may still lack the rights of the owner.
         const isForAdmin = member.isAdministered && (round === 1 || finding.fixNeeds.includes('superuser'))
+        onProgress?.(`${member.name}: fixing ${finding.subject} [${finding.code}]`)
         await runFix(isForAdmin ? member.db : member.own, finding, lockTimeoutMs)
         report(member.name, `fix ${finding.subject} [${finding.code}]`)
       }

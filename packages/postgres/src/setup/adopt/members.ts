@@ -5,7 +5,7 @@ import { connect, value } from '../../db/connection.ts'
 import type { ConnectOptions, Database } from '../../db/connection.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../catalog.ts'
-import type { Finding } from '../check/finding.ts'
+import type { Finding, OnProgress } from '../check/finding.ts'
 import { hasDatabase } from './database.ts'
 import { COPY_LOCK } from './dump.ts'
 
@@ -33,6 +33,7 @@ export interface Adoption {
   readonly connecting?: ConnectOptions
   /** How long it tries to lock one table. */
   readonly lockTimeoutMs?: number
+  readonly onProgress?: OnProgress
   readonly signal: AbortSignal
 }
 

@@ -43,6 +43,8 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   const { databases: checked } = await check(
     filled.map(({ db }) => db),
     adoption.tables,
+    undefined,
+    adoption.onProgress,
   )
   const { serving } = adoption
   const source = filled[serving === undefined ? checked.findIndex(({ hasRows }) => hasRows) : 0] ?? filled[0]
@@ -104,7 +106,7 @@ function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): s
 
 /** Undefined while the role is missing. */
 async function rightsOfAgent(
-  { tables }: Adoption,
+  { tables, onProgress }: Adoption,
   { db, agent, admin }: Member,
   ofAdmin: readonly Finding[],
   connections: Connections,
@@ -112,7 +114,9 @@ async function rightsOfAgent(
   if (agent.user === admin.user) return ofAdmin.filter(isOfRole)
   const mayConnect = `select has_database_privilege(oid, current_database(), 'connect') from pg_roles where rolname = $1`
   if ((await value(db, mayConnect, [agent.user])) !== true) return undefined
-  return (await check([await connections.to(agent)], tables)).databases[0]?.findings.filter(isOfRole)
+  return (await check([await connections.to(agent)], tables, undefined, onProgress)).databases[0]?.findings.filter(
+    isOfRole,
+  )
 }
 
 /** Of a server whose database has no tables yet. */

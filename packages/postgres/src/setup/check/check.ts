@@ -14,7 +14,7 @@ import { childFindings } from './child-findings.ts'
 import { eventTriggerFindings } from './event-trigger-findings.ts'
 import { extensionFindings } from './extension-findings.ts'
 import { asWarning, refused, warning } from './finding.ts'
-import type { Finding } from './finding.ts'
+import type { Finding, OnProgress } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
 import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
 import { addJoiningFindings } from './joining-findings.ts'
@@ -64,6 +64,7 @@ export async function check(
   databases: readonly Database[],
   file?: Tables,
   trial?: StreamTrial,
+  onProgress: OnProgress = () => {},
 ): Promise<{ tables: Tables; databases: Checked[]; streamsTried: boolean }> {
   if (databases.length > SEQUENCE_STEP)
     throw new MeridianError('INVALID_ARGUMENT', `a keyspace has at most ${SEQUENCE_STEP} databases`)
@@ -80,10 +81,10 @@ export async function check(
   if (tables === undefined)
     throw new MeridianError('INVALID_ARGUMENT', 'no tables are installed yet: name the tables file with --tables')
   const inspected: Inspected[] = []
-  for (const db of databases) inspected.push(await inspect(db, tables))
+  for (const db of databases) inspected.push(await inspect(db, tables, onProgress))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
   await addJoiningFindings(inspected)
-  await addSequenceFindings(inspected, tables)
+  await addSequenceFindings(inspected, tables, onProgress)
   const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
   if (streamsTried)
     for (const [at, found] of (await streamFindings(trial)).entries()) inspected[at]?.findings.push(...found)
@@ -99,7 +100,7 @@ export async function check(
   }
 }
 
-async function inspect(db: Database, file: Tables): Promise<Inspected> {
+async function inspect(db: Database, file: Tables, onProgress: OnProgress): Promise<Inspected> {
   const identity = await value<string>(
     db,
     'select concat(pg_postmaster_start_time(), inet_server_port(), current_database())',
@@ -129,6 +130,7 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
       findings.push(refused('tenant-column', formatTable(table), message))
     }
     sharded.push(table)
+    onProgress(`checking table ${sharded.length} of ${file.tables.length}, ${formatTable(table)}`)
     const listed = file.tables.find((each) => isSame(each, table))
     findings.push(...(await childFindings(db, table, listed)), ...(await tableFindings(db, table, role)))
   }
@@ -144,7 +146,7 @@ async function inspect(db: Database, file: Tables): Promise<Inspected> {
   findings.push(
     ...(await extensionFindings(db, file.keyspace, copied)),
     ...(await dumpFindings(db, copied)),
-    ...(await foreignKeyFindings(db, relations, file, sharded)),
+    ...(await foreignKeyFindings(db, relations, file, sharded, onProgress)),
     ...(await exposureFindings(
       db,
       copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),

@@ -1,3 +1,6 @@
+/** Is told what begins now and may take long, for people. */
+export type OnProgress = (text: string) => void
+
 /**
  * What a fix needs besides the agent's login.
  *

@@ -8,7 +8,7 @@ import { isSame } from '../catalog.ts'
 import type { ForeignKey, Relation, Sharded } from '../catalog.ts'
 import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { inGeneral, refused, warning } from './finding.ts'
-import type { Finding } from './finding.ts'
+import type { Finding, OnProgress } from './finding.ts'
 
 type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
 
@@ -70,10 +70,13 @@ export async function foreignKeyFindings(
   relations: readonly Relation[],
   file: Tables,
   sharded: readonly Sharded[],
+  onProgress: OnProgress = () => {},
 ): Promise<Finding[]> {
   const rootOf = (table: QualifiedName): QualifiedName => relations.find((each) => isSame(each, table))?.root ?? table
-  const among = <T extends QualifiedName>(tables: readonly T[], table: QualifiedName): T | undefined =>
-    tables.find((each) => isSame(each, rootOf(table)))
+  const among = <T extends QualifiedName>(tables: readonly T[], table: QualifiedName): T | undefined => {
+    const root = rootOf(table)
+    return tables.find((each) => isSame(each, root))
+  }
   const { tables: tenant, global = [], local = [], shared } = file
   const lists = { tenant, global, local, shared }
   const kindOf = (table: QualifiedName): Kind =>
@@ -109,6 +112,7 @@ export async function foreignKeyFindings(
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))
         continue
       if (key === from.via?.key && from.via.present === undefined) continue
+      onProgress(`checking the foreign keys of ${subject}`)
       const crossing = await crossingTenant(db, table, key, from, to)
       if (crossing === undefined) {
         // Our trigger keeps that one within the tenant.

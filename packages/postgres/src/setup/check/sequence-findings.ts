@@ -8,7 +8,7 @@ import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { isSame, readRelations } from '../catalog.ts'
 import type { Copied, Relation } from '../catalog.ts'
 import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
-import type { Finding } from './finding.ts'
+import type { Finding, OnProgress } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
 export { SEQUENCE_STEP }
@@ -44,6 +44,7 @@ interface State {
 export async function addSequenceFindings(
   inspected: readonly WithTables[],
   { shared, local = [] }: Tables,
+  onProgress: OnProgress = () => {},
 ): Promise<void> {
   const usable = inspected.filter(({ copied }) => copied.length > 0)
   // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
@@ -85,6 +86,7 @@ export async function addSequenceFindings(
       // The highest value in the tables, for each offset.
       const highest = new Map<bigint, bigint>()
       for (const { table, column } of uses.filter((use) => /^int[248]$/.test(use.column.base ?? ''))) {
+        onProgress(`checking the ids of ${formatTable(table)}`)
         const name = quoteName(column.name)
         const sql = `select max(${name})::text as top from ${quoteTable(table)} where ${name} >= 0 group by ${name} % ${SEQUENCE_STEP}`
         for (const { top } of await rows<{ top: string }>(db, sql))

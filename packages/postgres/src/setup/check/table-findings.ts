@@ -11,6 +11,7 @@ import { rowFindings, uniqueFindings } from './constraint-findings.ts'
 import { inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { identityFindings } from './identity-findings.ts'
+import { indexFindings } from './index-findings.ts'
 import { publicationFindings, readPublications } from './publications.ts'
 
 const KEY_TYPES = new Map<string | null, KeyType>([
@@ -82,12 +83,15 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
   const isReadable = isLocal && table.isReadable
   const isPending = table.via?.isPending === true
   const publications = await readPublications(db, table)
+  const ofIdentity = await identityFindings(db, table, publications, isLocal)
+  const getsIndex = ofIdentity.some(({ fix }) => fix.some((sql) => sql.startsWith('create unique index')))
   return [
     ...found,
     ...nullableFindings(table),
     ...(isReadable && !isPending ? await negativeFindings(db, table) : []),
     // For a child, install runs these fixes.
-    ...(await identityFindings(db, table, publications, isLocal)).filter(({ fix }) => !isPending || fix.length === 0),
+    ...ofIdentity.filter(({ fix }) => !isPending || fix.length === 0),
+    ...(isReadable && !getsIndex ? await indexFindings(db, table) : []),
     ...publicationFindings(table, publications),
     ...(await uniqueFindings(db, table)),
     ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),
