@@ -33,7 +33,7 @@ const BATCH_KEYS = 1_000
 /** So many rows that look different are gathered, to take those of many parts together. */
 const GATHERED_KEYS = 100_000
 const ROUNDS = 3
-/** Reading such a table twice is faster than waiting for a distant standby. */
+/** Reading such a table twice is faster than comparing it row by row with a distant database. */
 const SMALL_ROWS = 10_000
 
 /**
@@ -43,7 +43,7 @@ const SMALL_ROWS = 10_000
  * @returns what it has found in a part of the table
  */
 export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<(part: number) => Compared> {
-  const { ours, theirs, buckets } = await unequalBuckets(table, pair, SMALL_ROWS)
+  const { ours, theirs, buckets } = await unequalBuckets(table, pair)
   const found: [number, DifferentRow][] = []
   /** The part of the first row beyond the limit. */
   let beyond: number | undefined
@@ -104,24 +104,21 @@ export async function* ownRows(table: TableRows, standby: Database, owner: Datab
   }
 }
 
-/** @param smallRows the standby is awaited only if a table of fewer rows looks different without that */
+/** Both databases read at the same time. If any bucket differs, the standby has caught up since. */
 async function unequalBuckets(
   table: TableRows,
-  pair: Pair,
-  smallRows = 0,
+  { owner, standby, caughtUp }: Pair,
 ): Promise<{ ours: Checksums; theirs: Checksums; buckets: number[] }> {
-  const ours = await table.checksums(pair.owner)
-  const read = async (): ReturnType<typeof unequalBuckets> => {
-    const theirs = await table.checksums(pair.standby)
-    const buckets = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
-      (bucket) => ours.buckets.get(bucket)?.digest !== theirs.buckets.get(bucket)?.digest,
+  const [ours, early] = await Promise.all([table.checksums(owner), table.checksums(standby)])
+  const unequal = ({ buckets }: Checksums): number[] =>
+    Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
+      (bucket) => ours.buckets.get(bucket)?.digest !== buckets.get(bucket)?.digest,
     )
-    return { ours, theirs, buckets }
-  }
-  const early = ours.parts.values().reduce((sum, { count }) => sum + count, 0) < smallRows ? await read() : undefined
-  if (early?.buckets.length === 0) return early
-  await pair.caughtUp()
-  return read()
+  if (unequal(early).length === 0) return { ours, theirs: early, buckets: [] }
+  await caughtUp()
+  const isSmall = ours.parts.values().reduce((sum, { count }) => sum + count, 0) < SMALL_ROWS
+  const theirs = isSmall ? await table.checksums(standby) : early
+  return { ours, theirs, buckets: unequal(theirs) }
 }
 
 /** Each with its part. */

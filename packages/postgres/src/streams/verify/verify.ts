@@ -3,17 +3,18 @@ import type { ShardId } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { holds, union } from '../../db/key-sets.ts'
-import { rangeIndexSql, rangesCondition } from '../../db/keys.ts'
+import { NO_TENANT, rangeIndexSql, rangesCondition } from '../../db/keys.ts'
 import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { copiedTables, TOMBSTONES } from '../../db/tables-file.ts'
+import type { ShardedTable } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import type { Relation } from '../../setup/catalog.ts'
 import { findDuplicates } from '../../setup/check/duplicates.ts'
 import type { Duplicate } from '../../setup/check/duplicates.ts'
 import { unlistedTables } from '../../setup/install/unlisted.ts'
 import { fencedShards } from '../../stored/fence/fence.ts'
-import { tablesWith } from '../../stored/home-keys.ts'
+import { hasHome, tablesWith } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { observe } from '../../stored/observe.ts'
 import { hasStream } from '../../stored/state-queries.ts'
@@ -114,6 +115,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
       state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
     )
     owned.push(...shards)
+    onProgress(`the foreign keys of ${owner.name}`)
     orphans.push(...(await orphansIn(owner, members, shards, { lagMsMax, differentMax })))
     for (const each of await findOpenCascades(owner.db, lagMsMax)) cascades.push({ database: owner.name, ...each })
     for (const standby of members.filter((each) => each !== owner)) {
@@ -134,6 +136,7 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     const ids = [...new Set(idle.map(({ shard }) => shard))]
     if (ids.length > 0)
       unchecked.push(`${member.name} has ${shardsText(ids)}, whose writes none of these databases takes now`)
+    onProgress(`the unique constraints of ${member.name}`)
     duplicates.push(...(await duplicatesIn(member, differentMax)))
   }
   const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
@@ -173,12 +176,13 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
     throw new MeridianError('TOO_STALE', `${what}. See: meridian replication show`)
   }
   const keys = shards.flatMap(({ parts }) => parts)
-  const results: [QualifiedName, (part: number) => Compared][] = []
+  const results: [ShardedTable, (part: number) => Compared][] = []
   try {
     // Also if all tables are equal: a stream that stands still is not fine.
     await caughtUp()
-    for (const table of tablesWith(installation, keys)) {
-      const relation = begin(task, table)
+    const tables = tablesWith(installation, keys)
+    for (const table of tables) {
+      const relation = begin(task, table, tables)
       if (relation === undefined) continue
       const rows = new TableRows(
         relation,
@@ -197,10 +201,10 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
   )
   const gone: ShardId[] = []
   for (const [at, { id, parts, isPartial }] of shards.entries()) {
-    const present = tablesWith(installation, parts)
+    const isHome = parts.some((part) => hasHome(keyType, part))
     if (!parts.every((part) => holds(still, part))) gone.push(id)
     else
-      for (const [table, resultOf] of results.filter(([each]) => present.some((one) => isSame(one, each))))
+      for (const [table, resultOf] of results.filter(([{ column }]) => isHome || column !== NO_TENANT))
         comparisons.push({ shard: id, ...placeOf(task, table), ...resultOf(at), ...(isPartial && { isPartial }) })
   }
   if (gone.length > 0)
@@ -209,8 +213,9 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
 
 async function compareShared(task: Task): Promise<void> {
   const pair = { owner: task.owner.db, standby: task.standby.db, caughtUp: () => Promise.resolve() }
-  for (const table of (await readInstallation(pair.owner)).shared) {
-    const relation = begin(task, table)
+  const { shared } = await readInstallation(pair.owner)
+  for (const table of shared) {
+    const relation = begin(task, table, shared)
     const resultOf = relation && (await compare(new TableRows(relation, 'true'), pair, task.differentMax))
     if (resultOf) task.comparisons.push({ shard: undefined, ...placeOf(task, table), ...resultOf(0) })
   }
@@ -223,8 +228,14 @@ const placeOf = ({ owner, standby }: Task, table: QualifiedName): Pick<Compariso
 })
 
 /** Tells that a table is next. @returns undefined if it cannot be compared */
-function begin({ owner, standby, unchecked, onProgress }: Task, table: QualifiedName): Relation | undefined {
-  onProgress(`${formatTable(table)} of ${owner.name} in ${standby.name}`)
+function begin(
+  { owner, standby, unchecked, onProgress }: Task,
+  table: QualifiedName,
+  all: readonly QualifiedName[],
+): Relation | undefined {
+  onProgress(
+    `table ${all.indexOf(table) + 1} of ${all.length}: ${formatTable(table)} of ${owner.name} in ${standby.name}`,
+  )
   const [ours, theirs] = [owner, standby].map(({ relations }) => relations.find((each) => isSame(each, table)))
   const shape = (relation?: Relation): string => JSON.stringify(relation?.columns.map(({ name, type }) => [name, type]))
   if (ours !== undefined && shape(ours) === shape(theirs)) return ours
