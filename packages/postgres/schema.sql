@@ -69,6 +69,14 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.admit_row(relation oid, tenant anyelement) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  if tenant is null then return meridian.admit_global(relation); end if;
+  return meridian.admit(tenant::bigint);
+end $$;
+
 CREATE FUNCTION meridian.after_hole() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -290,9 +298,7 @@ declare
   held text := current_setting('meridian.gates');
 begin
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
-  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then
-    return null;
-  end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if current_setting('meridian.migrating', true) = 'on' then
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
@@ -332,6 +338,7 @@ begin
   end if;
   if current_setting('meridian.visitor', true) <> '' then perform meridian.check_visit(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
+  if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if held <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
@@ -726,6 +733,94 @@ begin
     hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
 end $$;
 
+CREATE FUNCTION meridian.child_branch(target regclass) RETURNS text
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET quote_all_identifiers TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET jit TO 'off'
+    AS $_$
+begin
+  return (select format('if root = ''%1$s'' then
+    if tg_op = ''UPDATE'' and %7$L and %3$s then
+      if ''%1$s''::regclass is not null and new.%4$s = old.%4$s and new.%5$s::text = old.%5$s::text collate "C" then return new; end if;
+    end if;
+    if pg_relation_is_updatable(''%2$s'', false) > 0 then
+      if %3$s then
+        %6$s into own, wanted;
+        if own is null and wanted is not null then
+          new.%4$s := case when ''%1$s''::regclass is not null then wanted end;
+          return new;
+        end if;
+        if own = wanted then return new; end if;
+      end if;
+    end if;
+  end if;', conrelid, confrelid, guard, concat('"', replace(t.attname, '"', '""'), '"'), concat('"', replace(v.attname, '"', '""'), '"'),
+        case when is_split then format('execute %L using new', lookup) else lookup end, not c.is_composite)
+    from meridian.child_table c, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
+  order by attname = c.tenant_column desc limit 1) t, lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v,
+      -- A plan that is kept would lock every partition of the parent.
+      lateral (select relkind = 'p' as is_split, case relkind when 'p' then '($1)' else '(new)' end as child_row
+        from meridian.parent_link(c, v.attnum, '') l join pg_class r on r.oid = l.parent) kind,
+      meridian.parent_link(c, v.attnum, child_row) link,
+      lateral (select * from pg_constraint where conrelid = c.relation and conname = link.name) k,
+      lateral (select array(
+        select array['pg_constraint'::regclass::oid, k.oid, 0]
+        union select array['pg_operator'::regclass::oid, unnest(conpfeqop), 0]
+        union select array['pg_class'::regclass::oid, conrelid, unnest(conkey || t.attnum)::oid]
+        union select array['pg_class'::regclass::oid, confrelid, attnum::oid] from pg_attribute
+          where attrelid = confrelid and (attnum = any(confkey) or attname = link.tenant) order by 1) as objects) named,
+      format('meridian.names_of(%L, %L, %L) = %L', conrelid, confrelid, objects, meridian.names_of(conrelid, confrelid, objects)) guard,
+      -- The guard again, because the statement may wait for a change of the parent.
+      format('select %s.%I::text, p.%I::text from %s p where %s and %s for key share', child_row, t.attname, link.tenant, link.parent,
+        link.matches, case when is_split then 'true' else guard end) lookup
+    where c.relation = target);
+end $_$;
+
+CREATE FUNCTION meridian.compile_child(target regclass) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+declare
+  used oid[];
+  n integer := 1;
+begin
+  if not exists (select from pg_trigger join pg_proc f on f.oid = tgfoid where tgrelid = target and tgname = 'zz_meridian_via' and pronamespace = to_regnamespace('meridian') and proname ~ '^follow_parent_[0-9]+$') then
+    perform pg_advisory_xact_lock(1296388670, 1);
+    used := array(select distinct tgfoid from pg_trigger);
+    while to_regproc('meridian.follow_parent_' || n) = any(used) loop n := n + 1; end loop;
+    -- It must not get the rights of an administrator who installs.
+    execute (select format('create or replace function %1$s returns trigger language plpgsql
+  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as %2$L; alter function %1$s owner to %3$s;
+        create or replace trigger zz_meridian_via before insert or update on %4$s for each row execute function %1$s',
+      format('meridian.follow_parent_%s()', n), prosrc, proowner::regrole, target) from pg_proc where oid = to_regproc('meridian.follow_parent'));
+  end if;
+  perform meridian.compile_children(target);
+end $_$;
+
+CREATE FUNCTION meridian.compile_children(target regclass DEFAULT NULL::regclass) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  f record;
+begin
+  -- Until two readings agree: during a renaming, one may have the old names in its SQL and the new ones in its guard.
+  for attempt in 1..10 loop
+    exit when not exists (select from meridian.outdated_copies(target));
+    perform pg_advisory_xact_lock(1296388670, 1);
+    for f in select * from meridian.outdated_copies(target) loop
+      execute format('create or replace function meridian.%I() returns trigger language plpgsql
+  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as %L', f.copy, f.body);
+    end loop;
+  end loop;
+end $$;
+
 CREATE FUNCTION meridian.continues(copy jsonb, item jsonb) RETURNS boolean
     LANGUAGE plpgsql IMMUTABLE
     AS $$
@@ -934,7 +1029,9 @@ CREATE FUNCTION meridian.follow_parent() RETURNS trigger
     SET enable_seqscan TO 'off'
     SET jit TO 'off'
     AS $_$
+#variable_conflict use_variable
 declare
+  root oid := coalesce(pg_partition_root(tg_relid), tg_relid);
   child record;
   link record;
   is_kept boolean;
@@ -944,6 +1041,7 @@ declare
   is_loose boolean;
   has_parent boolean;
 begin
+  -- A copy has its compiled part here.
   select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
   from meridian.child_table c cross join lateral (
   select attname, attnum, attnotnull from pg_attribute
@@ -952,7 +1050,103 @@ begin
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
   order by attname = c.via_column desc limit 1) v on true
-  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  where c.relation = root;
+  if not found then return new; end if;
+  if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
+    execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
+      into is_kept using new, old;
+    if is_kept then return new; end if;
+  end if;
+
+  -- The lock is that of the foreign key. It waits for a parent that is changing its tenant.
+  select name, format('(select num_nulls(%s) > 0) loose left join (select true, p.%I::text from %s p where %s for key share) parent on true',
+      own_key, tenant, parent, matches) as lookup into link
+    from meridian.parent_link(child, child.attnum, '($1)');
+  execute format('select ($1).%1$I::text, ($2).%1$I::text, * from %2$s', child.tenant, coalesce(link.lookup, '(select true, false, null) loose'))
+    into own, was, is_loose, has_parent, wanted using new, case tg_op when 'UPDATE' then old else new end;
+
+  if wanted is not null and own is distinct from wanted then
+    if tg_when = 'AFTER' then
+      -- Both may have changed since. A new row has been written under another tenant, and the streams of that one carry it.
+      if not meridian.follow(child.relation, new, 'child') or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' and (tg_op = 'UPDATE' or not exists (select from meridian.filter group by reader
+  having not bool_or(json_array_length(keys) = 1 and keys::text !~ '"(start|end)": *"[^"]'))) then return null; end if;
+    elsif own is null or tg_op = 'UPDATE' and (own = was or col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.') then
+      return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+    elsif tg_op = 'UPDATE' then
+      -- The application may give the parent this tenant next.
+      perform set_config('meridian.parent_due', 'on', true);
+      return new;
+    end if;
+    raise exception using errcode = '23503', schema = tg_table_schema, table = tg_table_name, constraint = link.name,
+      message = format('meridian: a row of %I and its parent belong to different tenants', tg_table_name),
+      hint = case when tg_op = 'UPDATE' then 'Change the tenant of the parent: its children follow.'
+        when tg_when = 'AFTER' then 'Insert the parent first, or name its tenant with meridian.key.'
+        else format('List the columns of the INSERT, and leave out %I.', child.tenant) end;
+  end if;
+  if tg_when = 'AFTER' or has_parent then return new; end if;
+
+  -- The key may be deferred. The commit then compares the tenants.
+  if not is_loose then perform set_config('meridian.parent_due', 'on', true); end if;
+  if own is not null or tg_op = 'UPDATE' then return new; end if;
+  wanted := coalesce(nullif(current_setting('meridian.key', true), ''),
+    (select nullif(current_setting(name, true), '') from meridian.tenant_setting));
+  -- Until then, the home has the row.
+  if wanted is null and child.is_required and not is_loose and col_description(child.relation, child.place) is not distinct from 'Meridian fills this column with the tenant of the parent row.' then
+    select low into wanted from meridian.shard where start_key = '';
+  end if;
+  if wanted is null and child.is_required then
+    raise exception using errcode = case when is_loose then '23502' else '23503' end,
+      schema = tg_table_schema, table = tg_table_name, constraint = coalesce(link.name, ''),
+      message = format('meridian: a row of %I has no parent by %I, so its tenant is unknown', tg_table_name, coalesce(child.via, child.via_column)),
+      hint = 'Insert the parent first, or name its tenant with meridian.key.';
+  end if;
+  if wanted is null then return new; end if;
+  return jsonb_populate_record(new, jsonb_build_object(child.tenant, wanted));
+end $_$;
+
+CREATE FUNCTION meridian.follow_parent_1() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
+    AS $_$
+#variable_conflict use_variable
+declare
+  root oid := coalesce(pg_partition_root(tg_relid), tg_relid);
+  child record;
+  link record;
+  is_kept boolean;
+  own text;
+  was text;
+  wanted text;
+  is_loose boolean;
+  has_parent boolean;
+begin
+  if root = '16410' then
+    if tg_op = 'UPDATE' and 't' and meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' then
+      if '16410'::regclass is not null and new."tenant" = old."tenant" and new."order_id"::text = old."order_id"::text collate "C" then return new; end if;
+    end if;
+    if pg_relation_is_updatable('16398', false) > 0 then
+      if meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' then
+        select (new).tenant::text, p.tenant::text from public.orders p where p.id operator(pg_catalog.=) (new).order_id and meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' for key share into own, wanted;
+        if own is null and wanted is not null then
+          new."tenant" := case when '16410'::regclass is not null then wanted end;
+          return new;
+        end if;
+        if own = wanted then return new; end if;
+      end if;
+    end if;
+  end if;
+  select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
+  from meridian.child_table c cross join lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.tenant_column or attnum = c.tenant_number)
+  order by attname = c.tenant_column desc limit 1) t left join lateral (
+  select attname, attnum, attnotnull from pg_attribute
+  where attrelid = c.relation and not attisdropped and (attname = c.via_column or attnum = c.via_number)
+  order by attname = c.via_column desc limit 1) v on true
+  where c.relation = root;
   if not found then return new; end if;
   if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
     execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
@@ -1103,6 +1297,14 @@ begin
     end;
   end loop;
   return null;
+end $$;
+
+CREATE FUNCTION meridian.has_changed(part oid, was anyelement, becomes anyelement) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if was is not distinct from becomes then return false; end if;
+  return meridian.changes_tenant('after', part, null, was::bigint, becomes::bigint);
 end $$;
 
 CREATE FUNCTION meridian.has_mark_after(stream text, ms bigint) RETURNS boolean
@@ -1292,6 +1494,14 @@ begin
     (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & 549755813887 | 2), 253370764800000);
 end $$;
 
+CREATE FUNCTION meridian.leaves_out(tenant anyelement) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::bigint); end if;
+  return false;
+end $$;
+
 CREATE FUNCTION meridian.local_names() RETURNS SETOF name
     LANGUAGE sql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1445,6 +1655,15 @@ CREATE FUNCTION meridian.mark_cascade(begins boolean) RETURNS text
     LANGUAGE sql
     RETURN CASE WHEN begins THEN set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true) ELSE (set_config('meridian.cascaded'::text, concat(current_setting('meridian.cascaded'::text, true), substr(current_setting('meridian.gates'::text, true), ((current_setting('meridian.cascade_at'::text))::integer + 1))), true) || set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true)) END;
 
+CREATE FUNCTION meridian.names_of(child regclass, parent regclass, objects oid[]) RETURNS bigint
+    LANGUAGE sql IMMUTABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET quote_all_identifiers TO 'off'
+    AS $$
+  select hashtextextended(array_agg(identity order by n)::text, 0)
+  from generate_subscripts(objects, 1) n, pg_identify_object(objects[n][1], objects[n][2], objects[n][3]::integer)
+$$;
+
 CREATE FUNCTION meridian.next_mark(changes jsonb) RETURNS meridian.mark
     LANGUAGE plpgsql
     AS $$
@@ -1523,6 +1742,20 @@ CREATE TABLE meridian.shard (
 CREATE FUNCTION meridian.open_token(tenant text) RETURNS text
     LANGUAGE sql
     RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms())) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
+
+CREATE FUNCTION meridian.outdated_copies(target regclass) RETURNS TABLE(copy name, body text)
+    LANGUAGE plpgsql STABLE
+    SET jit TO 'off'
+    AS $_$
+begin
+  return query with used as materialized (
+      select tgfoid, string_agg(meridian.child_branch(tgrelid), ' ' order by tgrelid) as branches from pg_trigger
+      where tgname = 'zz_meridian_via' and tgparentid = 0 and (target is null or tgfoid in (select tgfoid from pg_trigger where tgrelid = target))
+      group by 1)
+    select proname, wanted from pg_proc f left join used on tgfoid = f.oid,
+      replace((select prosrc from pg_proc where oid = to_regproc('meridian.follow_parent')), '-- A copy has its compiled part here.', coalesce(branches, '')) wanted
+    where pronamespace = to_regnamespace('meridian') and proname ~ '^follow_parent_[0-9]+$' and (target is null or tgfoid is not null) and prosrc <> wanted;
+end $_$;
 
 CREATE FUNCTION meridian.own_stream() RETURNS text
     LANGUAGE plpgsql
@@ -2100,6 +2333,14 @@ begin
         case gauge when opening then 'open' when -opening then 'frozen' else 'closed' end, gate, null)), '[]'),
       'leases', coalesce(jsonb_object_agg(gate, meridian.gauge('meridian.until_', gate)), '{}'))
     from meridian.shard, meridian.gauge('meridian.open_', gate) where gate is not null);
+end $$;
+
+CREATE FUNCTION meridian.will_change(part oid, place tid, was anyelement, becomes anyelement) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if was is not distinct from becomes then return false; end if;
+  return meridian.changes_tenant('before', part, place, was::bigint, becomes::bigint);
 end $$;
 
 CREATE FUNCTION meridian.write_as_application(statement text, keys jsonb, tenant bigint) RETURNS void

@@ -10,7 +10,8 @@ import { agentSql } from '../stored/agent-sql.ts'
 import { IS_OUR_TRIGGER } from '../stored/assumptions.ts'
 import { findInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
-import { childTriggerSql } from '../stored/sql/child-sql.ts'
+import { compileChildSql, ORIGINAL_NAME, TRY_COMPILE_CHILDREN } from '../stored/sql/child-compile-sql.ts'
+import { CHILD_TRIGGERS, childTriggerSql } from '../stored/sql/child-sql.ts'
 import { briefly } from '../stored/table-locks.ts'
 
 // What is wanted is read from the statements that install it, so there is no second list.
@@ -27,7 +28,7 @@ interface Trigger {
 }
 
 const TRIGGERS = `select tgrelid::regclass::text as table, (select not relispartition from pg_class where oid = tgrelid) as "isOnRoot",
-  tgname as name, tgenabled as mode, (select proname from pg_proc where oid = tgfoid and ${IS_OUR_TRIGGER}) as action from pg_trigger`
+  tgname as name, tgenabled as mode, (select ${ORIGINAL_NAME} from pg_proc where oid = tgfoid and ${IS_OUR_TRIGGER}) as action from pg_trigger`
 
 const ENABLE: Readonly<Partial<Record<string, string>>> = { O: 'enable', R: 'enable replica', A: 'enable always' }
 
@@ -75,6 +76,7 @@ async function repairsOf(
     ...modeRepairs(present, modes),
     ...replaced.map(({ name }) => `drop trigger ${quoteName(name)} on ${quoteTable(table)}`),
     ...missing.map(({ sql }) => sql),
+    ...(missing.some(({ name }) => name === CHILD_TRIGGERS[0]) ? [compileChildSql(table)] : []),
   ]
 }
 
@@ -110,11 +112,26 @@ export async function mendTriggers(
 
 const OWN_MODES = modesIn(agentSql('bigint'))
 
-/** Switches on the triggers of the tables in the schema `meridian`. @returns whether something was wrong */
+const COMPILE_EVERY_MS = 30_000
+const compiledAtMs = new WeakMap<Database, number>()
+
+/** After a restore, or DDL outside `schema run`. Until then the writes of a child are right, but slow. */
+async function compileChildren(db: Database): Promise<void> {
+  if (performance.now() < (compiledAtMs.get(db) ?? -Infinity) + COMPILE_EVERY_MS) return
+  await db.query(TRY_COMPILE_CHILDREN)
+  compiledAtMs.set(db, performance.now())
+}
+
+/**
+ * Switches on the triggers of the tables in the schema `meridian`, and keeps the functions of child tables compiled.
+ *
+ * @returns whether a trigger was wrong
+ */
 export async function mendOwnTriggers(db: Database): Promise<boolean> {
   const own = `${TRIGGERS} where tgrelid = any(array(select objid from pg_depend
     where refclassid = 'pg_namespace'::regclass and refobjid = 'meridian'::regnamespace and classid = 'pg_class'::regclass))`
   const repairs = modeRepairs(await rows<Trigger>(db, own), OWN_MODES)
   for (const sql of repairs) await briefly(db, [], () => db.query(sql))
+  await compileChildren(db)
   return repairs.length > 0
 }

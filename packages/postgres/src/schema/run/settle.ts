@@ -20,6 +20,7 @@ import { ASSERT_TOMBSTONES } from '../../stored/global/tombstone-sql.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import type { Installation } from '../../stored/installation.ts'
 import { ACCEPT_CHANGES } from '../../stored/sql/changes-sql.ts'
+import { COMPILE_CHILDREN, ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL, recordedColumn } from '../../stored/sql/child-sql.ts'
 import type { Filter } from '../../stored/state.ts'
 import { conditionsOf } from '../../streams/steps/publications.ts'
@@ -63,7 +64,7 @@ declare
 begin
   for statement in
     select format('drop trigger %I on %s', tgname, relation) from pg_trigger join pg_proc p on p.oid = tgfoid
-      where tgrelid = relation and pronamespace = 'meridian'::regnamespace and proname <> 'follow_parent'
+      where tgrelid = relation and pronamespace = 'meridian'::regnamespace and ${ORIGINAL_NAME} <> 'follow_parent'
     union all select format('alter publication %I drop table only %s', pubname, relation) from ${PUBLICATIONS}
       and oid in (select prpubid from pg_publication_rel where prrelid = relation)
   loop execute statement; end loop;
@@ -97,7 +98,8 @@ export async function settle(
     await db.query(sql)
   }
   await db.query(beginSql(before, decisions))
-  if (await value(db, `select to_regclass('meridian.child_table')`)) await run(FORGET_CHILDREN)
+  if (await value(db, `select to_regclass('meridian.child_table')`))
+    await run(`${FORGET_CHILDREN}; ${COMPILE_CHILDREN}`)
   const installation = await readInstallation(db)
   const { keyType } = installation
   const tenantTables = await withInstalledVia(

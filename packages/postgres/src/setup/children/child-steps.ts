@@ -1,8 +1,9 @@
 import { MeridianError } from '@meridian/topology'
-import { rows } from '../../db/connection.ts'
+import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
+import { compileChildSql, hasCopySql } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
 import { readRelations } from '../catalog.ts'
 import type { Relation, Sharded, Via } from '../catalog.ts'
@@ -32,7 +33,8 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
     if ('severity' in table) throw new MeridianError('CONFIG_INVALID', `${table.subject} ${table.message}`)
     const { schema, name, tenant, via } = table
     if (via === undefined) continue
-    const steps = [linkStep(table, via)]
+    const hasCopy = await value<boolean>(db, `select ${hasCopySql('$1::regclass')}`, [quoteTable(table)])
+    const steps = [linkStep(table, via, hasCopy === true)]
     if (via.isPending) {
       const leaves = [table, ...table.partitions].filter(({ kind }) => kind === 'r')
       if (via.present?.notNull !== true)
@@ -45,7 +47,7 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
 }
 
 /** The column comes with its triggers, so every row that is written afterwards has a tenant. */
-function linkStep(table: Sharded, via: Via): Step {
+function linkStep(table: Sharded, via: Via, hasCopy: boolean): Step {
   const [name, { tenant }, { parent }] = [quoteTable(table), table, via]
   const changes = [
     ...(via.present === undefined
@@ -63,11 +65,12 @@ insert into meridian.child_table
   select attrelid, t.attname, t.attnum, v.attname, v.attnum, ${quoteText(quoteTable(parent))}, ${quoteText(parent.tenant.name)},
     ${via.key.columns.length > 1}
   from pg_attribute t join pg_attribute v using (attrelid)
-  where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(via.column)};`
+  where attrelid = ${quoteText(name)}::regclass and t.attname = ${quoteText(tenant.name)} and v.attname = ${quoteText(via.column)};
+${compileChildSql(table)};`
   return {
     title: `give ${formatTable(table)} the tenant of ${formatTable(parent)}`,
     sql: [...changes, record].join(';\n'),
-    ...(changes.length > 0 && { locks: name }),
+    ...((changes.length > 0 || !hasCopy) && { locks: name }),
   }
 }
 

@@ -2,6 +2,7 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
 import type { Step } from '../install/steps.ts'
 
@@ -16,7 +17,8 @@ export async function childRemovalSteps(db: Database): Promise<Step[]> {
      select nspname as schema, relname as name,
        (select attname from pg_attribute where attrelid = r.oid and col_description(attrelid, attnum) = $1 limit 1) as column
      from pg_class r join pg_namespace n on n.oid = relnamespace
-     where r.oid in (select tgrelid from pg_trigger where tgfoid = to_regproc('meridian.follow_parent') and tgparentid = 0)
+     where r.oid in (select tgrelid from pg_trigger join pg_proc p on p.oid = tgfoid
+       where pronamespace = 'meridian'::regnamespace and ${ORIGINAL_NAME} = 'follow_parent' and tgparentid = 0)
      order by (select count(*) from above where child = r.oid) desc, 1, 2`,
     [OUR_COLUMN],
   )

@@ -3,7 +3,7 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
-import { formatTable, quoteTable, quoteText } from '../../db/quoting.ts'
+import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
 import type { ShardedTable, Tables } from '../../db/tables-file.ts'
@@ -16,8 +16,9 @@ import {
   truncateTriggerSql,
 } from '../../stored/fence/fence-sql.ts'
 import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
-import { deleteTriggerSql, hasGlobalRows } from '../../stored/global/global-triggers.ts'
+import { deleteTriggerSql, hasGlobalRows, SKIP_TRIGGER } from '../../stored/global/global-triggers.ts'
 import { findInstallation, SCHEMA_VERSION } from '../../stored/installation.ts'
+import { COMPILE_CHILDREN } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
 import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
 import { childPlans } from '../children/child-steps.ts'
@@ -87,6 +88,7 @@ delete from meridian.local_table;
 insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
 delete from meridian.tenant_setting;
 insert into meridian.tenant_setting select ${texts(file.setting === undefined ? [] : [file.setting])};
+${COMPILE_CHILDREN};
 update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${DUMP_RIGHTS_SQL}`,
   })
   return steps
@@ -128,15 +130,16 @@ async function missingTriggerSql(
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
   // Those of 0.5.0 know no change of the tenant.
   const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
-  const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS].filter(
+  const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
     (name) => (lacksGlobal || isOld) && present.includes(name),
   )
+  const kept = present.filter((name) => !outdated.includes(name))
   return [
-    ...outdated.map((name) => `drop trigger ${name} on ${quoteTable(table)}`),
+    ...outdated.map((name) => `drop trigger ${quoteName(name)} on ${quoteTable(table)}`),
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
-      .filter((name) => !present.includes(name) || outdated.some((each) => each === name))
+      .filter((name) => !kept.includes(name))
       .flatMap((name) => triggers[name] ?? []),
-    ...(await deleteTriggerSql(db, keyType, table, present)),
+    ...(await deleteTriggerSql(db, keyType, table, kept)),
     // The table of tombstones may be made by an earlier step.
     ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
       truncateTriggerSql,

@@ -42,6 +42,8 @@ it.skipIf(programs === undefined)(`schema.sql shows what an installation has on 
   const statements = stdout
     .slice(stdout.indexOf('CREATE SCHEMA'), stdout.indexOf('--\n-- PostgreSQL database dump complete'))
     .replaceAll(/\n+--\n-- Name: .*\n--\n/g, '\n')
+    // OIDs, and a digest that depends on their order.
+    .replace(/^ {2}if root = '.*?^ {2}end if;/ms, (part) => part.replaceAll(/-?\d{5,}/g, 'N'))
     .trimEnd()
   await expect(`${HEADER}\n${statements}\n`, `schema.sql is out of date. Run: ${REGENERATE}`).toMatchFileSnapshot(
     '../../../schema.sql',

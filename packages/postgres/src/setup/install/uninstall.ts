@@ -12,6 +12,7 @@ import { PARAMETERS_SQL } from '../../stored/held-parameters.ts'
 import { countStreams, findInstallation } from '../../stored/installation.ts'
 import { removeStreams } from '../../stored/remove-streams.ts'
 import { DROP_END_BLOCKER } from '../../stored/sql/blocker-sql.ts'
+import { ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
 import { OLD_OBJECTS } from '../../stored/upgrade/old-sql.ts'
 import { childRemovalSteps } from '../children/removal-steps.ts'
@@ -84,7 +85,7 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
      from pg_trigger t join pg_proc p on p.oid = t.tgfoid join pg_class c on c.oid = t.tgrelid
        join pg_namespace n on n.oid = c.relnamespace
      where p.pronamespace = 'meridian'::regnamespace and n.nspname <> 'meridian' and t.tgparentid = 0
-       and p.proname <> 'follow_parent' group by 1, 2 order by 1, 2`,
+       and ${ORIGINAL_NAME} <> 'follow_parent' group by 1, 2 order by 1, 2`,
   )
   return [
     {
@@ -114,7 +115,7 @@ async function dropSchema(db: Database): Promise<Step> {
     db,
     `select case relkind when 'r' then 'table' else 'sequence' end as kind, relname as name, oid::regclass::text as id
        from pg_class where relnamespace = 'meridian'::regnamespace and relkind in ('r', 'S')
-     union all select 'function', proname, oid::regprocedure::text from pg_proc where pronamespace = 'meridian'::regnamespace
+     union all select 'function', ${ORIGINAL_NAME}, oid::regprocedure::text from pg_proc where pronamespace = 'meridian'::regnamespace
      order by 3`,
   )
   const drop = (kind: string, which: (name: string) => boolean = () => true): string[] => {

@@ -17,6 +17,9 @@ export const CALM_STEP_MS = 100_000_000
 export const CALM = `pg_sequence_last_value('meridian.calm')`
 export const NOW_MS = `date_part('epoch', clock_timestamp()) * 1000`
 
+/** No lease has ended, and the fence still has the version of the first entry in `held`. */
+const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%'`
+
 const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
 const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
 
@@ -173,6 +176,23 @@ begin
       perform meridian.refuse('NO_REGION_LEASE', 'The lease ended before the commit.');
     end if;
   end loop;
+end $$;
+
+create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
+declare
+  held text collate "C" := current_setting('meridian.gates', true);
+begin
+  ${NOTE_ROW}
+  -- One of the gates is that of the home. The check of the lease comes last.
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
+    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
+      coalesce(current_setting('meridian.cascaded', true), ''));
+  end if;
+  if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
+  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
+  if ${IS_CALM} then return null; end if;
+  if held <> '' then perform meridian.check_gates(); end if;
+  return null;
 end $$;`
 
 /** The functions that 0.4.0 has too. Its own stay in place while its agent may run. */
@@ -187,9 +207,7 @@ declare
   held text := current_setting('meridian.gates');
 begin
   if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
-  if ${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM_STEP_MS} > ${NOW_MS} and held not like '%:%' then
-    return null;
-  end if;
+  if ${IS_CALM} then return null; end if;
   ${NOTE_ROW}
   perform meridian.check_gates();
   return null;

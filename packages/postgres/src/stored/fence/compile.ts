@@ -41,10 +41,11 @@ export async function compile(db: Database, { keyType, version }: FenceMirror): 
 declare
   held text collate "C" := coalesce(current_setting('meridian.gates', true), '');
   tag text collate "C" := ${tagSql(keyType)};
-  calm bigint := ${CALM};
+  calm bigint;
   i integer;
 begin
   if strpos(held, tag) > 0 then return false; end if;
+  calm := ${CALM};
   if calm + ${version * CALM_STEP_MS} > ${NOW_MS} and octet_length(held) < ${HELD_CHARACTERS_MAX}
     and (current_setting('meridian.token', true) <> '') is not true and pg_visible_in_snapshot('${xid}', pg_current_snapshot()) then
     ${searchSql(keyType, version, spans)}

@@ -153,7 +153,8 @@ export const TRUNCATE_TRIGGER = 'meridian_truncate'
 
 /**
  * The statement for each of {@link ROW_TRIGGERS} that the table needs. `WHEN` runs at once for each row, even in a deferred
- * trigger. It is short, because PostgreSQL compiles it again for each statement.
+ * trigger. It is short, because PostgreSQL compiles it again for each statement: each column, constant or cast in it
+ * costs more than the call of a function.
  *
  * @param isNullable its tenant column may be NULL. Without this, the triggers refuse such a row
  */
@@ -165,10 +166,10 @@ export function rowTriggerSql(
   const isGlobal = table.column === NO_TENANT
   const tenant = (row: string): string => `${row}.${quoteName(table.column)}`
   const admission = (row: string): string => {
-    const ofHome = `meridian.admit_global(${row}.tableoid)`
-    if (isGlobal) return ofHome
-    const ofTenant = `meridian.admit(${tenant(row)}::${type})`
-    return isNullable ? `case when ${tenant(row)} is null then ${ofHome} else ${ofTenant} end` : ofTenant
+    if (isGlobal) return `meridian.admit_global(${row}.tableoid)`
+    return isNullable
+      ? `meridian.admit_row(${row}.tableoid, ${tenant(row)})`
+      : `meridian.admit(${tenant(row)}::${type})`
   }
   const admits = (name: string, events: string, row: string): string =>
     `create constraint trigger ${name} after ${events} on ${quoteTable(table)} initially deferred for each row
@@ -178,7 +179,7 @@ export function rowTriggerSql(
     meridian_write: admits('meridian_write', 'insert or update', 'new'),
     meridian_delete: admits('meridian_delete', 'delete', 'old'),
   }
-  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(type, table) }
+  return isGlobal ? fence : { ...fence, ...tenantTriggerSql(table) }
 }
 
 /** Each partition needs its own. */

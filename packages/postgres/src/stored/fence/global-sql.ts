@@ -3,7 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
-import { IS_NOTING, NOTE_ROW } from './migrating.ts'
+import { IS_NOTING } from './migrating.ts'
 
 const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 
@@ -90,6 +90,13 @@ begin
   return true;
 end $$;
 
+-- For a tenant column that may be NULL.
+create or replace function meridian.admit_row(relation oid, tenant anyelement) returns boolean language plpgsql stable as $$
+begin
+  if tenant is null then return meridian.admit_global(relation); end if;
+  return meridian.admit(tenant::${type});
+end $$;
+
 -- Before and after the cascade of a deleted global row. It works wherever a tenant is, so the gates that it adds are not counted.
 create or replace function meridian.mark_cascade(begins boolean) returns text language sql volatile
   return case when begins then set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true)
@@ -118,21 +125,5 @@ begin
   raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
     hint = 'Do that in a transaction of its own.';
 end $$;
-
-create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
-declare
-  held text collate "C" := current_setting('meridian.gates', true);
-begin
-  ${NOTE_ROW}
-  -- One of the gates is that of the home. The check of the lease comes last.
-  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
-    insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
-      coalesce(current_setting('meridian.cascaded', true), ''));
-  end if;
-  if current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then perform meridian.check_visit(); end if;
-  if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
-  if held <> '' then perform meridian.check_gates(); end if;
-  return null;
-end $$;
-grant execute on function meridian.refuse_tenant, meridian.admit_global, meridian.local_names, meridian.check_relocated to public;
+grant execute on function meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
 `

@@ -3,7 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { recordedColumn } from '../sql/child-sql.ts'
-import { exactly, tagSql } from './admit-sql.ts'
+import { tagSql } from './admit-sql.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
 import { BASE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
@@ -20,6 +20,8 @@ const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
  */
 export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`
+  const isKept =
+    type === 'text' ? 'was::text collate "C" is not distinct from becomes::text' : 'was is not distinct from becomes'
   return `
 -- As mixed_write and mixed_count. The tenants are as in meridian.gates, and a count is kept under each of the two.
 create unlogged table if not exists meridian.tenant_change (xid xid8 not null, at_ms bigint not null, relation oid not null,
@@ -134,12 +136,25 @@ begin
   return has_children;
 end $$;
 
--- The condition of both triggers. A row that goes to another partition meets only the first, and one that a later trigger changes only the second.
+-- For both triggers. A row that goes to another partition meets only the first, and one that a later trigger changes only the second.
 create or replace function meridian.changes_tenant(moment text, part regclass, place tid, was ${type}, becomes ${type})
   returns boolean language plpgsql as $$
 begin
   if (${IS_MIGRATING}) is not true then perform meridian.admit_change(part, was, becomes); end if;
   return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
+end $$;
+
+-- Their conditions.
+create or replace function meridian.will_change(part oid, place tid, was anyelement, becomes anyelement) returns boolean language plpgsql as $$
+begin
+  if ${isKept} then return false; end if;
+  return meridian.changes_tenant('before', part, place, was::${type}, becomes::${type});
+end $$;
+
+create or replace function meridian.has_changed(part oid, was anyelement, becomes anyelement) returns boolean language plpgsql as $$
+begin
+  if ${isKept} then return false; end if;
+  return meridian.changes_tenant('after', part, null, was::${type}, becomes::${type});
 end $$;
 
 -- A row filter turns the update into an insert, in which a large value that has not changed would arrive as NULL. A copy of the row has them all anew.
@@ -155,7 +170,7 @@ begin
   return null;
 end $$;
 grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridian.admit_change, meridian.tell_change,
-  meridian.changes_tenant to public;
+  meridian.changes_tenant, meridian.will_change, meridian.has_changed to public;
 `
 }
 
@@ -163,15 +178,12 @@ grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridi
 export const TENANT_TRIGGERS = ['meridian_tenant', 'zz_meridian_whole'] as const
 
 /** Not `update of`: that misses a change by another trigger. */
-export function tenantTriggerSql(type: KeyType, table: ShardedTable): Record<(typeof TENANT_TRIGGERS)[number], string> {
-  const [was, becomes] = ['old', 'new'].map((row) => `${row}.${quoteName(table.column)}`)
-  const trigger = (name: string, moment: 'before' | 'after', action: string): string =>
-    `create trigger ${name} ${moment} update on ${quoteTable(table)} for each row
-       when (${was}${exactly(type)} is distinct from ${becomes}
-         and meridian.changes_tenant('${moment}', old.tableoid, old.ctid, ${was}::${type}, ${becomes}::${type}))
-       execute function meridian.${action}()`
+export function tenantTriggerSql(table: ShardedTable): Record<(typeof TENANT_TRIGGERS)[number], string> {
+  const tenants = `old.${quoteName(table.column)}, new.${quoteName(table.column)}`
   return {
-    meridian_tenant: trigger('meridian_tenant', 'after', 'lead_children'),
-    zz_meridian_whole: trigger('zz_meridian_whole', 'before', 'write_whole'),
+    meridian_tenant: `create trigger meridian_tenant after update on ${quoteTable(table)} for each row
+       when (meridian.has_changed(old.tableoid, ${tenants})) execute function meridian.lead_children()`,
+    zz_meridian_whole: `create trigger zz_meridian_whole before update on ${quoteTable(table)} for each row
+       when (meridian.will_change(old.tableoid, old.ctid, ${tenants})) execute function meridian.write_whole()`,
   }
 }

@@ -188,10 +188,17 @@ it('replaces the triggers of 0.5.0', async () => {
   const { db, app } = await shop()
   await db.query(`drop trigger zz_meridian_whole on public.orders;
     create or replace trigger meridian_tenant after update on public.orders for each row when (old.t <> new.t)
-      execute function meridian.forbid('a change of the tenant', 'Insert a new row, and delete the old one.')`)
+      execute function meridian.forbid('a change of the tenant', 'Insert a new row, and delete the old one.');
+    create or replace trigger "Meridian_skip" before update or delete on public.orders for each row
+      when (current_setting('meridian.rows', true) <> '' and meridian.passes_over(old.t::bigint)) execute function meridian.skip()`)
+  expect(await outcome(app, `set local meridian.rows = 'owned'; update orders set author = 1`)).toBe('ok')
   expect(await outcome(app, 'update orders set t = 3')).toBe('0A000')
   await install(db, TABLES, OPTIONS)
   expect(await outcome(app, 'update orders set t = 3')).toBe('ok')
+  // PostgreSQL parses each node of these conditions for each UPDATE.
+  const nodes = `select sum(regexp_count(tgqual::text, '[{]'))::int from pg_trigger
+    where tgrelid = 'public.orders'::regclass and tgenabled = 'O' and tgtype & 16 > 0`
+  expect(await value(db, nodes)).toBeLessThanOrEqual(14)
   expect((await installSteps(db, TABLES, OPTIONS)).filter(({ locks }) => locks)).toEqual([])
   expect((await check([db])).databases[0]?.findings.filter(({ code }) => code.startsWith('fence'))).toEqual([])
 })

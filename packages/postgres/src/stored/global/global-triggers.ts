@@ -11,6 +11,8 @@ import { TOMBSTONE_SQL } from './tombstone-sql.ts'
 /** The tables and functions for deletes of global rows, and for `meridian.rows`. It can be applied again. */
 export const deletesSql = (type: KeyType): string => `${skipSql(type)}${TOMBSTONE_SQL}${cascadeSql(type)}`
 
+export const SKIP_TRIGGER = 'Meridian_skip'
+
 /** Whether some table can have global rows. Only then are tombstones streamed. */
 export async function hasGlobalRows(db: Database, { tables, global = [] }: Tables): Promise<boolean> {
   const nullable = `select true from unnest($1::text[], $2::name[]) t (relation, name)
@@ -49,8 +51,8 @@ export async function deleteTriggerSql(
           `create trigger ${quoteName(name)} ${events} on ${quoteTable(table)} for each row
        when (${condition}) execute function meridian.${action}()`,
         ]
-  const skips = `current_setting('meridian.rows', true) <> '' and meridian.passes_over(${tenant('old')}::${type})`
-  const skip = trigger('Meridian_skip', 'before update or delete', skips, 'skip')
+  const skips = `meridian.leaves_out(${isGlobal ? `null::${type}` : tenant('old')})`
+  const skip = trigger(SKIP_TRIGGER, 'before update or delete', skips, 'skip')
   if (!isGlobal && (!isNullable || table.via !== undefined)) return skip
   return [
     ...skip,

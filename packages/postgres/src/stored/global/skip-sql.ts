@@ -34,5 +34,12 @@ begin
   end if;
   return false;
 end $$;
-grant execute on function meridian.owns, meridian.passes_over to public;
+
+-- The condition of the trigger. That of 0.5.0 reads the setting itself.
+create or replace function meridian.leaves_out(tenant anyelement) returns boolean language plpgsql stable as $$
+begin
+  if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::${type}); end if;
+  return false;
+end $$;
+grant execute on function meridian.owns, meridian.passes_over, meridian.leaves_out to public;
 `

@@ -1,5 +1,6 @@
 import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
+import { childCompileSql, COMPILED_MARK, FOLLOW_OPTIONS } from './child-compile-sql.ts'
 
 /** The comment of a column that `install` has added. It marks the column as ours, also in a dump. */
 export const OUR_COLUMN = 'Meridian fills this column with the tenant of the parent row.'
@@ -22,6 +23,8 @@ export const recordedColumn = (role: 'tenant' | 'via'): string => `(
   where attrelid = c.relation and not attisdropped and (attname = c.${role}_column or attnum = c.${role}_number)
   order by attname = c.${role}_column desc limit 1)`
 
+const CHILDREN = `meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v`
+
 const operatorOf = (oid: string): string =>
   `(select format('operator(%s.%s)', oprnamespace::regnamespace, oprname) from pg_operator where oid = ${oid})`
 
@@ -35,9 +38,11 @@ const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
 /**
  * Gives the rows of child tables the tenant of their parents. It can be applied again.
  *
- * The function finds the foreign key in the catalog for each row. So nothing of ours depends on the key or the parent, and
- * migrations can rename or drop them. It has its owner's rights, as the check of a foreign key has: the writer may not see
- * the parent. It therefore acts only for the tables that are recorded.
+ * The function finds the foreign key in the catalog for each row that a compiled copy does not settle. So nothing of ours
+ * depends on the key or the parent, and migrations can rename or drop them.
+ *
+ * It has its owner's rights, as the check of a foreign key has: the writer may not see the parent. It therefore acts
+ * only for the tables that are recorded.
  */
 export const CHILD_SQL = `
 create table if not exists meridian.child_table (
@@ -83,7 +88,7 @@ declare
 begin
   select format('update %1$s c set %2$I = p.%3$I from %4$s p where %5$s and %6$s and c.%2$I::text is distinct from p.%3$I::text collate "C"%7$s',
       target, t.attname, link.tenant, link.parent, link.matches, given, case when t.attnotnull or whose = 'child' then format(' and p.%I is not null', link.tenant) end)
-    into statement from meridian.child_table c, lateral ${recordedColumn('tenant')} t, lateral ${recordedColumn('via')} v,
+    into statement from ${CHILDREN},
       meridian.parent_link(c, v.attnum, 'c') link,
       lateral (select case whose when 'parent' then is_given else matches end from meridian.parent_link(c, v.attnum, '($1)')) one (given)
     where c.relation = target and given is not null;
@@ -95,10 +100,12 @@ begin
   return changed > 0;
 end $$;
 revoke all on function meridian.follow from public;
+${childCompileSql(CHILDREN)}
 
-create or replace function meridian.follow_parent() returns trigger language plpgsql
-  security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as $$
+create or replace function meridian.follow_parent() ${FOLLOW_OPTIONS} $$
+#variable_conflict use_variable
 declare
+  root oid := coalesce(pg_partition_root(tg_relid), tg_relid);
   child record;
   link record;
   is_kept boolean;
@@ -108,9 +115,10 @@ declare
   is_loose boolean;
   has_parent boolean;
 begin
+  ${COMPILED_MARK}
   select c.*, t.attname as tenant, t.attnum as place, t.attnotnull as is_required, v.attname as via, v.attnum into child
   from meridian.child_table c cross join lateral ${recordedColumn('tenant')} t left join lateral ${recordedColumn('via')} v on true
-  where c.relation = coalesce(pg_partition_root(tg_relid), tg_relid);
+  where c.relation = root;
   if not found then return new; end if;
   if tg_op = 'UPDATE' and child.via is not null and not child.is_composite then
     execute format('select ($1).%1$I = ($2).%1$I and ($1).%2$I::text = ($2).%2$I::text collate "C"', child.tenant, child.via)
