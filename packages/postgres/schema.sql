@@ -766,7 +766,7 @@ begin
   order by attname = c.via_column desc limit 1) v,
       -- A plan that is kept would lock every partition of the parent.
       lateral (select relkind = 'p' as is_split, case relkind when 'p' then '($1)' else '(new)' end as child_row
-        from meridian.parent_link(c, v.attnum, '') l join pg_class r on r.oid = l.parent) kind,
+        from meridian.parent_link(c, v.attnum, '') l, lateral (select relkind from pg_class where oid = l.parent limit 1) r) kind,
       meridian.parent_link(c, v.attnum, child_row) link,
       lateral (select * from pg_constraint where conrelid = c.relation and conname = link.name) k,
       lateral (select array(
@@ -798,7 +798,7 @@ begin
     execute (select format('create or replace function %1$s returns trigger language plpgsql
   security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as %2$L; alter function %1$s owner to %3$s;
         create or replace trigger zz_meridian_via before insert or update on %4$s for each row execute function %1$s',
-      format('meridian.follow_parent_%s()', n), prosrc, proowner::regrole, target) from pg_proc where oid = to_regproc('meridian.follow_parent'));
+      format('meridian.follow_parent_%s()', n), prosrc, proowner::regrole, target) from pg_proc where oid = to_regproc('meridian.follow_parent')::oid);
   end if;
   perform meridian.compile_children(target);
 end $_$;
@@ -1753,7 +1753,7 @@ begin
       where tgname = 'zz_meridian_via' and tgparentid = 0 and (target is null or tgfoid in (select tgfoid from pg_trigger where tgrelid = target))
       group by 1)
     select proname, wanted from pg_proc f left join used on tgfoid = f.oid,
-      replace((select prosrc from pg_proc where oid = to_regproc('meridian.follow_parent')), '-- A copy has its compiled part here.', coalesce(branches, '')) wanted
+      replace((select prosrc from pg_proc where oid = to_regproc('meridian.follow_parent')::oid), '-- A copy has its compiled part here.', coalesce(branches, '')) wanted
     where pronamespace = to_regnamespace('meridian') and proname ~ '^follow_parent_[0-9]+$' and (target is null or tgfoid is not null) and prosrc <> wanted;
 end $_$;
 
