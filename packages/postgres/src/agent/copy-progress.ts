@@ -30,13 +30,10 @@ export async function publishedRows(source: Database, publications: readonly str
        where pubname = any($1) group by 1, 2`,
       [publications],
     )
-    const counts = new Map<string, number>()
-    for (const { name, only, filter } of tables)
-      counts.set(
-        name,
-        (await value<number>(source, `select count(*)::float8 from ${only} ${name} where ${filter}`)) ?? 0,
-      )
-    return counts
+    // One round trip for all tables.
+    const sql = tables.map(({ name, only, filter }) => `select count(*)::float8 from ${only} ${name} where ${filter}`)
+    const results = [await source.query<{ count: number }>(sql.join(';'))].flat()
+    return new Map(tables.map(({ name }, at) => [name, results[at]?.rows[0]?.count ?? 0]))
   }
   // A row policy must fail the count, and not hide rows from it.
   const settings = {

@@ -6,6 +6,7 @@ import type { Database } from '../db/connection.ts'
 import { keysOfSpan, tenantsIn } from '../db/keys.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { firstTenants, largestTenants } from './find-tenants.ts'
+import { NO_SCAN } from './own-rows.ts'
 import { inKeyOrder, sampleOf, tenantTables } from './tenant-tables.ts'
 import type { TenantTable } from './tenant-tables.ts'
 
@@ -25,6 +26,7 @@ export async function measureTenants(db: Database, request: MeasureTenantsReques
   let tables: TenantTable[] = []
   const measure = async (): Promise<MeasuredTenant[]> => {
     tables = await tenantTables(db)
+    await db.query(NO_SCAN)
     if (tables.length === 0 || spans.length === 0) return []
     if (sole !== undefined && !(await hasRows(db, type, tables, sole))) return []
     const find = request.largest ? largestTenants : firstTenants

@@ -3,12 +3,13 @@ import type { KeyRange } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { byStart, common, overlapping, union } from '../../db/key-sets.ts'
-import { rangeIndexSql, rangesCondition } from '../../db/keys.ts'
+import { rangeIndexSql } from '../../db/keys.ts'
 import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import { tablesWith } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
+import { ownRowsOf } from '../../tenants/own-rows.ts'
 import { differingParts } from '../verify/compare.ts'
 import type { DifferentRow } from '../verify/compare.ts'
 import { reachMark } from '../verify/reach-mark.ts'
@@ -41,16 +42,14 @@ export async function tablesOf(db: Database, keys: readonly KeyRange[], withShar
     `select nspname as schema, relname as name, attname as column from meridian.hidden join pg_class c on c.oid = relation
        join pg_namespace n on n.oid = relnamespace join pg_attribute on attrelid = relation and attnum = number`,
   )
+  const rowsOf = ownRowsOf(keyType, keys)
   return listed.map(({ column, ...table }) => {
     const relation = relations.find((each) => isSame(each, table))
     if (relation === undefined) throw new MeridianError('UNAVAILABLE', `the table ${formatTable(table)} is gone`)
     const columns = relation.columns.filter(({ name }) => !hidden.some((it) => isSame(it, table) && it.column === name))
     if (column === undefined) return { table, rows: new TableRows({ ...relation, columns }, 'true') }
-    const [condition, part] = [
-      rangesCondition(keyType, column, keys),
-      rangeIndexSql(keyType, column, keys.toSorted(byStart)),
-    ]
-    return { table, column, rows: new TableRows({ ...relation, columns }, condition, part) }
+    const part = rangeIndexSql(keyType, column, keys.toSorted(byStart))
+    return { table, column, rows: new TableRows({ ...relation, columns }, rowsOf(column), part) }
   })
 }
 

@@ -12,6 +12,7 @@ import { ALL_ROWS } from '../../stored/names.ts'
 import { filterOf } from '../../stored/state-queries.ts'
 import type { Filter } from '../../stored/state.ts'
 import { lockPublications } from '../../stored/table-locks.ts'
+import { ownRowsOf } from '../../tenants/own-rows.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 import { nextMark, sendMark } from './marks.ts'
@@ -36,11 +37,13 @@ export async function publishAt(
   keys: readonly KeyRange[],
   reader?: NodeId,
 ): Promise<void> {
+  const rowsOf = ownRowsOf(own.keyType, keys)
+  const conditions = Object.fromEntries(copiedTables(own).map(({ column }) => [column, rowsOf(column)]))
   await source.query(
     `with published as materialized (select meridian.publish($1, $2)), recorded as (
        insert into meridian.filter select $1, $3, $4, '[]', meridian.next_version() from published where $3::text is not null)
      select from published`,
-    [name, conditionsOf(own, keys), reader, JSON.stringify(keys)],
+    [name, conditions, reader, JSON.stringify(keys)],
   )
 }
 

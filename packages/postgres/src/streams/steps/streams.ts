@@ -23,6 +23,7 @@ import { awaitCopyStart } from './outlast.ts'
 import { narrow, publishAt } from './publications.ts'
 import { purge, tableWithRows } from './purge.ts'
 import { createSlot } from './slots.ts'
+import { createSlotWithRows, insertRows, leaveToPostgres } from './small-copy.ts'
 import { reconnect, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 
@@ -69,7 +70,10 @@ export async function makeStream(
   const snapshot = isHome
     ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), other, name)
     : undefined
-  const madeMs = snapshot?.nowMs ?? (await createSlot(other, name))
+  const { madeMs, small } =
+    copies && !isHome
+      ? await createSlotWithRows(context, source, other, name)
+      : { madeMs: snapshot?.nowMs ?? (await createSlot(other, name)), small: undefined }
   const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs }
   const publication = publicationOf(stream, self)
   const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
@@ -83,17 +87,28 @@ export async function makeStream(
     stream: name,
     source,
   })
-  try {
-    // The source keeps a slot only for a stream that it sees.
-    if (snapshot) await storeStream(db, { ...stream, isFilling: true })
-    const staged = snapshot ? await stageRows({ db, owner: other }, publication, keys, snapshot) : []
-    const begin = async (): Promise<void> => {
-      await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !isHome, twin })
-      await replaceRows(db, staged)
+  /** @param fill brings the rows, in place of PostgreSQL's first copy */
+  const begin = (fill?: () => Promise<void>): Promise<void> => {
+    const work = async (): Promise<void> => {
+      await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !fill, twin })
+      await fill?.()
       await storeStream(db, stream)
       await storeCopies(db, local, originals.map(copyOf))
     }
-    await durably(db, begin, isHome ? { session_replication_role: 'replica' } : {})
+    return durably(db, work, fill ? { session_replication_role: 'replica' } : {})
+  }
+  try {
+    if (snapshot) {
+      // The source keeps a slot only for a stream that it sees.
+      await storeStream(db, { ...stream, isFilling: true })
+      const staged = await stageRows({ db, owner: other }, publication, keys, snapshot)
+      await begin(() => replaceRows(db, staged))
+    } else if (small) {
+      await begin(() => insertRows(context, name, small)).catch((error: unknown) => {
+        leaveToPostgres(context, error)
+        return begin()
+      })
+    } else await begin()
   } catch (error) {
     // The source would drop it only after a while, and the next attempt makes another.
     await dropSlot(other, name).catch(() => {})

@@ -1,0 +1,159 @@
+import { isDeepStrictEqual } from 'node:util'
+import { MeridianError, messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import pg from 'pg'
+import type { Client, QueryArrayResult } from 'pg'
+import { value } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { temporaryPublication } from '../../stored/names.ts'
+import { readOverview } from '../../stored/observe.ts'
+import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
+import { NO_SCAN } from '../../tenants/own-rows.ts'
+import { MAKING_MS } from '../plan/step.ts'
+import type { StepContext } from './context.ts'
+import { createSlot } from './slots.ts'
+
+// PostgreSQL's first copy takes a connection, a slot and some twenty round trips for each table, even an empty one. So the
+// agent brings few rows itself, from the snapshot of the stream's slot. Whatever is in its way, it leaves the copy to PostgreSQL.
+
+/** Of the rows in the agent's memory: their text, and so much more for each row and each value. */
+const BYTES = { most: 32 * 2 ** 20, row: 64, value: 24 }
+/** For the reading, and again for the inserts. The source drops a slot whose stream comes late. */
+const TIME_MS_MAX = MAKING_MS / 4
+const LIMITS = `set local lock_timeout = '1s'; set local statement_timeout = ${TIME_MS_MAX}`
+const PARAMETERS_MAX = 10_000
+const AS_TEXT = { getTypeParser: () => String }
+
+/** Names are quoted. Values are as PostgreSQL prints them. */
+export interface SmallTable {
+  readonly name: string
+  readonly columns: string
+  readonly rows: readonly (readonly (string | null)[])[]
+}
+
+const publishedSql = (publication: string): string => `
+  select name, columns, count, format('from %s where %s', name, rowfilter) as source
+  from pg_publication_tables, format('%I.%I', schemaname, tablename) name, lateral (
+    select string_agg(quote_ident(attname), ',') as columns, count(*) from pg_attribute
+    where attrelid = name::regclass and attname = any(attnames) and attgenerated = '') sent
+  where pubname = ${quoteText(publication)}`
+
+/** Stops at the first row that is too much. Each rollback frees the locks of a table, which may have many partitions. */
+const weighSql = (publication: string): string => `
+declare
+  sent record;
+  bytes bigint;
+  total bigint := 0;
+begin
+  for sent in ${publishedSql(publication)} loop
+    begin
+      for bytes in execute format('select octet_length(row(%s)::text) %s', sent.columns, sent.source) loop
+        total := total + bytes + ${BYTES.row} + ${BYTES.value} * sent.count;
+        if total > ${BYTES.most} then return; end if;
+      end loop;
+      raise no_data_found;
+    exception when no_data_found then null;
+    end;
+  end loop;
+  set local meridian.is_small = on;
+end`
+
+/** The rows of each `select` among the statements. */
+async function selected(db: Database, statements: readonly string[]): Promise<string[][][]> {
+  const results = await db.query({ text: statements.join(';'), rowMode: 'array', types: AS_TEXT })
+  return [results as QueryArrayResult<string[]>]
+    .flat()
+    .flatMap(({ command, rows }) => (command === 'SELECT' ? [rows] : []))
+}
+
+/** Two round trips for any number of tables. Undefined: there are too many rows. */
+async function readRows(
+  { local: { schema } }: StepContext,
+  sender: Database,
+  publication: string,
+): Promise<SmallTable[] | undefined> {
+  const [tables = []] = await selected(sender, [
+    LIMITS,
+    NO_SCAN,
+    `do ${quoteText(weighSql(publication))}`,
+    `${publishedSql(publication)} and current_setting('meridian.is_small', true) = 'on'`,
+  ])
+  if (tables.length === 0) return undefined
+  const found = await selected(sender, [
+    'savepoint unlocked',
+    ...tables.map(([, columns, , source]) => `select ${columns} ${source}; rollback to unlocked`),
+    // A table that a migration has rewritten looks empty in an older snapshot.
+    'rollback',
+    `select from meridian.schema where freezes = ${schema.freezes} and expanded + completed = ${schema.level}`,
+  ])
+  if (found.at(-1)?.length !== 1) throw new MeridianError('UNAVAILABLE', 'the source has another schema')
+  return tables.map(([name = '', columns = ''], at) => ({ name, columns, rows: found[at] ?? [] }))
+}
+
+/** Only the code is logged: the message of a database may hold a value. */
+export function leaveToPostgres({ log, signal }: StepContext, error: unknown): undefined {
+  signal.throwIfAborted()
+  const reason = error instanceof pg.DatabaseError ? error.code : messageOf(error)
+  log.info({ reason }, 'the first copy is left to PostgreSQL')
+  return undefined
+}
+
+/**
+ * Creates the slot of a first copy, whose publication exists.
+ *
+ * @param other a connection to the source
+ * @returns the time there afterwards, ms, and the rows at the start of the slot, if they are few
+ */
+export async function createSlotWithRows(
+  context: StepContext,
+  source: NodeId,
+  other: Database,
+  stream: string,
+): Promise<{ madeMs: number; small?: SmallTable[] | undefined }> {
+  const leave = (error: unknown): undefined => leaveToPostgres(context, error)
+  const sender = await context.connectTo(source, { replication: true }).catch(leave)
+  if (sender === undefined) return { madeMs: await createSlot(other, stream) }
+  await sender.query('begin isolation level repeatable read, read only')
+  await sender.query(`CREATE_REPLICATION_SLOT ${stream} LOGICAL pgoutput (SNAPSHOT 'use')`)
+  // It also cuts a query that runs.
+  const end = (): void => void (sender as Client).end()
+  const timer = setTimeout(end, TIME_MS_MAX)
+  try {
+    const [nowMs, small] = await Promise.all([
+      value(other, 'select meridian.now_ms()'),
+      readRows(context, sender, temporaryPublication(stream)).catch(leave),
+    ])
+    return { madeMs: Number(nowMs), small }
+  } finally {
+    clearTimeout(timer)
+    end()
+  }
+}
+
+/** Call it in the transaction that has created the subscription, as a replica. */
+export async function insertRows(
+  { db, local, clock }: StepContext,
+  stream: string,
+  tables: readonly SmallTable[],
+): Promise<void> {
+  const endMs = clock.nowMs() + TIME_MS_MAX
+  await db.query(LIMITS)
+  for (const { name, columns, rows } of tables) {
+    const size = Math.ceil(PARAMETERS_MAX / (rows[0]?.length ?? 1))
+    for (let at = 0; at < rows.length; at += size) {
+      if (clock.nowMs() > endMs) throw new MeridianError('UNAVAILABLE', 'the inserts take too long')
+      const values: (string | null)[] = []
+      const tuples = rows.slice(at, at + size).map((row) => `(${row.map((text) => `$${values.push(text)}`).join()})`)
+      await db.query(`insert into ${name} (${columns}) overriding system value values ${tuples.join()}`, values)
+    }
+  }
+  const lacksTable = await value(
+    db,
+    `select true from pg_subscription_rel where srsubid = (select oid ${OWN_SUBSCRIPTION}) and srrelid <> all($2::regclass[])`,
+    [stream, ['meridian.signal', ...tables.map(({ name }) => name)]],
+  )
+  const { schema } = await readOverview(db)
+  if (lacksTable || schema.isPaused || !isDeepStrictEqual(schema, local.schema))
+    throw new MeridianError('UNAVAILABLE', 'the schema changes')
+}

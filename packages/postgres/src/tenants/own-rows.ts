@@ -1,0 +1,42 @@
+import { getOrInsert, soleTenantOf } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { homeTenant, NO_TENANT, rangesCondition, tenantsIn } from '../db/keys.ts'
+import type { KeyType } from '../db/keys.ts'
+import { quoteName, quoteText } from '../db/quoting.ts'
+
+const NAMED_MAX = 2_000
+
+/** Without it, PostgreSQL hopes to meet a tenant's first row soon, and reads the whole table if there is none. */
+export const NO_SCAN = 'set local enable_seqscan = off'
+
+/** All tenants that these keys can have, if they are few. */
+function namesIn(type: KeyType, keys: readonly KeyRange[]): string[] | undefined {
+  const names: string[] = []
+  for (const range of keys) {
+    const { low, high } = tenantsIn(type, range) ?? {}
+    if (low === undefined) continue
+    // The lowest tenant also has the rows without one.
+    if (high === undefined || low === homeTenant(type)) return undefined
+    if (type === 'bigint')
+      for (let n = BigInt(low); n < BigInt(high) && names.length <= NAMED_MAX; n++) names.push(String(n))
+    else if (soleTenantOf(type, range) === low) names.push(low)
+    else return undefined
+    if (names.length > NAMED_MAX) return undefined
+  }
+  return names
+}
+
+/**
+ * Conditions for the rows of these keys, by tenant column. They name the tenants where they can. Bounds alone would not let
+ * PostgreSQL use an index of text in its usual collation, skip hash partitions, or skip the tenants between many ranges.
+ */
+export function ownRowsOf(type: KeyType, keys: readonly KeyRange[]): (column: string) => string {
+  const names = namesIn(type, keys)?.map((name) => `"${name.replaceAll(/["\\]/g, '\\$&')}"`)
+  const list = names && `${quoteText(`{${names.join()}}`)}::${type}[]`
+  const known = new Map<string, string>()
+  return (column) =>
+    getOrInsert(known, column, () => {
+      const within = rangesCondition(type, column, keys)
+      return list === undefined || column === NO_TENANT ? within : `(${within} and ${quoteName(column)} = any(${list}))`
+    })
+}
