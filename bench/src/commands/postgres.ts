@@ -11,11 +11,12 @@ export function addPostgresBench(bench: Command): void {
         'transfer: the pause of a tenant, and what others notice. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
         'migration: the pauses of schema run. copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
         'a range for each tenant costs, also when a region is lost. list: how fast the console lists tenants. lag: a stream under TPC-B beside a plain subscription. ' +
+        'sizes: adopt, moves and verify with up to 10 GB and 300 tables; this part adds 25 minutes and 30 GB of disk. ' +
         'moves: many small tenants beside a large one. Takes about 40 minutes. Needs Linux, pgbench, PgBouncer and Chromium, 8 GB of memory and 8 GB of disk.',
     )
     .option(
       '--only <part,...>',
-      'run only some of proxy, checks, schema, migration, copy, global, tax, tenants, list, lag, fence, transfer, moves',
+      'run only some of proxy, checks, schema, migration, copy, global, tax, tenants, list, sizes, lag, fence, transfer, moves',
     )
     .option(
       '--tenants <n>',
@@ -24,6 +25,7 @@ export function addPostgresBench(bench: Command): void {
     .option('--moves <n>', 'small tenants in the part moves (default 1000)')
     .option('--few-rows <n>', 'rows of the small table in the part migration (default 1000)')
     .option('--many-rows <n>', 'rows of the large table in the part migration (default 10000000)')
+    .option('--databases <MBxTABLES,...>', 'sizes in the part sizes (default 1000x30,1000x300,10000x300)')
     .option('--quick', 'small sizes, to try it; its results are not kept with the others')
     .option('--out <dir>', 'folder for results (default bench/results)')
     .option('--base-port <port>', 'first port; the other ports follow from it')

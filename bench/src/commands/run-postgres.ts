@@ -17,9 +17,11 @@ import { runManyTenants } from '../postgres/many-tenants.ts'
 import { runMigrationPause } from '../postgres/migration-pause.ts'
 import { findPgBouncer } from '../postgres/pgbouncer.ts'
 import { runProxyCost } from '../postgres/proxy-cost.ts'
+import { runRealSizes } from '../postgres/real-sizes.ts'
 import { runSchemaChange } from '../postgres/schema-change.ts'
 import { Shop } from '../postgres/shop.ts'
 import type { ShopOptions } from '../postgres/shop.ts'
+import { parseSizes } from '../postgres/sized-database.ts'
 import { BRANCHES, runStreamLag } from '../postgres/stream-lag.ts'
 import { runTaxCost } from '../postgres/tax-cost.ts'
 import { runTenantList } from '../postgres/tenant-list.ts'
@@ -36,6 +38,7 @@ export interface PostgresBenchOptions extends OutageBenchOptions {
   readonly moves?: string
   readonly fewRows?: string
   readonly manyRows?: string
+  readonly databases?: string
 }
 
 const FULL = {
@@ -51,6 +54,7 @@ const FULL = {
   moves: 1000,
   fewRows: 1000,
   manyRows: 10_000_000,
+  databases: '1000x30,1000x300,10000x300',
 }
 const QUICK: typeof FULL = {
   seconds: 2,
@@ -65,6 +69,7 @@ const QUICK: typeof FULL = {
   moves: 10,
   fewRows: 1000,
   manyRows: 50_000,
+  databases: '10x5,100x5',
 }
 
 type PartOptions = ShopOptions & typeof FULL
@@ -83,6 +88,7 @@ const PARTS = new Map<string, Part>([
   ['tax', { alone: runTaxCost }],
   ['tenants', { alone: runManyTenants }],
   ['list', { alone: runTenantList }],
+  ['sizes', { alone: runRealSizes }],
   ['lag', { shared: runStreamLag }],
   ['fence', { shared: runFenceCost }],
   ['transfer', { shared: runTransferPause }],
@@ -106,7 +112,9 @@ export async function benchPostgres(options: PostgresBenchOptions, context: Comm
   const moves = wholeNumber('--moves', options.moves ?? String(usual.moves), 2, 10_000)
   const fewRows = wholeNumber('--few-rows', options.fewRows ?? String(usual.fewRows), 1, 1_000_000)
   const manyRows = wholeNumber('--many-rows', options.manyRows ?? String(usual.manyRows), fewRows, 100_000_000)
-  const sizes = { ...usual, tenants, moves, fewRows, manyRows }
+  const databases = options.databases ?? usual.databases
+  parseSizes(databases)
+  const sizes = { ...usual, tenants, moves, fewRows, manyRows, databases }
   const out = options.out ?? (isDeepStrictEqual(sizes, FULL) ? RESULTS_DIR : join(HOME, '.meridian/bench/results'))
   const shared = await common({ ...options, out }, context.signal)
   const openKeyspace: ShopOptions['openKeyspace'] = (world, postgres) => openPostgresKeyspace(context, world, postgres)

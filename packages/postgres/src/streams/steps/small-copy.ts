@@ -12,7 +12,6 @@ import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
 import { NO_SCAN } from '../../tenants/own-rows.ts'
 import { MAKING_MS } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
-import { createSlot } from './slots.ts'
 
 // PostgreSQL's first copy takes a connection, a slot and some twenty round trips for each table, even an empty one. So the
 // agent brings few rows itself, from the snapshot of the stream's slot. Whatever is in its way, it leaves the copy to PostgreSQL.
@@ -99,21 +98,28 @@ export function leaveToPostgres({ log, signal }: StepContext, error: unknown): u
   return undefined
 }
 
+/** A connection for {@link createSlotWithRows}. Undefined: the source does not give one. */
+export async function openSender(context: StepContext, source: NodeId): Promise<Database | undefined> {
+  try {
+    return await context.connectTo(source, { replication: true })
+  } catch (error) {
+    return leaveToPostgres(context, error)
+  }
+}
+
 /**
  * Creates the slot of a first copy, whose publication exists.
  *
- * @param other a connection to the source
+ * @param other another connection to the source
  * @returns the time there afterwards, ms, and the rows at the start of the slot, if they are few
  */
 export async function createSlotWithRows(
   context: StepContext,
-  source: NodeId,
+  sender: Database,
   other: Database,
   stream: string,
 ): Promise<{ madeMs: number; small?: SmallTable[] | undefined }> {
   const leave = (error: unknown): undefined => leaveToPostgres(context, error)
-  const sender = await context.connectTo(source, { replication: true }).catch(leave)
-  if (sender === undefined) return { madeMs: await createSlot(other, stream) }
   await sender.query('begin isolation level repeatable read, read only')
   await sender.query(`CREATE_REPLICATION_SLOT ${stream} LOGICAL pgoutput (SNAPSHOT 'use')`)
   // It also cuts a query that runs.

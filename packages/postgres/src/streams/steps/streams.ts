@@ -23,7 +23,7 @@ import { awaitCopyStart } from './outlast.ts'
 import { narrow, publishAt } from './publications.ts'
 import { purge, tableWithRows } from './purge.ts'
 import { createSlot } from './slots.ts'
-import { createSlotWithRows, insertRows, leaveToPostgres } from './small-copy.ts'
+import { createSlotWithRows, insertRows, leaveToPostgres, openSender } from './small-copy.ts'
 import { reconnect, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 
@@ -55,9 +55,16 @@ export async function makeStream(
   const { kind, source } = wanted
   const { tables, timeline, schema } = local
   const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
-  const other = await context.connectTo(source)
-  if (copies && !isHome && (await tableWithRows(db, keys)) !== undefined) await awaitCopyStart(context, other)
+  const bringsTenants = copies && !isHome
+  const replaces = bringsTenants && (await tableWithRows(db, keys)) !== undefined
+  // Each login takes five round trips. But no WAL sender is held through a wait without a limit.
+  const [other, early] = await Promise.all([
+    context.connectTo(source),
+    bringsTenants && !replaces ? openSender(context, source) : undefined,
+  ])
+  if (replaces) await awaitCopyStart(context, other)
   if (copies) await (isHome ? narrow : purge)(db, keys)
+  const sender = replaces ? await openSender(context, source) : early
   for (const end of [db, other]) await pinStreamSettings(end)
   if (copies)
     await publishAt(
@@ -70,10 +77,9 @@ export async function makeStream(
   const snapshot = isHome
     ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), other, name)
     : undefined
-  const { madeMs, small } =
-    copies && !isHome
-      ? await createSlotWithRows(context, source, other, name)
-      : { madeMs: snapshot?.nowMs ?? (await createSlot(other, name)), small: undefined }
+  const { madeMs, small } = sender
+    ? await createSlotWithRows(context, sender, other, name)
+    : { madeMs: snapshot?.nowMs ?? (await createSlot(other, name)), small: undefined }
   const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs }
   const publication = publicationOf(stream, self)
   const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
