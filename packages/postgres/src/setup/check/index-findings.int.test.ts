@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest'
+import { value } from '../../db/connection.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import { startPostgres } from '../../testing/index.ts'
 import { check } from './check.ts'
+import { readUniqueRules } from './unique-rules.ts'
 
 it('warns of a large table in which no index finds a tenant, until the fix has run, and tells what it reads', async () => {
   await using server = await startPostgres()
@@ -26,4 +28,19 @@ it('warns of a large table in which no index finds a tenant, until the fix has r
   expect(told).toEqual(expect.arrayContaining(['checking table 3 of 3, large', 'checking the ids of large']))
   for (const sql of found[0].fix) await db.query(sql)
   expect(await find()).toEqual([])
+})
+
+it('reads the indexes of a table without those of all others', async () => {
+  await using server = await startPostgres()
+  const tables = Array.from({ length: 60 }, (_, at) => `create table t${at} (tenant int primary key, id int unique)`)
+  const db = await (await server.createDatabase('shop', tables.join(';'))).connect()
+  const read = async (): Promise<number> => {
+    expect(await readUniqueRules(db, { schema: 'public', name: 't1' })).toHaveLength(2)
+    return Number(
+      await value(db, `select seq_tup_read + idx_tup_fetch from pg_stat_xact_all_tables where relname = 'pg_index'`),
+    )
+  }
+  await db.query('begin')
+  const before = await read()
+  expect((await read()) - before).toBeLessThan(60)
 })

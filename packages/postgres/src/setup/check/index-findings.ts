@@ -13,7 +13,7 @@ const BYTES_MIN = 8 * 2 ** 20
 const UNINDEXED = `
 select nspname as schema, relname as name, pg_relation_size(c.oid)::float8 as bytes
 from pg_class c join pg_namespace n on n.oid = relnamespace join pg_attribute on attrelid = c.oid and attname = $3
-where c.oid in ${WITH_PARTITIONS} and relkind = 'r' and not exists (select from pg_index
+where c.oid = any(array${WITH_PARTITIONS}) and relkind = 'r' and not exists (select from pg_index
   where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and indcollation[0] in (attcollation, '"C"'::regcollation))
 order by 1, 2`
 

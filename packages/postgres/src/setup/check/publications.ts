@@ -22,7 +22,7 @@ export function readPublications(db: Database, table: QualifiedName): Promise<Pu
             (select array_agg(attname::text) from pg_attribute
              where attrelid = c.oid and attnum = any(prattrs) and (pubupdate or pubdelete)) as columns
      from pg_publication p cross join pg_class c left join pg_publication_rel on prpubid = p.oid and prrelid = c.oid
-     where c.oid in ${WITH_PARTITIONS} and pubname !~ '^meridian_'
+     where c.oid = any(array${WITH_PARTITIONS}) and pubname !~ '^meridian_'
        and (puballtables or prrelid is not null
             or exists (select from pg_publication_namespace where pnpubid = p.oid and pnnspid = c.relnamespace)) order by 1`,
     [table.schema, table.name],

@@ -47,7 +47,7 @@ export function readUniqueRules(db: Database, table: QualifiedName): Promise<Uni
              (select amopopr from pg_opclass p join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype
               where p.oid = indclass[k] and amoprighttype = opcintype and amopstrategy = 3))) parts
      where indisready and (indisunique or indisexclusion)
-       and indrelid in ${WITH_PARTITIONS} order by 1`,
+       and indrelid = any(array${WITH_PARTITIONS}) order by 1`,
     [table.schema, table.name],
   )
 }
