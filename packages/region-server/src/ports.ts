@@ -37,6 +37,8 @@ export interface RegionServerPorts {
    */
   fsync(): Promise<number>
   readonly transport: Transport
+  /** Resolves when the transport has sent the answers that are ready. Absent: that takes no time, as in a simulation. */
+  readonly giveWay?: () => Promise<void>
   /** Absent: the server keeps no audit log, as in a simulation. */
   readonly audit?: AuditPorts
   /** Absent: the server publishes no events and calls no webhooks, as in most simulations. */

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import type { Http2SecureServer } from 'node:http2'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { experimental, Server, ServerCredentials } from '@grpc/grpc-js'
 import type {
   Metadata,
@@ -79,6 +80,14 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
     [Symbol.asyncDispose]: () =>
       (closed ??= drain(server, closing, options.drainMs ?? 2000, () => health.setServing(false))),
   }
+}
+
+/** Node sends a message in one turn of its event loop, queues the trailers in another, and sends them in the next. */
+const ANSWER_TURNS = 4
+
+/** Resolves when the calls whose handlers have returned are answered, unless their connections are full. */
+export async function answersSent(): Promise<void> {
+  for (let turn = 0; turn < ANSWER_TURNS; turn += 1) await nextTurn()
 }
 
 /** grpc-js does not tell them. If a later version renames this field, no server starts. */

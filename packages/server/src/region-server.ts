@@ -10,7 +10,7 @@ import { systemClock } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
 import { startRegionServer } from '@meridian/region-server'
 import type { RegionServerPorts } from '@meridian/region-server'
-import { grpcTransport } from '@meridian/rpc'
+import { answersSent, grpcTransport } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { etcdUsers, openEtcdStore } from '@meridian/store/etcd'
 import type { Release } from '@meridian/topology'
@@ -59,6 +59,7 @@ export function systemPorts({ config, place, dataDir, log, tls }: ServerProcessO
     ceiling: fileCeiling(join(dataDir, 'hlc-ceiling')),
     fsync: () => fsyncProbe(join(dataDir, 'fsync-probe'), () => clock.nowMs()),
     transport: grpcTransport(tls),
+    giveWay: answersSent,
     audit: {
       open: (store) => openAuditFile(join(dataDir, 'audit', store), () => systemPhysicalClock.nowMs()),
       signer: () => tls?.pems,

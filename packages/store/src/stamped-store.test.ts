@@ -160,3 +160,26 @@ test('who changed what is written in the same transaction, unless it is refused 
     call: undefined,
   })
 })
+
+test.each(['comes', 'is lost'])(
+  'a caller is answered before the event of its commit, if the answer of the store %s',
+  async (way) => {
+    const inner = new MemoryStore(new MemoryCluster())
+    const send = inner.txn.bind(inner)
+    if (way === 'is lost') inner.txn = (txn) => send(txn).then(() => new Promise(() => {}))
+    const hlc = new HybridClock({ origin: 's1', physical: new ManualClock(600) })
+    const auditor = { server: 's1', known: () => undefined, stamp: () => hlc.now() }
+    const store = new StampedStore(inner, hlc, auditor, () => new Promise((resolve) => setImmediate(resolve)))
+    const { signal } = new AbortController()
+    const options = { prefixes: [RANGE, AUDIT_KEY], clock: systemClock, log: silentLogger, random: Math.random }
+    await using mirror = await Mirror.open(store, options, signal)
+    const operations = [
+      { kind: 'put', key: RANGE, value: Buffer.from('{"owner":"b"}') },
+      { kind: 'put', key: STAMP_KEY, value: Buffer.from(formatTimestamp(hlc.now())) },
+    ] as const
+    const outcome = await calledBy({ by: 'alice', call: 'assignRanges' }, () => store.txn({ guards: [], operations }))
+    expect(mirror.get(RANGE)).toBeUndefined()
+    await mirror.waitFor(outcome.revision, signal)
+    expect(outcome).toEqual({ committed: true, revision: mirror.get(RANGE)?.modRevision })
+  },
+)

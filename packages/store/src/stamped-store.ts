@@ -3,6 +3,7 @@ import type { MessageClock, Timestamp } from '@meridian/hlc'
 import { callOrigin, currentTrace, isTracing, tracedFrom } from '@meridian/loop'
 import { AUDIT_KEY, auditRecord, decodeStamp, ORDERING_PREFIXES, STAMP_KEY, TRACE_KEY } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
+import { AnswerFirst } from './answer-first.ts'
 import { STORE_OPERATIONS_MAX } from './store.ts'
 import type {
   LeaseId,
@@ -48,14 +49,17 @@ export class StampedStore implements Store {
   readonly #inner: Store
   readonly #hlc: MessageClock
   readonly #auditor: Auditor | undefined
+  readonly #answers: AnswerFirst | undefined
   /** The clock has merged the stamps of all revisions up to this one. */
   #merged = 0n as Revision
   #lastStamp: Timestamp | undefined
 
-  constructor(inner: Store, hlc: MessageClock, auditor?: Auditor) {
+  /** @param giveWay see {@link AnswerFirst} */
+  constructor(inner: Store, hlc: MessageClock, auditor?: Auditor, giveWay?: () => Promise<void>) {
     this.#inner = inner
     this.#hlc = hlc
     this.#auditor = auditor
+    this.#answers = giveWay && new AnswerFirst(giveWay)
   }
 
   /** The last stamp of the tier, as far as reads and watches have shown it. */
@@ -76,7 +80,9 @@ export class StampedStore implements Store {
   }
 
   async txn(txn: Txn, signal?: AbortSignal): Promise<TxnOutcome> {
-    const outcome = await this.#traced(this.#audited(txn), signal)
+    const [audited, answers] = [this.#audited(txn), callOrigin() && this.#answers]
+    const send: Store['txn'] = (sent, until) => this.#traced(sent, until)
+    const outcome = await (answers?.commit(audited, signal, send) ?? send(audited, signal))
     if (!outcome.committed) await this.#merge(outcome.records, signal)
     return outcome
   }
@@ -131,6 +137,8 @@ export class StampedStore implements Store {
       const { revision } = event
       const stamp = event.changes.find(({ key }) => key === STAMP_KEY)?.value
       if (stamp !== undefined) this.#learn(stamp, revision)
+      const answered = this.#answers?.before(revision, event.changes)
+      if (answered !== undefined) await answered
       const trace = event.changes.find(({ key }) => key === TRACE_KEY)?.value
       const changes = event.changes.filter(({ key }) => !also.includes(key))
       if (changes.length === 0) yield { kind: 'progress', revision }

@@ -88,13 +88,9 @@ export async function openTiers(
   const mirrors: { global?: Mirror; regional?: Mirror } = {}
   const openStore = async (tier: 'global' | 'regional') => {
     const store = await ports.openStore(tier)
-    return running.use(
-      new StampedStore(tier === 'global' ? gatedStore(store, gate, clock) : store, hlc, {
-        server: place.id,
-        known: (key) => mirrors[tier]?.get(key),
-        stamp: () => stampOrLast(hlc),
-      }),
-    )
+    const auditor = { server: place.id, known: (key: string) => mirrors[tier]?.get(key), stamp: () => stampOrLast(hlc) }
+    const gated = tier === 'global' ? gatedStore(store, gate, clock) : store
+    return running.use(new StampedStore(gated, hlc, auditor, ports.giveWay))
   }
   const globalStore = await openStore('global')
   const regionStore = await openStore('regional')
