@@ -113,6 +113,30 @@ describe('the failover controller', () => {
     })
   })
 
+  it.each([70, 150, 236, 330])(
+    'takes 400 ranges two round trips of %d ms after the end of the wait',
+    async (tripMs) => {
+      await using w = await world(400)
+      await w.first.stop()
+      const trip = () => w.clock.sleep(tripMs)
+      const { store, view, events } = await w.serve('b', { askAboutSilence: trip })
+      const [txn, list] = [store.txn.bind(store), store.list.bind(store)]
+      store.txn = (...all) => trip().then(() => txn(...all))
+      store.list = (...all) => trip().then(() => list(...all))
+      await w.seconds(10)
+      w.alive.delete(EAST)
+      let takenMs = 0
+      view.subscribe((ranges) => void (ranges.length > 0 && (takenMs = w.clock.nowMs())))
+      await w.seconds(14)
+      Object.assign(store, { txn, list })
+      await w.seconds(1)
+      expect(w.owners()).not.toHaveProperty(EAST)
+      const { localMs, waitedMs } = events.find(({ kind }) => kind === 'take.commit') ?? expect.unreachable()
+      const began = events.findLast((each) => each.region === EAST && each.localMs <= localMs - waitedMs)
+      expect(Math.floor((4 * (takenMs - (began?.localMs ?? 0) - waitMsOf(9000))) / tripMs) / 4).toBe(2)
+    },
+  )
+
   it('takes over the ranges of a silent region in batches, and records the reason in the journal', async () => {
     await using w = await world(100)
     await w.seconds(10)

@@ -1,4 +1,4 @@
-import { aborted, InterruptibleSleep, LoopScope, unlessAborted } from '@meridian/loop'
+import { aborted, InterruptibleSleep, LoopScope, unlessAborted, withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
@@ -13,14 +13,15 @@ import { encodeRegionLease } from '../region-lease/region-lease.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { removedIn, wasRemoved } from '../region-lease/region-registry.ts'
 import { NOT_PAUSED, pauseOf, pauseText } from '../takeover-pause/pause-record.ts'
-import { lookAtLeases, verdictOf } from './lease-watch.ts'
-import type { LeaseLook, RegionVerdict } from './lease-watch.ts'
+import { lookAtLeases, pauseBeforeDue, verdictOf } from './lease-watch.ts'
+import type { LeaseLook, LeaseWatch, RegionVerdict } from './lease-watch.ts'
 import { secondRegion } from './second-region.ts'
 import type { AskAboutSilence } from './second-region.ts'
 import { takeBatches } from './take-batches.ts'
 import { forecastLoss, initialTakeover, step } from './takeover-core.ts'
 import type {
   LossForecast,
+  RegionEffect,
   TakeoverEffect,
   TakeoverEvent,
   TakeoverState,
@@ -101,6 +102,8 @@ export class Authority {
   #nextLook = Promise.withResolvers<void>()
   readonly #forcedTerms = new Set<string>()
   readonly #moved = new Map<string, number>()
+  /** What another region has said of a silence shortly before the end of its wait, and when it was asked. */
+  readonly #early = new WeakMap<LeaseWatch, { readonly atMs: number; readonly evidence: Promise<string | undefined> }>()
 
   constructor(options: AuthorityOptions) {
     this.#options = options
@@ -154,6 +157,7 @@ export class Authority {
     const { store, clock, wallMs, log, gate } = this.#options
     const { lookEveryMs } = this.#state.timing
     while (!signal.aborted) {
+      const askedMs = clock.nowMs()
       try {
         const look = await lookAtLeases(store, signal)
         this.#lookedMs = clock.nowMs()
@@ -176,8 +180,26 @@ export class Authority {
         this.#dispatch({ kind: 'troubled' })
       }
       // Other servers look only as often as their wait needs.
-      await this.#pause.wait(this.isElected ? lookEveryMs : 2 * lookEveryMs, signal).catch(() => {})
+      const pauseMs = this.isElected ? this.#prepare(clock.nowMs() - askedMs, signal) : 2 * lookEveryMs
+      await this.#pause.wait(pauseMs, signal).catch(() => {})
     }
+  }
+
+  /** Asks the other regions about waits that are about to end. @returns the pause before the next look */
+  #prepare(lookMs: number, signal: AbortSignal): number {
+    const { askAboutSilence, region: own, clock } = this.#options
+    const [{ watches, timing, provenMs }, atMs] = [this.#state, clock.nowMs()]
+    const pausesMs: number[] = []
+    for (const [region, watch] of provenMs === undefined ? [] : watches) {
+      const pauseMs = pauseBeforeDue(watch, atMs, timing.lookEveryMs, lookMs)
+      if (pauseMs === undefined) continue
+      pausesMs.push(pauseMs)
+      if (askAboutSilence === undefined || this.#early.has(watch)) continue
+      const silence = { region, counter: watch.record.counter }
+      const evidence = secondRegion(askAboutSilence, own, this.regions(), silence, signal).catch(() => undefined)
+      this.#early.set(watch, { atMs, evidence })
+    }
+    return pausesMs.length === 0 ? timing.lookEveryMs : Math.min(...pausesMs)
   }
 
   #world(leases: LeaseLook['leases']): TakeoverWorld {
@@ -235,8 +257,20 @@ export class Authority {
           this.#options.log.warn({ err: error, region: effect.region }, `step of a takeover failed: ${effect.kind}`)
         }
       }
-      if (this.#acting === acting) this.#dispatch({ kind: 'settled', region: effect.region, revision })
+      const end = await this.#endOf(effect, revision, signal)
+      if (this.#acting === acting) this.#dispatch(end)
     })
+  }
+
+  async #endOf(effect: RegionEffect, revision: Revision | undefined, signal: AbortSignal): Promise<TakeoverEvent> {
+    const [{ view, clock }, { region }] = [this.#options, effect]
+    if (effect.kind !== 'declare' || revision === undefined) return { kind: 'settled', region, revision }
+    const applied = (late: AbortSignal): Promise<void> => view.mirror.waitFor(revision, late)
+    // With an older view, nothing is taken before a later look.
+    await withTimeLimit(clock, this.#state.timing.lookEveryMs, applied, signal).catch(() => {})
+    this.#pause.interrupt()
+    const lease = { record: effect.next, modRevision: revision }
+    return { kind: 'declared', region, lease, nowMs: clock.nowMs(), world: this.#world(this.#state.watches) }
   }
 
   /** The same takeover with the word of another region in its note. Undefined if none has confirmed it yet. */
@@ -244,21 +278,23 @@ export class Authority {
     effect: TakeoverEffect & { kind: 'declare' },
     signal: AbortSignal,
   ): Promise<typeof effect | undefined> {
-    const { askAboutSilence, region: own, log } = this.#options
+    const { askAboutSilence, region: own, clock, log } = this.#options
     if (askAboutSilence === undefined) return effect
     const { region, counter, note } = effect
-    const evidence = await secondRegion(askAboutSilence, own, this.regions(), { region, counter }, signal)
+    const watch = this.#state.watches.get(region)
+    const early = watch && this.#early.get(watch)
+    // A takeover that was braked has waited since.
+    const isFresh = early !== undefined && clock.nowMs() - early.atMs < this.#state.timing.provenGapMsMax
+    const evidence =
+      (isFresh ? await early.evidence : undefined) ??
+      (await secondRegion(askAboutSilence, own, this.regions(), { region, counter }, signal))
     if (evidence !== undefined) return { ...effect, note: `${note}; ${evidence}` }
     log.warn({ region }, 'no takeover yet: no other region confirms the silence')
     return undefined
   }
 
   /** @returns revision of the last commit; undefined if nothing was changed */
-  async #do(
-    effect: Extract<TakeoverEffect, { region: RegionId; note: string }>,
-    leadership: Leadership,
-    signal: AbortSignal,
-  ): Promise<Revision | undefined> {
+  async #do(effect: RegionEffect, leadership: Leadership, signal: AbortSignal): Promise<Revision | undefined> {
     const { gate, log, store, view, region: own } = this.#options
     const { region, term, note, modRevision } = effect
     // Nobody asks a removed region for promises to take nothing. So its servers must never take anything.
@@ -287,7 +323,6 @@ export class Authority {
         }
         log.warn({ region, term, note }, 'lease of a silent region revoked')
         this.#committed(effect)
-        this.#pause.interrupt()
         return outcome.revision
       }
       case 'take': {
@@ -333,14 +368,14 @@ export class Authority {
     return this.#moved.get(takeoverKey(region, term)) ?? this.#entry(region, term)?.ranges ?? 0
   }
 
-  #committed(effect: Extract<TakeoverEffect, { region: RegionId; note: string }>): void {
+  #committed(effect: RegionEffect): void {
     const { region, term, counter, waitedMs, forced } = effect
     const { observer, clock } = this.#options
     observer?.({ kind: 'take.commit', region, term, counter, localMs: clock.nowMs(), waitedMs, forced })
   }
 
   #journal(
-    effect: Extract<TakeoverEffect, { region: RegionId; note: string }>,
+    effect: RegionEffect,
     leadership: Leadership,
     progress: { readonly phase: TakeoverPhase; readonly ranges: number; readonly left: number },
   ): Operation {

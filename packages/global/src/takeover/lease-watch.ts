@@ -95,3 +95,23 @@ export function verdictOf({ record, sinceMs }: LeaseWatch, nowMs: number): Regio
       return record.bar?.poweredOff === true || stillMs >= waitMs ? 'gone' : 'barred'
   }
 }
+
+/** A look may be faster than the one before it. If it ended too early, the takeover would wait for a whole other one. */
+const LOOK_SHARE = 0.9
+
+/**
+ * The pause after which the next look, or the one after it, ends just behind the wait for this lease.
+ *
+ * @param lookMs what the last look took
+ * @returns undefined unless the wait is about to end
+ */
+export function pauseBeforeDue(
+  { record, sinceMs }: LeaseWatch,
+  nowMs: number,
+  everyMs: number,
+  lookMs: number,
+): number | undefined {
+  const [leftMs, roundMs] = [sinceMs + waitMsOf(record.leaseMs) - nowMs, everyMs + lookMs]
+  if (record.status !== 'live' || leftMs <= 0 || leftMs > roundMs + lookMs) return undefined
+  return Math.ceil(Math.max(0, leftMs - (leftMs > roundMs ? 2 : LOOK_SHARE) * lookMs))
+}

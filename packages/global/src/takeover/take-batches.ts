@@ -11,11 +11,8 @@ import { synchronousKey } from '../synchronous/synchronous-record.ts'
 import { NOT_PAUSED } from '../takeover-pause/pause-record.ts'
 import type { Batch } from './takeover-plan.ts'
 
-/**
- * Batches in flight to G at once. Each one compares `/stamp` and writes it. So if one batch overtakes another, the
- * other is refused and sent again. With more lanes, refusals cost more than the lanes gain.
- */
-export const LANES = 4
+/** Batches in flight to G at once. They have different ranges, so none refuses another. */
+export const LANES = 32
 
 export interface TakeOrder {
   readonly region: RegionId

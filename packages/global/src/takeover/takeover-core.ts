@@ -6,7 +6,7 @@ import type { JournalEntry, TakeoverEntry, TakeoverPhase } from '../journal/jour
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
 import { passedOn, usualLeaseMsOf } from '../region-lease/region-lease.ts'
 import { NOTHING_WATCHED, verdictOf, watchLeases } from './lease-watch.ts'
-import type { LeaseLook, LeaseWatch, LeaseWatches } from './lease-watch.ts'
+import type { LeaseLook, LeaseSeen, LeaseWatch, LeaseWatches } from './lease-watch.ts'
 import { planTakes } from './takeover-plan.ts'
 import type { Batch, StandbyFacts, TakePlan, TakeRight, TakeWorld } from './takeover-plan.ts'
 
@@ -61,6 +61,14 @@ export type TakeoverEvent =
       readonly wallMs: number
       readonly world: TakeoverWorld
     })
+  /** This server has committed `declare`. That shows the lease as well as a look would, a round trip later. */
+  | {
+      readonly kind: 'declared'
+      readonly region: RegionId
+      readonly lease: LeaseSeen
+      readonly nowMs: number
+      readonly world: TakeoverWorld
+    }
   /** A read of G failed. Silence until now proves nothing. */
   | { readonly kind: 'troubled' }
   /** An effect has ended, with or without success. `revision` is that of its last commit. */
@@ -130,6 +138,14 @@ export function step(state: TakeoverState, event: TakeoverEvent): readonly [Take
     }
     case 'observed':
       return observed(state, event)
+    case 'declared': {
+      const { region, lease, nowMs } = event
+      // The state keeps its watch: a look that is on its way may still show the live lease, which would count as a renewal.
+      const watches = new Map(state.watches).set(region, { ...lease, sinceMs: nowMs, movedMs: nowMs })
+      const effect = decide({ ...state, watches }, region, event)
+      if (effect?.kind === 'take') return [state, [effect]]
+      return step(state, { kind: 'settled', region, revision: lease.modRevision })
+    }
   }
 }
 
@@ -187,9 +203,13 @@ function returnedAgoMs(
   return entry === undefined ? undefined : Math.max(0, wallMs - entry.updatedWallMs)
 }
 
-type RegionEffect = Extract<TakeoverEffect, OnRegion>
+export type RegionEffect = Extract<TakeoverEffect, OnRegion>
 
-function decide(state: TakeoverState, region: RegionId, event: Observed): RegionEffect | undefined {
+function decide(
+  state: TakeoverState,
+  region: RegionId,
+  event: Pick<Observed, 'nowMs' | 'world'>,
+): RegionEffect | undefined {
   const { nowMs, world } = event
   const watch = state.watches.get(region)
   if (watch === undefined) return undefined
