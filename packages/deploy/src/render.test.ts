@@ -139,8 +139,8 @@ describe('a rendered configuration', () => {
         /ETCD_AUTO_COMPACTION_MODE=periodic\nETCD_AUTO_COMPACTION_RETENTION=1h/,
       )
     }
-    // A recovery of G reads only the database file of a voter, so that file must not lag.
-    expect(env).not.toContain('ETCD_BACKEND_BATCH')
+    // A recovery of G reads only the database file of a voter, so no change of a range may wait for a batch.
+    expect(env).toContain('ETCD_BACKEND_BATCH_LIMIT=4\n')
     expect(fileOf(files, 'us-east/etcd-region-1.env')).toContain('ETCD_BACKEND_BATCH_INTERVAL=5s')
     expect(env).toContain(
       'ETCD_LISTEN_PEER_URLS=http://127.0.0.1:24001\nETCD_INITIAL_ADVERTISE_PEER_URLS=http://us-east.wan.test:24001\n',

@@ -252,6 +252,8 @@ it('servers stop when their store is emptied while they run, and then start agai
 it('the global tier is recovered from one of its three voters, and the regions keep their data', async () => {
   const regions = [EAST, WEST, ASIA]
   const before = await routed('a')
+  // Voters write their files in batches. A change of a range must not wait for one.
+  await told(`keyspace create last --owner ${EAST} --standbys none --region ${EAST}`)
   await Promise.all(regions.map((region) => killRegion(world, region)))
   const voterOf = (region: string) => join(data, 'state', region, `${region}-etcd-global`)
   for (const region of [WEST, ASIA]) await rm(voterOf(region), { recursive: true })
@@ -267,6 +269,8 @@ it('the global tier is recovered from one of its three voters, and the regions k
   const after = await routed('a', ({ token }) => token.generation > before.token.generation)
   expect(after).toMatchObject({ region: before.region, shardId: before.shardId })
   expect((await told('get k/a')).value).toBe('more')
+  expect((await told('range list last')).ranges).toHaveLength(1)
+  await told('keyspace delete last --yes')
   await told('put k/a/after recovery')
   const { records } = await told('audit log --since 1h')
   const recovered = records.filter(({ call }: { call?: string }) => call === 'global recover')

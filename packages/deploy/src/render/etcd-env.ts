@@ -47,6 +47,12 @@ function tlsVariables({ tls }: Topology, name: string, access: EtcdAccess): Read
   ])
 }
 
+/** A commit is durable in etcd's log. By default, each renewal also rewrites several pages of the database file. */
+const batches = (keys: number): Readonly<Record<string, string>> => ({
+  ETCD_BACKEND_BATCH_INTERVAL: '5s',
+  ETCD_BACKEND_BATCH_LIMIT: String(keys),
+})
+
 /** Environment of a region's voter of G. */
 export function globalVoterEnv(
   header: string,
@@ -81,6 +87,8 @@ export function globalVoterEnv(
       // one.
       ETCD_WARNING_APPLY_DURATION: '1s',
       ETCD_WARNING_UNARY_REQUEST_DURATION: '2s',
+      // `global recover` reads only the database file. A change of a range writes four keys, so it gets there at once.
+      ...batches(4),
     },
   )
 }
@@ -118,10 +126,7 @@ export function regionMemberEnv(
     },
     {
       ...tlsVariables(topology, name, regionalAccess(topology.name, region.id)),
-      // A commit is durable in etcd's log. By default, each renewal also rewrites several pages of the database file.
-      // Voters of G keep the default: `global recover` reads only that file.
-      ETCD_BACKEND_BATCH_INTERVAL: '5s',
-      ETCD_BACKEND_BATCH_LIMIT: '256',
+      ...batches(256),
     },
   )
 }
