@@ -1,6 +1,6 @@
 import { MemoryCluster } from '@meridian/store/memory'
 import { keyOfText } from '@meridian/topology'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer } from '../../test/world.ts'
 
 type Server = Awaited<ReturnType<typeof openGlobalServer>>
@@ -100,4 +100,24 @@ test('no id is given twice after lost answers and restarts, and most ids are use
   const ids = await idsOf(first)
   expect(new Set(ids).size).toBe(ids.length)
   expect(Math.max(...ids)).toBeLessThan(2 * ids.length)
+})
+
+test('a cut takes the ids of those that follow it, so they commit side by side', async () => {
+  await using server = await firstServer(new MemoryCluster())
+  const cut = (letter: string, later = 0) => {
+    const command = {
+      kind: 'cut',
+      keyspace: CITIES,
+      at: [keyOfText(`${letter}1`)],
+      job: nextOperation(),
+      ended: [],
+      later,
+    } as const
+    return server.service.mutate(nextOperation(), command, server.signal)
+  }
+  await cut('A', LETTERS.length)
+  using sent = vi.spyOn(server.store, 'txn')
+  await Promise.all(LETTERS.map((letter) => cut(letter)))
+  expect(sent).toHaveBeenCalledTimes(LETTERS.length)
+  expect(new Set(await idsOf(server))).toEqual(new Set(Array.from({ length: 34 }, (_, at) => at + 1)))
 })

@@ -18,7 +18,7 @@ export interface IdClaim {
 
 /**
  * Gives ids to new ranges (G16). Changes that take them from `/next-range-id` refuse each other. So a server that splits often
- * takes a block of further ids with a split, and its next splits compare only their own ranges.
+ * takes a block of further ids with a split, and its next splits compare only their own ranges. A cut says how many follow it.
  *
  * The block is only in memory, and an id leaves it before it is sent. So after a restart, a refusal or a lost answer, ids
  * stay unused, but none is given twice.
@@ -55,11 +55,12 @@ export class RangeIds {
     const isSplit = command.kind === 'split'
     const { next, end } = this.#block
     const after = next + decided.nextRangeId - first
-    if (isSplit && after <= end && next > this.#newestBeside(decided)) {
+    const later = command.kind === 'cut' ? (command.later ?? 0) : 0
+    if ((isSplit || command.kind === 'cut') && after + later <= end && next > this.#newestBeside(decided)) {
       this.#block.next = after
       return { decided: decideFrom(rangeId(next)) }
     }
-    const size = isSplit && this.#credit >= BLOCK_IDS_MIN ? Math.min(this.#credit, BLOCK_IDS_MAX) : 0
+    const size = isSplit && this.#credit >= BLOCK_IDS_MIN ? Math.min(this.#credit, BLOCK_IDS_MAX) : later
     const block = { next: decided.nextRangeId, end: decided.nextRangeId + size }
     const claim: IdClaim = {
       guard: { kind: 'mod-revision', key: NEXT_RANGE_ID_KEY, equals: counter.modRevision },

@@ -42,6 +42,8 @@ const JOIN_EVERY_MS_MAX = 16_000
 const BOUNDS_ASKED_MAX = 2048
 /** One node may lead them all. */
 const KEYSPACE_RANGES_MAX = 32_768
+/** Commits at a time. Each cuts other ranges. */
+const CUTS_MAX = 8
 const PAGES_WAIT = { everyMs: 50, limitMs: 10_000 }
 
 interface RangeBoundsOptions {
@@ -100,17 +102,22 @@ export class RangeBounds {
     await ownership.catchUp(signal)
     const sorted = [...new Set(keys)].toSorted()
     const holdersOf = (at: readonly Key[]) => at.flatMap((key) => globalView.ranges.find(keyspace, key) ?? [])
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       this.checkCanCut(keyspace, sorted)
       const { wanted, obstacle } = this.#lacking(keyspace, sorted, job)
       if (wanted.size === 0 && obstacle !== undefined)
         throw new MeridianError('RANGE_BUSY', `${obstacle}; try again later`)
       if (wanted.size === 0) break
-      for (const at of cutBatches(wanted)) {
-        // An owner may have fallen silent since the last commit.
-        if (this.#lacking(keyspace, at, job).obstacle !== undefined) break
-        await this.#mutate({ kind: 'cut', keyspace, at, job, ended: this.#ended(holdersOf(at)) }, signal)
-      }
+      // The first commit takes the range ids for all. Then the others do not refuse each other.
+      const cuts = cutBatches(wanted)
+        .slice(0, isFirst ? 1 : CUTS_MAX)
+        .map((at) => {
+          const later = isFirst ? [...wanted.values()].flat().length - at.length : 0
+          return this.#mutate({ kind: 'cut', keyspace, at, job, later, ended: this.#ended(holdersOf(at)) }, signal)
+        })
+      // A failure must not leave others running.
+      await Promise.allSettled(cuts)
+      await Promise.all(cuts)
     }
     const hasPage = (range: RangeDescriptor) =>
       !rangeIsOpen(range) || currentPage(sightOf(range.owner), range) !== undefined

@@ -14,6 +14,7 @@ import {
 import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import { REASON_CHARS_MAX } from '@meridian/protocol'
 import type { ServerParts } from '../server-parts.ts'
+import { tenantBytes } from './tenant-bytes.ts'
 import { CopyWatch } from './copy-watch.ts'
 import type { Goal } from './goals.ts'
 import { hasForeignRule, nextStep, withRuns } from './next-step.ts'
@@ -81,7 +82,9 @@ export class Mover {
     this.#failures = 0
     this.#troubles.clear()
     while (!isStopped()) {
-      this.#waves.advance(this.#server.clock.nowMs())
+      await this.#waves.advance(this.#server.clock.nowMs(), (runs) =>
+        tenantBytes(this.#server, this.#keyspace, runs, this.#signal),
+      )
       const tasks = this.#tasks()
       if (this.#waves.left === 0) return
       tell(this.#progress(goals.length, tasks))

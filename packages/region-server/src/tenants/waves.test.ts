@@ -10,15 +10,19 @@ const goals = withRuns(
 )
 
 it.each([
-  ['fast', [0, 1, 2, 3], [256, 1000, 1000, 1000]],
-  ['slow at any size', [0, 30, 60, 90], [256, 768, 1000, 1000]],
-  ['overloaded', [0, 2, 42, 242], [256, 1000, 250, 16]],
-])('waves fit a cluster that is %s, although one tenant never ends', (_what, seconds, sizes) => {
+  ['small tenants on a fast cluster', 1e4, [0, 1, 2, 3], [1000, 1000, 1000, 1000]],
+  ['a cluster that is slow at any size', 1e4, [0, 30, 60, 90], [1000, 1000, 1000, 1000]],
+  ['an overloaded cluster', 1e4, [0, 2, 42, 242], [1000, 1000, 250, 16]],
+  ['larger tenants', 1e7, [0, 1, 2], [107, 108, 108]],
+  ['very large tenants', 1e10, [0, 1], [16, 17]],
+  ['tenants of unknown size', undefined, [0, 1], [256, 257]],
+])('waves fit %s, although one tenant never ends', async (_what, bytes, seconds, sizes) => {
   const waves = new Waves(goals)
-  const seen = sizes.map((_, at) => {
+  const seen = []
+  for (const second of seconds) {
     for (const goal of [...waves.begun].slice(1)) waves.begun.delete(goal)
-    waves.advance(1000 * seconds[at])
-    return waves.begun.size
-  })
+    await waves.advance(1000 * second, (runs) => Promise.resolve(bytes && runs.map(() => bytes)))
+    seen.push(waves.begun.size)
+  }
   expect(seen).toEqual(sizes)
 })

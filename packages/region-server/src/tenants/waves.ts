@@ -2,16 +2,21 @@ import type { KeyRange } from '@meridian/topology'
 import type { GoalInRun } from './next-step.ts'
 
 /** Runs of tenants that are under way at a time. */
-const SIZE = { least: 16, first: 256, most: 1000 }
+const SIZE = { least: 16, unmeasured: 256, most: 1000 }
+/** The tenants of a wave share one first copy, and each waits for all of it. */
+const BYTES_MAX = 2 ** 30
 const GROWTH_MAX = 8
 /** What half of a wave may take, ms. A first copy costs many round trips for each table, so it may also take a multiple of the fastest. */
 const WAVE = { ms: 10_000, timesFastest: 3 }
 
-/** Lets tenants begin in waves that fit the speed of the cluster. A thousand at once would time out together on a slow one. */
+/** The bytes of each run. Undefined: they are not known. */
+export type Measure = (runs: readonly (readonly GoalInRun[])[]) => Promise<readonly number[] | undefined>
+
+/** Lets tenants begin in waves that fit their bytes, and the speed of the cluster. Too many would time out together. */
 export class Waves {
   readonly begun = new Set<GoalInRun>()
   readonly #waiting: GoalInRun[][]
-  #size = SIZE.first
+  #size = SIZE.most
   #sinceMs: number | undefined
   #fastestMs = Infinity
 
@@ -24,11 +29,14 @@ export class Waves {
   }
 
   /** The next wave begins when half of this one has left `begun`. So a large tenant holds up no others. */
-  advance(nowMs: number): void {
+  async advance(nowMs: number, measure: Measure): Promise<void> {
     const running = new Set<KeyRange>(this.begun.values().map(({ run }) => run)).size
     if (running > this.#size / 2) return
     const growth = this.#sinceMs === undefined ? 1 : this.#growthAfter(Math.max(1, nowMs - this.#sinceMs))
     this.#size = Math.min(SIZE.most, Math.max(SIZE.least, Math.round(this.#size * growth)))
+    const next = this.#waiting.slice(0, Math.max(0, this.#size - running))
+    const count = next.length > SIZE.least ? fitting(await measure(next)) : Infinity
+    this.#size = Math.min(this.#size, running + count)
     // Only a wave that has begun tells the speed.
     this.#sinceMs = running < this.#size ? nowMs : undefined
     for (const goal of this.#waiting.splice(0, this.#size - running).flat()) this.begun.add(goal)
@@ -43,4 +51,12 @@ export class Waves {
   cancel(): GoalInRun[] {
     return this.#waiting.splice(0).flat()
   }
+}
+
+/** How many of these runs may begin together. */
+function fitting(bytes: readonly number[] | undefined): number {
+  if (bytes === undefined) return SIZE.unmeasured
+  let sum = 0
+  const first = bytes.findIndex((each) => (sum += each) > BYTES_MAX)
+  return first < 0 ? Infinity : Math.max(SIZE.least, first)
 }

@@ -23,6 +23,8 @@ export interface CutCommand extends OnRanges {
   readonly job: OperationId
   /** Jobs that need their bounds no longer. */
   readonly ended: readonly OperationId[]
+  /** Points that further commits will cut. This one takes their range ids. */
+  readonly later?: number
 }
 
 export function split(map: RangeMap, command: SplitCommand, context: OwnershipContext): OwnershipChange {

@@ -12,7 +12,7 @@ import { planLastCopy, planSaved, waitForPerson } from './last-copy.ts'
 import { isOpenFor, isRunningFor, planLead } from './owner.ts'
 import { planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
-import { planFollow } from './standby.ts'
+import { gatherCopies, planFollow } from './standby.ts'
 import { reachable, ownershipsIn, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStreams } from './streams.ts'
@@ -45,7 +45,7 @@ export function plan(facts: Facts): Planned[] {
           ...planFilters(facts),
           ...planStreams(facts),
           ...planHandovers(facts),
-          ...followed.flatMap((each) => planFollow(facts, each)),
+          ...gatherCopies(followed.flatMap((each) => planFollow(facts, each))),
         ]
       : []),
     ...planSaved(facts),

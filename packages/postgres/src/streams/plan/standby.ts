@@ -29,6 +29,7 @@ interface Owner {
 
 /** First copies from one database that run at once. Each takes all ranges that wait; the second lets small ones pass a large one. */
 const COPIES_MAX = 2
+const GATHERED = { rangesMin: 16, ms: 1_500 }
 
 const abandon = (copy: Copy, why: string): Planned[] => [{ kind: 'abandon-copy', on: copy, copy, why }]
 
@@ -55,6 +56,13 @@ export function planFollow(facts: Facts, assignment: Assignment): Planned[] {
       ...minus([keys], copies).map((gap) => waitForPeers(facts, gap, 'the owner is not known')),
     ]),
   ]
+}
+
+/** Many ranges come in pages, and each first copy costs many round trips. So it begins when no more have come for a moment. */
+export function gatherCopies(planned: readonly Planned[]): readonly Planned[] {
+  const progress = planned.filter(({ kind }) => kind === 'copy-rows').length
+  if (progress < GATHERED.rangesMin) return planned
+  return planned.map((each) => (each.kind === 'copy-rows' ? { ...each, afterMs: GATHERED.ms, progress } : each))
 }
 
 function planUnowned(facts: Facts, assignment: Assignment, copy: Copy): Planned[] {
