@@ -13,7 +13,7 @@ export {
 } from './stored/fence/fence.ts'
 export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.ts'
 /** @internal */
-export { DRAINED_LOCKS, PROXY_LOCKS } from './stored/fence/locks.ts'
+export { DRAINED_LOCKS, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'
 /** @internal */
 export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */

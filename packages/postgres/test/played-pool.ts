@@ -77,6 +77,7 @@ export async function startPool(
       self,
       connections: session.forSteps,
       observe: session.observe,
+      observed: () => session.state,
       peers: new Map(await Promise.all(peers)),
       assignments: () => told.assignments,
       synchronousStandby: undefined,

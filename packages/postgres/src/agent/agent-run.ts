@@ -67,7 +67,7 @@ export class AgentRun {
   isRefused = false
   readonly nodeLease = new LeaseClock()
   readonly applyLoad = new ApplyLoad()
-  /** Emits `state` when the plan has read the database. Each change of a copy or an assignment makes it do so. */
+  /** Emits `state` before each plan. Each change of a copy or an assignment causes one. */
   readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
   readonly #membership: Membership
@@ -100,12 +100,13 @@ export class AgentRun {
       pool: parts.pool,
       servers: config.regionServers,
       assignments: () => this.#leased,
-      onChange: () => this.reconciler.wake(),
+      onChange: () => this.reconciler.planAgain(),
     })
     this.reconciler = new Reconciler({
       self: config.nodeId,
       connections: session.forSteps,
       observe: () => this.#observe(),
+      observed: () => session.state,
       peers: config.peers,
       assignments,
       synchronousStandby: config.synchronousStandby,
@@ -331,7 +332,7 @@ export class AgentRun {
     const added = given.filter((assignment) => !before.has(idOf(assignment)))
     if (added.length > 0)
       this.reconciler.reassigned(added.some((assignment) => needsPeers(this.session.state, assignment)))
-    if (message.complete || ended.length + given.length > 0) this.reconciler.wake()
+    if (message.complete || ended.length + given.length > 0) this.reconciler.planAgain()
     const nowMs = this.#parts.config.clock.nowMs()
     if (
       ledPairs(this.assignments ?? []).some(

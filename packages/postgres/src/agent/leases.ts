@@ -11,7 +11,7 @@ import { overlapping, union } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
 import { readFence } from '../stored/fence/change.ts'
 import { ENDLESS_MS } from '../stored/fence/endless.ts'
-import { renewLeases } from '../stored/fence/fence.ts'
+import { readFenceRows, renewLeases } from '../stored/fence/fence.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
 import { digestOf, newId } from '../stored/names.ts'
 import { ledPairs, pairOf, takesLease } from '../streams/assignments.ts'
@@ -141,7 +141,7 @@ export class FenceLeases extends RegionLeases {
     const { session, assignments } = this.#parts
     if (!this.#hasReadFence) this.#endless.grant(union(endlessRows(await session.connections.use(readFence))))
     this.#hasReadFence = true
-    const { fenceRows } = await session.observe()
+    const fenceRows = await session.connections.use(readFenceRows)
     const byShard = this.#ofRows.of(fenceRows, assignments())
     const rows = new Map(fenceRows.map((row) => [row.shard, row]))
     const givenUp = this.#givenUp

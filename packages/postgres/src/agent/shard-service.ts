@@ -61,7 +61,9 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         if (holdings === true)
           return { positions: [], withheld: [], holdings: { items: await holdingsOf(run, signal) } }
         const asked = among(shardIds)
-        const state = await run.read(asked === undefined)
+        // The worker that brings a barrier causes a reading. Global rows come without one.
+        const isTold = asked !== undefined && awaited !== undefined && !run.session.state.hasGlobalRows
+        const state = isTold ? run.reported() : await run.read(asked === undefined)
         // The quarantine was counted after this state, so it has every list that the state calls stored.
         const look = (reported: Reported) =>
           positionsOf(asked === undefined && awaited === undefined ? state : reported, asked)
@@ -103,7 +105,7 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
     getBarriers: ({ operation, shardIds, waitMs = 0 }, { signal }) =>
       answer(async (run) => {
         const [asked, id] = [among(shardIds), operationId(operation)]
-        await run.read(false)
+        if (waitMs === 0) await run.read(false)
         const look = (reported: Reported) => barriersOf(reported, id, asked)
         return { barriers: await held(run, look, (seen) => seen.length >= shardIds.length, waitMs, signal) }
       }),

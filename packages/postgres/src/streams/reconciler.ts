@@ -41,6 +41,8 @@ const ROUTINE: ReadonlySet<Step['kind']> = new Set([
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
   readonly observe: () => Promise<DatabaseState>
+  /** The last state that anybody has read. */
+  readonly observed: () => DatabaseState
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
   /** Undefined until the region has told them all. */
   readonly assignments: () => readonly Assignment[] | undefined
@@ -50,7 +52,7 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly clock: Clock
   readonly log: Logger
   readonly random: () => number
-  /** Called after each reading of the own database. */
+  /** Called before each plan. */
   readonly onState?: (local: DatabaseState) => void
 }
 
@@ -67,6 +69,8 @@ export class Reconciler {
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
   #isUnsettled = false
   #changedMs = -Infinity
+  /** When the last reading ended. Undefined: the database has changed since it began. */
+  #readMs: number | undefined
 
   constructor(options: ReconcilerOptions) {
     const { clock, log } = options
@@ -75,7 +79,7 @@ export class Reconciler {
     this.#sleep = new InterruptibleSleep(clock)
     this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
-    const onRead = (): void => (this.#isUnsettled ? this.wake() : undefined)
+    const onRead = (): void => (this.#isUnsettled ? this.planAgain() : undefined)
     this.peers = new Map(
       [...options.peers].map(([node, address]) => [node, new Peer({ node, address, clock, log, isAwaited, onRead })]),
     )
@@ -90,7 +94,19 @@ export class Reconciler {
     return this.#isUnsettled && this.#options.clock.nowMs() - this.#changedMs < HURRY_MS
   }
 
+  /** Until the own database is read again. */
+  get #restMs(): number {
+    return (this.#readMs ?? -Infinity) + (this.#isHurried ? HURRIED_MS : AT_REST_MS) - this.#options.clock.nowMs()
+  }
+
+  /** The own database has changed. */
   wake(): void {
+    this.#readMs = undefined
+    this.#sleep.interrupt()
+  }
+
+  /** Something else has changed. To plan by the last reading is as if that had taken longer, and writes may be waiting. */
+  planAgain(): void {
     this.#sleep.interrupt()
   }
 
@@ -127,11 +143,11 @@ export class Reconciler {
 
   /** @throws what the reading of the own database throws */
   async run(signal: AbortSignal): Promise<void> {
-    const { observe, assignments: assignmentsNow, clock } = this.#options
+    const { observed, assignments: assignmentsNow, clock } = this.#options
     await this.#upkeep.start(signal)
     for (;;) {
       const busy = this.#schedule.running
-      const local = await observe()
+      const local = this.#restMs > 0 ? observed() : await this.#read()
       this.#options.onState?.(local)
       const assignments = assignmentsNow()
       if (assignments !== undefined) {
@@ -150,8 +166,15 @@ export class Reconciler {
         if (planned.length > LARGE_PLAN.steps)
           await clock.sleep(Math.min(LARGE_PLAN.restMsMax, LARGE_PLAN.restFactor * (clock.nowMs() - begunMs)), signal)
       }
-      await this.#sleep.wait(this.#isHurried ? HURRIED_MS : AT_REST_MS, signal)
+      await this.#sleep.wait(Math.max(0, Math.ceil(this.#restMs)), signal)
     }
+  }
+
+  async #read(): Promise<DatabaseState> {
+    this.#readMs = Infinity
+    const local = await this.#options.observe()
+    if (this.#readMs === Infinity) this.#readMs = this.#options.clock.nowMs()
+    return local
   }
 
   #callOff(assignments: readonly Assignment[]): void {

@@ -212,6 +212,7 @@ export class RealWorld implements Disposable {
       self,
       connections: session.forSteps,
       observe: session.observe,
+      observed: () => session.state,
       assignments: () => this.#ranges.assignmentsOf(self),
       peers: new Map([[peer, this.#server.database(peer).address()]]),
       synchronousStandby: undefined,

@@ -14,6 +14,8 @@ export const SHARD_LOCKS = BASE_LOCKS - 4
 export const FENCE_LOCKS = BASE_LOCKS - 5
 /** Both keys of the lock that puts changes of the fence in order. */
 export const CHANGE_LOCK = `${BASE_LOCKS - 6}, 0`
+/** A session that waits for a shard to open. The second key is a hash of its tenant. */
+export const WAITER_LOCKS = BASE_LOCKS - 16
 
 /** A writer of one tenant. The first key has a hash of the tenant, and the second is the opening. */
 export const TENANT_LOCKS = { first: 0x4d50_0000, mask: 0xf_ffff }

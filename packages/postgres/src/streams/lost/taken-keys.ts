@@ -26,12 +26,12 @@ export async function noteTaken(
   { db, self, local }: StepContext,
   steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
 ): Promise<void> {
-  const taken = steps.flatMap(({ assignment, parts, opens }) =>
+  const taken = steps.flatMap(({ assignment, parts }) =>
     parts.flatMap((part) => {
       const [base, since] = isOwnership(part)
         ? [part.base, part.since]
         : [part.position, { ...assignment, wallMs: local.nowMs }]
-      if (!opens || base === undefined || base.node === self || !isOpenEnded(base)) return []
+      if (base === undefined || base.node === self || !isOpenEnded(base)) return []
       if (local.nowMs - since.wallMs > FIRST_OPENING_MS) return []
       const { start, end } = wireKeys(part)
       const [first, last] = [start, end].map((key) => Buffer.from(key).toString('hex'))

@@ -18,6 +18,10 @@ export const refusedCopies = memo((copies: readonly Copy[]) =>
 
 export const ownOwnerships = memo((copies: readonly Copy[]): Ownership[] => copies.filter(isOwnership))
 
+export const ownGenerations = memo((copies: readonly Copy[]): (KeyRange & { readonly generation: number })[] =>
+  ownOwnerships(copies).map(({ start, end, position: { generation } }) => ({ start, end, generation })),
+)
+
 /** Without copies that rest at a barrier: those of a removed standby rest there until they are deleted. */
 export const activeKeys = memo((copies: readonly Copy[]): KeyRange[] =>
   union(copies.filter((copy) => hasStream(copy) || isOwnership(copy))),

@@ -49,7 +49,7 @@ export function planLead(facts: Facts, assignment: Assignment): Planned[] {
   const mayWrite = !local.schema.isPaused && !isHeld
   const freezes = assignment.freeze !== undefined && !(mayWrite && isUncut(local, assignment))
   const opens = !freezes && mayWrite && assignment.leased
-  if (parts === undefined) return planBegin(facts, assignment, opens)
+  if (parts === undefined) return planBegin(facts, assignment, !freezes && mayWrite)
   if (freezes)
     return isFrozenFor(parts, assignment) ? [] : [{ kind: 'freeze-fence', on: assignment, assignment, parts }]
   if (!isOpenFor(local, assignment) || !parts.every((part) => isRunningFor(part, assignment))) {
@@ -69,7 +69,7 @@ function isSettled(facts: Facts, assignment: Assignment): boolean {
   return settled.length === facts.peers.size
 }
 
-function planBegin(facts: Facts, assignment: Assignment, opens: boolean): Planned[] {
+function planBegin(facts: Facts, assignment: Assignment, mayWrite: boolean): Planned[] {
   const copies = within(facts.local.copies, assignment)
   if (copies.some((each) => each.state !== 'void' && each.position.generation > assignment.generation))
     return [{ kind: 'wait', on: assignment, obstacle: 'this database has rows of a later generation than its region' }]
@@ -92,7 +92,8 @@ function planBegin(facts: Facts, assignment: Assignment, opens: boolean): Planne
   if (stops.length > 0) return stops
   // A standby whose filter is not ready misses the ownership, and copies everything again.
   const isEarly = parts.some((part) => !isOwnership(part) && !isSent(facts, part))
-  return [{ kind: 'begin-ownership', on: assignment, assignment, parts, opens, ...(isEarly && settling(facts)) }]
+  const opening = mayWrite && !assignment.leased ? ({ opens: false, lacksLease: true } as const) : { opens: mayWrite }
+  return [{ kind: 'begin-ownership', on: assignment, assignment, parts, ...opening, ...(isEarly && settling(facts)) }]
 }
 
 /** On a busy machine, the agent's own steps take longer than `settleMs`. They get this many times as long. */

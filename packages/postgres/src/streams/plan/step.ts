@@ -100,6 +100,8 @@ export type Action =
       readonly assignment: Assignment
       readonly parts: readonly (Ownership | StillCopy)[]
       readonly opens: boolean
+      /** It would open if it had the lease. That may come while it runs. */
+      readonly lacksLease?: true
     }
   | {
       readonly kind: 'freeze-fence' | 'merge-ownerships'

@@ -16,7 +16,7 @@ import {
   usableSlot,
 } from '../../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Mark, Stream, Subscription } from '../../stored/state.ts'
-import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
+import { copiesOn, liveKeys, ownGenerations, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
@@ -165,12 +165,10 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
   }
   const source = peerState(facts, stream.source)
   // A range that this database has taken may be missing from its assignments.
-  const taken = ownOwnerships(local.copies).map(({ start, end, position: { generation } }) => ({
-    start,
-    end,
-    generation,
-  }))
-  return source !== undefined && ![assignments, taken].some((ranges) => awaitsLostCommits(source, stream, ranges))
+  return (
+    source !== undefined &&
+    ![assignments, ownGenerations(local.copies)].some((ranges) => awaitsLostCommits(source, stream, ranges))
+  )
 }
 
 /** Whether commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them. */
@@ -180,10 +178,10 @@ const awaitsLostCommits = (
   ranges: readonly Pick<Assignment, 'start' | 'end' | 'generation'>[],
 ): boolean =>
   source.synchronousNames.includes(stream.name) &&
-  ownOwnerships(source.copies).some(
-    (ownership) =>
-      ownership.state === 'leading' &&
-      overlapping(ranges, ownership).some(({ generation }) => generation > ownership.position.generation),
+  ranges.some((range) =>
+    overlapping(source.copies, range).some(
+      (copy) => copy.state === 'leading' && copy.position.generation < range.generation,
+    ),
   )
 
 /**

@@ -55,8 +55,8 @@ export async function lead(
   const changing = steps.filter(
     ({ assignment, parts }) => !holds(parts, assignment) || !parts.every((part) => isRunningFor(part, assignment)),
   )
-  const opening = new Map(steps.filter(({ opens }) => opens).map(({ assignment }) => [assignment.shard, assignment]))
-  const resumes = opening.size > 0 && ownMark(local)?.barrier !== null
+  const hasBarrier = ownMark(local)?.barrier !== null
+  const resumes = hasBarrier && steps.some(({ opens }) => opens)
   await passIds(
     context,
     changing.flatMap(({ parts }) => parts.flatMap((part) => (isOwnership(part) ? [] : [part.position]))),
@@ -67,7 +67,11 @@ export async function lead(
       (at) => changing.flatMap(({ assignment, parts }) => led(at, assignment, parts)),
       resumes ? { barrier: null } : {},
     )
-  if (opening.size === 0) return
+  const opened = steps.filter(
+    ({ opens, lacksLease, assignment }) => opens || (lacksLease && !hasBarrier && assignment.leased),
+  )
+  if (opened.length === 0) return
+  const opening = new Map(opened.map(({ assignment }) => [assignment.shard, assignment]))
   const shards = [...opening].map(([id, assignment]) => ({
     id,
     range: keysOf(assignment),
@@ -78,7 +82,7 @@ export async function lead(
     return assignment === undefined ? 0 : leaseLeft(assignment)
   }
   await openShards(db, shards, leaseOf, { resumes: true })
-  await noteTaken(context, steps)
+  await noteTaken(context, opened)
 }
 
 const fenceRowsOver = ({ local }: StepContext, ranges: readonly KeyRange[]): ShardId[] => [
