@@ -15,6 +15,7 @@ import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { Shared } from './session/shared.ts'
 import { TypeLists } from './session/type-lists.ts'
+import { UnusedLeases } from './unused-leases.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 const WHY: Readonly<Record<NoRouteReason, string>> = {
@@ -58,6 +59,7 @@ export class Destinations implements Disposable {
   readonly typeLists = new TypeLists()
   readonly catalog: SharedCatalog
   readonly shared = new Shared()
+  readonly unused = new UnusedLeases()
   /** That of the global rows. */
   readonly homeKey: Key
   readonly running = new Set<Running>()
@@ -158,6 +160,7 @@ export class Destinations implements Disposable {
    */
   openLease({ clientAddress, token }: Destination, key: Key): ReadLease | undefined {
     const lease = this.#watches.get(clientAddress)?.leaseOf(key)
+    if (lease !== undefined) this.unused.used(lease.start)
     if (lease?.isOpen !== true || !isValid(lease)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
     if (lease.token.generation === token.generation && this.#watches.get(clientAddress)?.isForced(key)) return lease
@@ -194,7 +197,17 @@ export class Destinations implements Disposable {
 
   finished(transaction: Running, lease: ReadLease): void {
     this.running.delete(transaction)
+    this.unused.used(lease.start)
     if (lease.isLeaving && lease.users === 0) this.#watches.get(transaction.server.address)?.release(lease)
+  }
+
+  /** See {@link UnusedLeases}. */
+  releaseUnused(): void {
+    const sourceOf = (start: Key): FenceWatch | undefined => {
+      const found = this.find(start)
+      return typeof found === 'string' ? undefined : this.#watches.get(found.clientAddress)
+    }
+    this.unused.release(this.#routes.moving?.(this.keyspace.name) ?? [], sourceOf)
   }
 
   closeWatches(): void {

@@ -257,6 +257,7 @@ export class PostgresProxy implements AsyncDisposable {
     this.#willPrepare = true
     setTimeout(() => {
       this.#willPrepare = false
+      this.#destinations.releaseUnused()
       const begun = this.#sessions
         .values()
         .filter((session) => session.prepare())

@@ -24,6 +24,8 @@ export interface Routes extends Pick<Router, 'route' | 'replicas'> {
   hasMap?(keyspace: KeyspaceName): boolean
   /** Whether a transfer of the key has begun. */
   isMoving?(keyspace: KeyspaceName, key: Key): boolean
+  /** The first keys of all such ranges. */
+  moving?(keyspace: KeyspaceName): Key[]
   /** From this generation on, the key has seen no takeover. */
   losslessSince?(keyspace: KeyspaceName, key: Key): bigint | undefined
 }
@@ -53,13 +55,20 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
       return home.key
     },
     hasMap: (keyspace) => router.doubtAbout(keyspace) !== 'no-map',
-    isMoving: (keyspace, key) => ['moving', 'frozen'].includes(global.ranges.find(keyspace, key)?.status ?? ''),
+    isMoving: (keyspace, key) => isInTransfer(global.ranges.find(keyspace, key)),
+    moving: (keyspace) =>
+      global.ranges
+        .list(keyspace)
+        .filter(isInTransfer)
+        .map(({ start }) => start),
     losslessSince: (keyspace, key) => {
       const range = global.ranges.find(keyspace, key)
       return range && losslessSince(range)
     },
   }
 }
+
+const isInTransfer = (range?: RangeDescriptor): boolean => range?.status === 'moving' || range?.status === 'frozen'
 
 /**
  * After a move, a cut or a merge, the new page may still cross the WAN. It can only name the one agent that the pool has in

@@ -1,4 +1,4 @@
-import { keyOfTenant, openShards, value } from '@meridian/postgres'
+import { DRAINED_LOCKS, keyOfTenant, openShards, value } from '@meridian/postgres'
 import { startTcpCutter, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
@@ -33,6 +33,17 @@ it('logs in to the standby before the freeze, and logs out if the transfer is ab
   await client.query(`set work_mem = '6MB'`)
   await regions.moveTo('west')
   expect(await one(client, `select pg_backend_pid() || current_setting('work_mem')`)).toBe(`${Number(pid)}6MB`)
+})
+
+it('gives up an unused read lease before the freeze, and takes it back for a statement', async () => {
+  await regions.moveTo('west')
+  await using proxy = await regions.startProxy({ routes: routesWith({ moving: () => [EMPTY_KEY] }) })
+  const reports = (): Promise<unknown> =>
+    inWest(`select count(*)::integer from pg_locks where classid = ${DRAINED_LOCKS}`)
+  await one(await proxy.connect({ database: 'shop/500' }), 'select')
+  await waitFor('the release', reports)
+  expect(await one(await proxy.connect(), 'insert into notes (tenant) values (1) returning here()')).toBe('west')
+  expect(await reports()).toBe(0)
 })
 
 it('holds nothing when the map shows a cut before the fence does', async () => {

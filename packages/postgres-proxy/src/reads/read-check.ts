@@ -110,7 +110,8 @@ export class ReadCheck {
   /** See `verdictOn`. */
   judge(given: Statement): Verdict {
     const statement = this.#prepared.expand(given)
-    const { upstream, permit } = this.#line
+    const { upstream, permit, tenancy, destinations } = this.#line
+    if (tenancy.current === undefined) destinations.unused.usedAll()
     const isPlaced = permit !== undefined || upstream.isSettled
     const verdict = this.#judgeRows(statement, isPlaced)
     return verdict.kind === 'run' && isPlaced ? this.#judgeUses(statement) : verdict
@@ -203,6 +204,7 @@ export class ReadCheck {
   /** Of each answer of the database. @param detail see `detailOf` */
   heard(type: number, detail: string): void {
     this.#write.heard(type, detail)
+    this.#prepared.heard(type, this.#line.exchange.isAnswered)
     if (type !== SERVER.ready || !this.#line.exchange.isAnswered) return
     this.#transaction.writing.length = 0
     this.#line.permit?.reads(undefined)

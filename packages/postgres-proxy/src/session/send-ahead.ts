@@ -1,4 +1,4 @@
-import { tenantsIn } from '@meridian/postgres'
+import { tenantsIn, WAITER_LOCKS } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
@@ -12,9 +12,9 @@ import { askOwn, beginOwn, COMMIT, ROLLBACK } from './own-queries.ts'
 import { mayGoAhead } from './resend.ts'
 import type { Ahead } from './upstream.ts'
 
-/** Statements that may wait in databases at once. Each looks at the fence there; the others wait in the proxy. */
+/** Statements that may wait in databases at once. The others wait in the proxy. */
 const AHEAD_MAX = 32
-const LOOK_EVERY_MS = 5
+const LOOK_EVERY_MS = 2
 const WAIT_MS_MAX = 1500
 /** Of the time for which a session is held. */
 const WAIT_SHARE = 0.1
@@ -28,7 +28,21 @@ export const lostAhead = (): SqlError =>
     'Connect again, and find out before you repeat it.',
   )
 
-/** A transaction that waits until the fence admits the tenant in this generation, or fails. */
+function tenantSql(type: KeyType, key: Key): string {
+  const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
+  return `pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')`
+}
+
+/** Makes a new session load PL/pgSQL and compile the fence, which it would otherwise do while writes wait. It changes nothing. */
+export function fenceWarmUp(type: KeyType, key: Key): Buffer {
+  const calls = `meridian.open_token(${tenantSql(type, key)}), meridian.admit(${tenantSql(type, key)}::${type})`
+  return statement(`do $$ begin perform ${calls}; exception when serialization_failure then null; end $$`, [])
+}
+
+/**
+ * A transaction that waits until the fence admits the tenant in this generation, or fails. SQL cannot wait for a notification.
+ * So one session of the tenant looks, and the others sleep on its lock.
+ */
 export function fenceWait(
   server: ServerConnection,
   type: KeyType,
@@ -36,11 +50,11 @@ export function fenceWait(
   { generation }: Token,
   holdMs: number,
 ): Buffer {
-  const hex = Buffer.from(tenantsIn(type, { start: key, end: EMPTY_KEY })?.low ?? '').toString('hex')
-  const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${Math.min(WAIT_MS_MAX, holdMs * WAIT_SHARE)}; begin
-    while pg_catalog.starts_with(
-      meridian.open_token(pg_catalog.convert_from(pg_catalog.decode('${hex}', 'hex'), 'UTF8')), 'g${generation}.') is not true
-    loop
+  const [tenant, waitMs] = [tenantSql(type, key), Math.ceil(Math.min(WAIT_MS_MAX, holdMs * WAIT_SHARE))]
+  const wait = `do $$ declare end_ms bigint := meridian.now_ms() + ${waitMs}; begin
+    set local lock_timeout = ${waitMs};
+    perform pg_catalog.pg_advisory_xact_lock(${WAITER_LOCKS}, pg_catalog.hashtext(${tenant}));
+    while pg_catalog.starts_with(meridian.open_token(${tenant}), 'g${generation}.') is not true loop
       if meridian.now_ms() > end_ms then perform meridian.refuse('NOT_LEADER', 'The proxy goes on waiting.'); end if;
       perform pg_catalog.pg_sleep(${LOOK_EVERY_MS / 1000});
     end loop; end $$`

@@ -10,10 +10,10 @@ import type { Row, ServerConnection } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { hold, logIn, stepsOf } from './hold.ts'
 import type { NotYet, Step } from './hold.ts'
-import { askOwn } from './own-queries.ts'
+import { askOwn, beginOwn, ROLLBACK } from './own-queries.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
-import { awaitedLease, fenceWait } from './send-ahead.ts'
+import { awaitedLease, fenceWait, fenceWarmUp } from './send-ahead.ts'
 import { restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
 import { Spares } from './spares.ts'
@@ -176,7 +176,7 @@ export class Upstream {
       return false
     }
     const cold = this.#standbys(found).filter((address) => !this.#spares.has(address))
-    for (const address of cold) this.#spares.keep(address, this.#connect(address, this.steps(signal)))
+    for (const address of cold) this.#spares.keep(address, this.#connectEarly(address, this.steps(signal)))
     return cold.length > 0
   }
 
@@ -350,6 +350,22 @@ export class Upstream {
       server.close()
       throw error instanceof SqlError ? cannotMove(`the other database refuses its state: ${error.message}`) : error
     }
+  }
+
+  /** Also does what is slow only the first time. */
+  async #connectEarly(address: string, step: Step): Promise<Spare> {
+    const spare = await this.#connect(address, step)
+    const [{ server }, { destinations }] = [spare, this.#options]
+    const warmUp = fenceWarmUp(destinations.keyspace.keyType, destinations.routedKey(this.#key))
+    const messages = [...beginOwn(server), destinations.typeLists.question(address), warmUp, ROLLBACK]
+    try {
+      await step((limited) => askOwn(server, limited, () => server.ask(messages, limited)))
+    } catch (error) {
+      server.close()
+      throw error
+    }
+    server.keepAwake()
+    return spare
   }
 
   #connect(address: string, step: Step): Promise<Spare> {

@@ -1,0 +1,51 @@
+import { systemClock } from '@meridian/loop'
+import type { Key } from '@meridian/topology'
+import type { FenceWatch } from './fence-watch.ts'
+
+/** A lease that nobody has asked for in this time is unused, ms. */
+const UNUSED_MS = 5_000
+/** A freeze of more shards costs a round trip anyway. */
+const MOVING_MAX = 16
+
+/** Gives up the unused read leases of shards whose transfer has begun. Their freeze would wait a round trip for this proxy. */
+export class UnusedLeases {
+  /** Both by the first key of a shard. */
+  readonly #usedAtMs = new Map<Key, number>()
+  readonly #released = new Map<Key, FenceWatch>()
+  #allUsedAtMs = -Infinity
+
+  used(start: Key): void {
+    this.#usedAtMs.set(start, systemClock.nowMs())
+  }
+
+  /** A statement without a tenant may read any shard, so each freeze must wait for this proxy again. */
+  usedAll(): void {
+    this.#allUsedAtMs = systemClock.nowMs()
+    for (const start of this.#released.keys()) this.#takeBack(start)
+  }
+
+  /**
+   * @param moving the first keys of the ranges that are being transferred
+   * @param sourceOf the watch of the database that has one now
+   */
+  release(moving: readonly Key[], sourceOf: (start: Key) => FenceWatch | undefined): void {
+    const sinceMs = systemClock.nowMs() - UNUSED_MS
+    for (const [start, atMs] of this.#usedAtMs) if (atMs <= sinceMs) this.#usedAtMs.delete(start)
+    for (const start of this.#released.keys()) if (!moving.includes(start)) this.#takeBack(start)
+    if (this.#allUsedAtMs > sinceMs || moving.length > MOVING_MAX) return
+    for (const start of moving) {
+      const watch = this.#usedAtMs.has(start) ? undefined : sourceOf(start)
+      const lease = watch?.leaseOf(start)
+      if (watch === undefined || lease?.start !== start || lease.state !== 'held' || lease.users > 0) continue
+      watch.release(lease)
+      this.#released.set(start, watch)
+    }
+  }
+
+  #takeBack(start: Key): void {
+    const watch = this.#released.get(start)
+    this.#released.delete(start)
+    watch?.look(start)
+    watch?.copy.doubt()
+  }
+}
