@@ -10,6 +10,8 @@ export interface SpeedLine {
   readonly theirs?: number
   /** Absent: there is no goal. `most` is the worst figure that meets it. */
   readonly goal?: { readonly text: string; readonly most: number; readonly met: boolean }
+  /** For a plot of a pause: when each write was acknowledged since its start, and how long it had taken, ms. */
+  readonly writes?: readonly (readonly [number, number])[]
 }
 
 export interface SpeedRun {

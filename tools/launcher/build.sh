@@ -5,9 +5,8 @@
 choose_main() {
   local builds="$MERIDIAN_HOME/.cache/builds" sum='' home=''
   main=$MERIDIAN_HOME/tools/checkout/main.ts
-  # Benchmarks start files of the sources, and the stack traces of a simulation should name them.
-  case $command in sim | bench) return 0 ;; esac
-  if is_script || [ -n "${MERIDIAN_SOURCES:-}" ]; then return 0; fi
+  # The stack traces of a simulation should name the sources.
+  if [ "$command" = sim ] || is_script || [ -n "${MERIDIAN_SOURCES:-}" ]; then return 0; fi
   # `last` saves reading all sources. The times of a copied checkout prove nothing, so it names its checkout.
   { read -r sum home <"$builds/last"; } 2>/dev/null || :
   if [ "$home" != "$MERIDIAN_HOME" ] || [ ! -d "$builds/$sum" ] || ! is_unchanged_since "$builds/last"; then
@@ -15,7 +14,8 @@ choose_main() {
   fi
   # The program keeps this process id. Later builds remove this one when all its users have ended.
   { printf '%s\n' "$$" >>"$builds/$sum/users"; } 2>/dev/null || return 0
-  main=$builds/$sum/main.mjs
+  # A benchmark starts files of its own sources, and measures the build.
+  if [ "$command" = bench ]; then export MERIDIAN_MEASURED="$builds/$sum/main.mjs"; else main=$builds/$sum/main.mjs; fi
   export NODE_COMPILE_CACHE="$builds/$sum/compiled"
 }
 

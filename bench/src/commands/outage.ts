@@ -5,6 +5,7 @@ import { makeFolder } from '@meridian/deploy'
 import { worldLines } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
 import { worldDefaults } from '@meridian/server'
+import { measuredBinaries } from '../measured.ts'
 import { waitMsOf } from '@meridian/topology'
 import { runDefinitionCost } from '../outage/definition-cost.ts'
 import { runFailover } from '../outage/failover.ts'
@@ -48,12 +49,12 @@ const BASE_PORT = 21_000
 
 export async function common(options: OutageBenchOptions, signal: AbortSignal): Promise<OutageOptions> {
   const say = (text: string) => process.stderr.write(`${text}\n`)
-  const { topologyFile, binaries, lacking, dataDir } = worldDefaults(options.data ?? join(STATE, 'bench-outage'))
+  const { topologyFile, lacking, dataDir } = worldDefaults(options.data ?? join(STATE, 'bench-outage'))
   // Fail now, not after the measurement, if a folder for results cannot be written.
   for (const folder of [dataDir, options.out ?? RESULTS_DIR]) await makeFolder(folder)
   return {
     topologyFile,
-    binaries,
+    binaries: measuredBinaries(),
     lacking,
     dataDir,
     insecure: options.insecure ?? false,

@@ -5,6 +5,7 @@ import type { CommandContext } from '@meridian/cli'
 import { makeFolder, readConfig } from '@meridian/deploy'
 import { openPostgresKeyspace, ownDatabase, sampleShop, startWorld, worldLines } from '@meridian/lab'
 import { worldDefaults } from '@meridian/server'
+import { measuredBinaries } from '../measured.ts'
 import { MeridianError } from '@meridian/topology'
 import { writeWorldFiles } from '../latency-tax/world-files.ts'
 import { measurePlacements } from '../placement/measure.ts'
@@ -68,6 +69,7 @@ export async function benchPlacement(
   const world = open.use(
     await startWorld({
       ...worldDefaults(dataDir),
+      binaries: measuredBinaries(),
       ...(await writeWorldFiles(scratch, matrix)),
       regions: matrix.regionIds.length,
       etcdMembers: 1,

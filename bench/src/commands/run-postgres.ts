@@ -12,6 +12,7 @@ import { runCheckCost } from '../postgres/check-cost.ts'
 import { runFenceCost } from '../postgres/fence-cost.ts'
 import { runFirstCopy } from '../postgres/first-copy.ts'
 import { runGlobalWrites } from '../postgres/global-writes.ts'
+import { runLonePause } from '../postgres/lone-pause.ts'
 import { runManyMoves } from '../postgres/many-moves.ts'
 import { runManyTenants } from '../postgres/many-tenants.ts'
 import { runMigrationPause } from '../postgres/migration-pause.ts'
@@ -92,6 +93,7 @@ const PARTS = new Map<string, Part>([
   ['lag', { shared: runStreamLag }],
   ['fence', { shared: runFenceCost }],
   ['transfer', { shared: runTransferPause }],
+  ['pause', { shared: runLonePause }],
   ['moves', { shared: runManyMoves }],
 ])
 

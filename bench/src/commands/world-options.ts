@@ -1,10 +1,11 @@
 import { join } from 'node:path'
-import { regionBinaries, STATE, toxiproxyBinary, wholeNumber } from '@meridian/cli'
+import { STATE, wholeNumber } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
 import { worldLines } from '@meridian/lab'
 import type { WorldRegion } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
-import { MAIN, regionLacks } from '@meridian/server'
+import { regionLacks } from '@meridian/server'
+import { measuredBinaries } from '../measured.ts'
 import { checkout, RESULTS_DIR } from './results.ts'
 
 /** Options of every benchmark that starts a world. */
@@ -44,7 +45,7 @@ export async function worldOptions(options: WorldBenchOptions, signal: AbortSign
     basePort: basePort === undefined ? BASE_PORT : wholeNumber('--base-port', basePort, 1024, 60_000),
     dataDir: data,
     insecure: options.insecure ?? false,
-    binaries: { ...regionBinaries(MAIN), toxiproxy: toxiproxyBinary() },
+    binaries: measuredBinaries(),
     // These worlds have no data nodes.
     lacking: (region: WorldRegion) => regionLacks(region, []),
     commit: await checkout(),

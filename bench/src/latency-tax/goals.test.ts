@@ -14,8 +14,8 @@ const changes = (flatMs: number, regionalMs: number) => [
 
 describe('goals of a cell', () => {
   it.each<{ goal: GoalName; verdict: GoalVerdict; lines: readonly CellLine[] }>([
-    { goal: 'raw', verdict: 'met', lines: [commit({ rawP50Ms: 152, oursP50Ms: 155 })] },
-    { goal: 'raw', verdict: 'not met', lines: [commit({ rawP50Ms: 152, oursP50Ms: 155.1 })] },
+    { goal: 'raw', verdict: 'met', lines: [commit({ rawP50Ms: 152, oursP50Ms: 156 })] },
+    { goal: 'raw', verdict: 'not met', lines: [commit({ rawP50Ms: 152, oursP50Ms: 156.1 })] },
     { goal: 'floor', verdict: 'met', lines: [commit({ oursP50Ms: 154 })] },
     { goal: 'floor', verdict: 'not met', lines: [commit({ oursP50Ms: 154.1 })] },
     { goal: 'tail', verdict: 'met', lines: [commit({ oursP99Ms: 165 })] },

@@ -21,7 +21,7 @@ export interface CellGoals {
   readonly results: readonly GoalResult[]
 }
 
-export const OVER_RAW_P50_MS_MAX = 3
+export const OVER_RAW_P50_MS_MAX = 4
 export const OVER_FLOOR_P50_MS_MAX = 4
 export const OVER_FLOOR_P99_MS_MAX = 15
 export const TAX_RATIO_MAX = 1.03

@@ -1,5 +1,6 @@
+import { DEFAULT_TIMING } from '@meridian/deploy'
 import { value } from '@meridian/postgres'
-import { MeridianError } from '@meridian/topology'
+import { MeridianError, waitMsOf } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import { cpuMs, familyCpuMs, residentBytes } from '../process-use.ts'
 import { figure, speedLine } from '../speed-line.ts'
@@ -10,6 +11,7 @@ import { Shop, SHOP } from './shop.ts'
 import type { ShopOptions, ShopRegion } from './shop.ts'
 
 const FEW = 4
+const FIRST = 'a region is lost, first tenant writable'
 const PERCENT = '% of a core'
 
 type TenantsOptions = ShopOptions & { readonly perSecond: number; readonly tenants: number }
@@ -18,7 +20,7 @@ type Figure = readonly [what: string, unit: string, value: number, within?: numb
 /** The same load and the same loss of a region, with a range for each tenant and with few ranges. Their owners alternate. */
 export async function runManyTenants(options: TenantsOptions): Promise<SpeedLine[]> {
   const [few, many] = [await measure(options, FEW), await measure(options, options.tenants)]
-  return many.map(([what, unit, ours, within], at) =>
+  const lines = many.map(([what, unit, ours, within], at) =>
     speedLine(
       `${figure(options.tenants)} tenants with alternating owners: ${what}`,
       unit,
@@ -27,6 +29,9 @@ export async function runManyTenants(options: TenantsOptions): Promise<SpeedLine
       [`${FEW} ranges`, few[at]?.[2] ?? 0],
     ),
   )
+  const [, , firstS = 0] = few.find(([what]) => what === FIRST) ?? []
+  const wait = ["the lease's wait", waitMsOf(DEFAULT_TIMING.regionLeaseMs) / 1000] as const
+  return [speedLine("first write after a region's loss", 's', firstS, { within: 1.12 }, wait), ...lines]
 }
 
 async function measure(options: TenantsOptions, ranges: number): Promise<Figure[]> {
@@ -43,11 +48,7 @@ async function measure(options: TenantsOptions, ranges: number): Promise<Figure[
   for (const [what, unit, found] of figures) progress(`${ranges} ranges, ${what}: ${figure(found)} ${unit}`)
   progress(`killing ${standby.id}`)
   const [first, last] = await loseRegion(options, shop, leave, tenants)
-  return [
-    ...figures,
-    ['a region is lost, first tenant writable', 's', first, 1.2],
-    ['a region is lost, last tenant writable', 's', last, 2],
-  ]
+  return [...figures, [FIRST, 's', first, 1.2], ['a region is lost, last tenant writable', 's', last, 1.6]]
 }
 
 async function underLoad(

@@ -11,7 +11,8 @@ import { waitUntil } from '@meridian/drill/wait-until'
 import type { World, WorldDatabase, WorldPostgres } from '@meridian/lab'
 import { connect, findPostgres, keyOfTenant, parseAddress, tablesFile, value } from '@meridian/postgres'
 import type { Database, DatabaseAddress } from '@meridian/postgres'
-import { counted, keyspaceName, regionId } from '@meridian/topology'
+import { TenantServiceDefinition } from '@meridian/protocol'
+import { counted, keyspaceName, MeridianError, regionId } from '@meridian/topology'
 import type { Key, RegionId } from '@meridian/topology'
 import { OutageWorld } from '../outage/outage-world.ts'
 import type { OutageOptions } from '../outage/outage-world.ts'
@@ -138,6 +139,25 @@ export class Shop implements AsyncDisposable {
     await promisify(execFile)(process.execPath, [binaries.main, '--data', this.cluster.world.dataDir, ...command], {
       signal,
       maxBuffer: Infinity,
+    })
+  }
+
+  /** The job of `tenant move`, without a process that would take a core from the pause. */
+  async place(tenant: number, { id: owner }: Pick<ShopRegion, 'id'>): Promise<void> {
+    const [{ signal }, operation] = [this.#options, this.cluster.operation('transfer')]
+    const { calls, operations } = this.cluster.client(owner)
+    await calls.of(TenantServiceDefinition, { signal }).placeTenants({
+      operation,
+      keyspace: SHOP,
+      tenants: [{ tenant: String(tenant), owner, standbys: [], residency: [], line: 0 }],
+      reason: 'bench',
+      requester: '',
+      validateOnly: false,
+    })
+    await this.until('the end of the move', async () => {
+      const { ended, phase, note } = await operations.get(operation, { signal })
+      if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `a move has ended as ${phase}: ${note}`)
+      return ended
     })
   }
 

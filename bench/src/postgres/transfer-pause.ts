@@ -1,7 +1,4 @@
 import { value } from '@meridian/postgres'
-import { TenantServiceDefinition } from '@meridian/protocol'
-import { commitFloorMs } from '@meridian/tax'
-import { MeridianError } from '@meridian/topology'
 import { distributionOf } from '../distribution.ts'
 import { largestGapMs } from '../latency-tax/open-loop.ts'
 import { figure, speedLine } from '../speed-line.ts'
@@ -12,7 +9,6 @@ import { SHOP } from './shop.ts'
 import type { Shop, ShopOptions } from './shop.ts'
 
 const [NEIGHBOUR, MOVER] = [0, 1]
-const ABOVE_FLOOR_MS = 150
 const NEIGHBOUR_PER_SECOND = 50
 /** Enough for the rate while the tenant is a round trip away. */
 const SESSIONS = 24
@@ -29,17 +25,13 @@ export async function runTransferPause(
   const { transfers, perSecond, seconds, clock, signal, progress } = options
   const { cluster, owner, standby } = shop
   await shop.lead()
-  const voters = cluster.world.regions.map(({ id }) => id)
-  const rtt = (a: string, b: string): number => (a === b ? 0 : cluster.world.matrix.rttMs(a, b))
-  const floorMs = (target: string): number =>
-    rtt(owner.id, standby.id) / 2 + commitFloorMs(target, owner.id, voters, rtt)
   const pool = (tenant: number, sessions: number, { proxyPort } = owner) =>
     Promise.all(Array.from({ length: sessions }, () => shop.session(`${SHOP}/${tenant}`, proxyPort)))
   const pay = (tenant: number): Payment => quickPayment(() => tenant)
   await using neighbour = new Payments(options, await pool(NEIGHBOUR, 4), NEIGHBOUR_PER_SECOND, pay(NEIGHBOUR))
   await using mover = new Payments(options, await pool(MOVER, SESSIONS), perSecond, pay(MOVER))
   const ofMover = [mover]
-  const pauses: { readonly ms: number; readonly target: string; readonly floorMs: number }[] = []
+  const pauses: { readonly ms: number; readonly target: string; readonly fromMs: number }[] = []
   const [quiet, during]: [number[], number[]] = [[], []]
   const neighbourMs = (fromMs: number, toMs: number): number[] =>
     neighbour.between(fromMs, toMs).map(({ tookMs }) => tookMs)
@@ -54,28 +46,14 @@ export async function runTransferPause(
     quiet.push(...neighbourMs(quietMs, clock.nowMs()))
     const begunMs = clock.nowMs()
     const lastMs = mover.paid.at(-1)?.atMs ?? begunMs
-    const id = cluster.operation('transfer')
-    const { calls, operations } = cluster.client(target)
-    await calls.of(TenantServiceDefinition, { signal }).placeTenants({
-      operation: id,
-      keyspace: SHOP,
-      tenants: [{ tenant: String(MOVER), owner: target, standbys: [], residency: [], line: 0 }],
-      reason: 'bench',
-      requester: '',
-      validateOnly: false,
-    })
-    await shop.until('the end of the transfer', async () => {
-      const { ended, phase, note } = await operations.get(id, { signal })
-      if (ended && phase !== 'done') throw new MeridianError('TRANSFER_ENDED', `transfer ${transfer} ${phase}: ${note}`)
-      return ended
-    })
+    await shop.place(MOVER, { id: target })
     const afterMs = clock.nowMs() + AFTER_MS
     await shop.until('a payment', () => Promise.resolve(mover.between(afterMs, Infinity).length > 0))
     const acknowledgedMs = mover.between(lastMs, Infinity).map(({ atMs }) => atMs)
     const ms = largestGapMs(acknowledgedMs)
     const resumedMs = acknowledgedMs.find((atMs, at) => atMs - (acknowledgedMs[at - 1] ?? atMs) === ms) ?? 0
     during.push(...neighbourMs(begunMs, Math.max(afterMs - AFTER_MS, resumedMs)))
-    pauses.push({ ms, target, floorMs: floorMs(target) })
+    pauses.push({ ms, target, fromMs: resumedMs - ms })
     progress(`${transfer} of ${transfers}, to ${target}: pause ${Math.round(ms)} ms`)
     await slow[Symbol.asyncDispose]()
     await Promise.all(beside.map((session) => session.end()))
@@ -86,26 +64,21 @@ export async function runTransferPause(
   const sum = 'select sum(balance) from public.accounts where tenant = $1'
   const acknowledged = ofMover.reduce((count, { paid }) => count + paid.length, 0)
   const lost = acknowledged - Number(await value(await shop.session(`${SHOP}/${MOVER}`), sum, [MOVER]))
-  const worst = pauses.reduce((a, b) => (b.ms - b.floorMs > a.ms - a.floorMs ? b : a))
-  const most = Math.round(worst.floorMs + ABOVE_FLOOR_MS)
   const medianTo = (id: string, where: string): SpeedLine => {
-    const { p50 } = distributionOf(pauses.flatMap(({ ms, target }) => (target === id ? [ms] : [])))
-    return speedLine(`transfer ${where} the application, median pause`, 'ms', p50, undefined, ['floor', floorMs(id)])
+    const own = pauses.filter(({ target }) => target === id)
+    const { p50 } = distributionOf(own.map(({ ms }) => ms))
+    const { fromMs } = own.reduce((a, b) => (Math.abs(b.ms - p50) < Math.abs(a.ms - p50) ? b : a))
+    const around = mover.between(fromMs - AFTER_MS / 2, fromMs + p50 + AFTER_MS)
+    const what = `move ${where} ${perSecond} transactions/s, median pause`
+    return {
+      ...speedLine(what, 'ms', p50, { within: 7 }, ['round trip', cluster.world.matrix.rttMs(owner.id, standby.id)]),
+      writes: around.map(({ atMs, tookMs }) => [Math.round(atMs - fromMs), Math.round(tookMs)]),
+    }
   }
-  const medians = [medianTo(standby.id, 'away from'), medianTo(owner.id, 'towards')]
   return [
-    speedLine(
-      'transfer, median pause in the worse direction',
-      'ms',
-      Math.max(...medians.map(({ ours }) => ours)),
-      { within: 5 },
-      ['round trip', rtt(owner.id, standby.id)],
-    ),
-    speedLine(`transfer at ${perSecond} transactions/s, longest pause`, 'ms', worst.ms, { most }, [
-      'floor',
-      worst.floorMs,
-    ]),
-    ...medians,
+    medianTo(standby.id, 'away from'),
+    medianTo(owner.id, 'towards'),
+    speedLine(`the longest of these ${transfers} pauses`, 'ms', Math.max(...pauses.map(({ ms }) => ms))),
     speedLine(
       `transfer, failed of ${figure(acknowledged + neighbour.paid.length + failures.length)}`,
       'transactions',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { regionBinaries, REGIONS } from '@meridian/cli'
+import { REGIONS } from '@meridian/cli'
 import { MeridianClient } from '@meridian/client'
 import type { ClientOptions } from '@meridian/client'
 import {
@@ -40,7 +40,7 @@ import {
   regionStream,
 } from '@meridian/topology'
 import type { NodeRecord, Page } from '@meridian/topology'
-import { MAIN } from '@meridian/server'
+import { measuredBinaries } from '../measured.ts'
 import { rangeOf } from './layout.ts'
 import { SimulatedNode } from './nodes.ts'
 import type { ServerFigures } from './server-figures.ts'
@@ -92,7 +92,7 @@ export async function startLargeRegion(shape: LargeRegionShape, open: AsyncDispo
   }
 
   await privateFolder(logFolder(dataDir))
-  const specs = regionProcesses({ folder, dataDir, binaries: regionBinaries(MAIN) })
+  const specs = regionProcesses({ folder, dataDir, binaries: measuredBinaries() })
     .filter(({ name }) => !config.nodes.some(({ id }) => id === name))
     .map((spec) => (ids.includes(spec.name) ? { ...spec, args: ['--import', FIGURES, ...spec.args] } : spec))
   const supervisor = open.use(new Supervisor())
