@@ -1,4 +1,5 @@
 import type { MeridianClient } from '@meridian/client'
+import type { Txn } from '@meridian/store'
 import { EMPTY_KEY, keyOfText, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { expect, it } from 'vitest'
@@ -7,6 +8,15 @@ import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS, rttMs } from './net/geography.ts'
+
+// Counts in virtual time, which no load can change. Raise a budget only for work that is worth its time.
+
+/** Transactions that are sent to the global tier, and to the regional ones. Renewals count only in the idle minute. */
+const BUDGETS = {
+  idleMinute: { global: 93, regional: 365, bytes: 45_000 },
+  transfer: { global: 6, regional: 3 },
+  takeover: { global: 3, regional: 1 },
+}
 
 /** The global leader is in the first. */
 const [NEAR, MIDDLE, FAR] = REGIONS.slice(0, 3).map(regionId) as [RegionId, RegionId, RegionId]
@@ -19,6 +29,9 @@ const LOCAL_MS = 50 + WRITE_EVERY_MS
 /** A range of two shards in NEAR, with a standby in FAR. */
 async function startCluster() {
   const sim = new SimCluster(1, { ...PROFILES.small, moratorium: false })
+  const sent: { tier: string; txn: Txn }[] = []
+  const decided = (store: string, txn: Txn) => void sent.push({ tier: store === 'g' ? 'global' : 'regional', txn })
+  sim.storeTap = { decided, sent() {}, answered() {}, read() {} }
   const processes = new Processes(sim)
   processes.startAll()
   const clients = new Map(sim.plans.map((plan) => [plan.region, processes.startClient(plan, () => {})]))
@@ -69,6 +82,7 @@ async function startCluster() {
   }
   return {
     sim,
+    sent,
     processes,
     pass,
     answer,
@@ -87,4 +101,32 @@ it('a transfer or a merge pauses writes for two round trips and one global commi
   expect(await transferPause(FAR, FAR), 'towards the client').toBeLessThan(TRIP_MS + COMMIT_MS + LOCAL_MS)
   expect(await transferPause(NEAR, NEAR), 'towards the leader and the client').toBeLessThan(COMMIT_MS + LOCAL_MS)
   expect(await mergePause(), 'a merge').toBeLessThan(mostMs)
+})
+
+it('an idle minute, a transfer and a takeover stay within their commits', async () => {
+  using _ = forgettableSignals()
+  const { sim, sent, processes, pass, clientIn, transferPause } = await startCluster()
+  const routine = new Set<string>()
+  const expectWithin = (name: keyof typeof BUDGETS): void => {
+    const all = sent.splice(0).filter(({ txn }) => txn.operations.some(({ key }) => !routine.has(key)))
+    const writes = all.flatMap(({ txn }) => txn.operations)
+    const bytes = writes.reduce((sum, each) => sum + each.key.length + (each.kind === 'put' ? each.value.length : 0), 0)
+    const { global = [], regional = [] } = Object.groupBy(all, ({ tier }) => tier)
+    const counts = { global: global.length, regional: regional.length, bytes }
+    for (const [what, most] of Object.entries(BUDGETS[name])) {
+      expect.soft(counts[what], `${name}: ${what}`).toBeGreaterThan(0)
+      expect.soft(counts[what], `${name}: ${what}`).toBeLessThanOrEqual(most)
+    }
+    if (name === 'idleMinute') for (const { key } of writes) routine.add(key)
+  }
+  sent.length = 0
+  await pass(60_000)
+  expectWithin('idleMinute')
+  await transferPause(NEAR, FAR)
+  expectWithin('transfer')
+  for (const { servers, nodes } of sim.plans.filter(({ region }) => region === FAR))
+    for (const name of [...servers, ...nodes]) processes.kill(name)
+  await pass(20_000)
+  expect(clientIn(NEAR).router.route(KEYSPACE, BOUND)).toMatchObject({ route: { region: NEAR } })
+  expectWithin('takeover')
 })
