@@ -123,9 +123,9 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
     let moved: Promise<unknown>
     {
       await using _ = await withoutStreams()
-      await regions.sql('us-east', insert(20, 'late'))
-      moved = us('meridian tenant move shop/20 --to eu-west').catch(String)
-      await regions.until('us-east', 'meridian ops list | grep transfer')
+      await regions.sql('us-east', insert(21, 'late'))
+      moved = us('meridian tenant move shop/21 --to eu-west').catch(String)
+      await regions.until('us-east', 'meridian ops list | grep "us-east -> eu-west"')
       await expect(us(UPGRADE)).rejects.toThrow(/transfer \S+ is running/)
     }
     await moved

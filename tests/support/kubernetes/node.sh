@@ -137,6 +137,8 @@ inside() {
   for each in "${CONTROLLERS[@]}"; do
     mkdir "/sys/fs/cgroup/$each"; mount -t cgroup -o "${each/systemd/none,name=systemd}" cgroup "/sys/fs/cgroup/$each"
   done
+  # As under systemd. Otherwise each thread of the kubelet and of runc would weigh half as much as all pods together.
+  mkdir /sys/fs/cgroup/cpu/system; echo $$ >/sys/fs/cgroup/cpu/system/cgroup.procs
   # The kubelet insists on these values. They belong to the whole machine, so it reads copies.
   for each in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
     kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do

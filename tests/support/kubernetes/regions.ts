@@ -42,18 +42,20 @@ export class Regions {
   }
 
   /** Installs the program for commands, and gives its image to the node. */
-  async build(): Promise<void> {
+  async build(tag: string = RELEASE.version): Promise<void> {
     const { folder } = this.#node
     const [tree, scratch] = [join(folder, 'program'), await mkdtemp(join(folder, 'image-'))]
     await rm(tree, { recursive: true, force: true })
     await makeTree(HOME, tree)
-    const file = await writeImage(tree, scratch, RELEASE.version, '0')
+    // So no two images share a layer.
+    await writeFile(join(tree, 'tag'), tag)
+    const file = await writeImage(tree, scratch, tag, '0')
     await this.#node.run(`ctr --namespace k8s.io images import '${scratch}/${file}'; rm -r '${scratch}'`)
   }
 
-  /** The same program under another tag. */
+  /** Builds another image, and names it in the values. */
   async useImage(tag: string): Promise<void> {
-    await this.#node.run(`ctr --namespace k8s.io images tag ${REPOSITORY}:${RELEASE.version} ${REPOSITORY}:${tag}`)
+    await this.build(tag)
     await this.changeValues((values) => values.setIn(['image', 'tag'], tag))
   }
 
