@@ -132,7 +132,7 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
     await regions.healthy()
   })
 
-  it('CloudNativePG switches its primary over, and no row is copied again', async () => {
+  it('CloudNativePG switches its primary over, and its standby region copies nothing again', async () => {
     const versions = (): Promise<string> => regions.sql('eu-west', 'select xmin from organizations where id = 7')
     const before = await versions()
     const standby = await us(`kubectl get pods -l cnpg.io/instanceRole=replica -o 'jsonpath={.items[0].metadata.name}'`)
@@ -215,6 +215,7 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
       for (const region of ALL) await regions.in(region, UPGRADE)
       await us(example('region join'))
       await regions.healthy()
+      await regions.until('us-east', 'meridian tenant move shop/43 --to ap-south --dry-run')
       await us('meridian tenant move shop/43 --to ap-south')
     })
     using application = new Application(node, 'ap-south', 43)
