@@ -1,6 +1,7 @@
 # The region of the topology that this release runs. A namespace holds one region.
 region: ''
 # The whole cluster, equal in all regions: docs/reference/topology.md.
+# For more proxies, set `kubernetes.proxies` of a region. A pod that `kubectl scale` adds cannot start.
 topology: {}
 
 image:

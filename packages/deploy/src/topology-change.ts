@@ -20,6 +20,9 @@ export function changeComplaints(before: Topology, after: Topology): string[] {
     ...fixed.map((key) => `${key} cannot change in a running cluster`),
     ...after.regions.flatMap((region) => {
       const old = before.regions.find(({ id }) => id === region.id)
+      const domain = old?.kubernetes?.domain
+      if (domain !== undefined && region.kubernetes !== undefined && region.kubernetes.domain !== domain)
+        return [`the domain of ${region.id} cannot change: give it "domain: ${domain}"`]
       return [...(old === undefined ? [] : regionComplaints(old, region)), ...joinComplaints(old, region)]
     }),
     ...passwordComplaints(before, after),

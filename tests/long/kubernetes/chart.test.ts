@@ -118,7 +118,7 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
   it('an upgrade is refused with another region or domain, and during a transfer', async () => {
     await expect(us(`REGION=eu-west; ${UPGRADE}`)).rejects.toThrow('this namespace runs us-east')
     await expect(us(`${UPGRADE} --set 'topology.regions[0].kubernetes.domain=other.example.org'`)).rejects.toThrow(
-      'cannot change its address',
+      'the domain of us-east cannot change',
     )
     let moved: Promise<unknown>
     {

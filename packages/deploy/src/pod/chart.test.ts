@@ -6,6 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { splitHostPort } from '../host.ts'
 import { render } from '../render.ts'
+import { changeComplaints } from '../topology-change.ts'
 import { parseTopology } from '../topology-file.ts'
 import { POD } from './paths.ts'
 import { planPod } from './plan.ts'
@@ -36,6 +37,14 @@ it('the chart has the version of the program, and the values of three regions fi
   expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version, appVersion: version })
   expect(parseTopology(VALUES, 'cluster.yaml', { mayBeValues: true }).regions).toHaveLength(3)
   expect(VALUES.split('\n').length).toBeLessThan(40)
+})
+
+it.each(['us-east', 'us-west'])('%s cannot change its domain, even as a region that joins', (id) => {
+  const changed = VALUES.replace(`{ domain: ${id}.example.org }`, '{ domain: new.example.org }\n      joins: true')
+  const [before, after] = [VALUES, changed].map((text) => parseTopology(text, 'cluster.yaml', { mayBeValues: true }))
+  expect(changeComplaints(before, after)).toEqual([
+    `the domain of ${id} cannot change: give it "domain: ${id}.example.org"`,
+  ])
 })
 
 describe.skipIf(lacksHelm)(`the rendered chart${lacksHelm ? ' (skipped: no helm on PATH)' : ''}`, () => {
