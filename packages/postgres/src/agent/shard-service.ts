@@ -61,6 +61,7 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         if (holdings === true)
           return { positions: [], withheld: [], holdings: { items: await holdingsOf(run, signal) } }
         const asked = among(shardIds)
+        if (compareFor) run.reconciler.expectPause(compareFor)
         // The worker that brings a barrier causes a reading. Global rows come without one.
         const isTold = asked !== undefined && awaited !== undefined && !run.session.state.hasGlobalRows
         const state = isTold ? run.reported() : await run.read(asked === undefined)

@@ -34,6 +34,11 @@ export class Connections {
     this.#open = open
   }
 
+  /** More connections to the same database, which are lent apart from these. */
+  apart(): Connections {
+    return new Connections(this.#open)
+  }
+
   /** After a failure the connection is closed, because its state is not known. @param signal cuts it */
   async use<T>(work: (db: Database) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const client = this.#idle.pop() ?? (await this.#open())

@@ -16,6 +16,7 @@ import type { Batch } from './schedule.ts'
 import type { StepContext } from './steps/context.ts'
 import { isOutdatedPlan } from './steps/copies.ts'
 import { runSteps } from './steps/run-step.ts'
+import { PAUSING, warmUp } from './steps/warm-up.ts'
 import { StreamUpkeep } from './stream-upkeep.ts'
 import { planWithOldStreams } from './upgrade/old-plan.ts'
 
@@ -63,8 +64,10 @@ export class Reconciler {
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
   readonly #upkeep: StreamUpkeep
+  readonly #forPauses: Connections
   readonly #callOffs = new Map<Batch, AbortController>()
   #refusedMs = -Infinity
+  #warmedFor: string | undefined
   #waits: readonly Wait[] = []
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
   #isUnsettled = false
@@ -77,6 +80,7 @@ export class Reconciler {
     this.#options = options
     this.#schedule = new Schedule(options.random)
     this.#sleep = new InterruptibleSleep(clock)
+    this.#forPauses = options.connections.apart()
     this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
     const onRead = (): void => (this.#isUnsettled ? this.planAgain() : undefined)
@@ -114,6 +118,16 @@ export class Reconciler {
   reassigned(needsPeers = true): void {
     this.#changedMs = this.#options.clock.nowMs()
     for (const peer of this.peers.values()) peer[needsPeers ? 'forget' : 'wake']()
+  }
+
+  /** A transfer is about to pause writes. */
+  expectPause(operation: string): void {
+    if (operation === this.#warmedFor) return
+    this.#warmedFor = operation
+    const { observed, log } = this.#options
+    this.#forPauses
+      .use((db) => warmUp(db, observed()))
+      .catch((err: unknown) => log.debug({ err }, 'no warm connection'))
   }
 
   /** Rows of these keys that are not assigned here go without the usual delay. All other conditions of a deletion stay. */
@@ -190,7 +204,8 @@ export class Reconciler {
 
   async #carryOut(batch: Batch, local: DatabaseState, ended: AbortSignal): Promise<void> {
     const [step] = batch
-    const { self, connections, clock, log, leaseLeft, isReleased, record } = this.#options
+    const { self, clock, log, leaseLeft, isReleased, record } = this.#options
+    const connections = PAUSING.has(step.kind) ? this.#forPauses : this.#options.connections
     const peer = 'peer' in step ? this.peers.get(step.peer) : undefined
     // A step that hangs on a lost region must not keep its keys from a takeover.
     using done = new LinkedAbort(ended, peer?.silence)

@@ -93,10 +93,16 @@ const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
       : [],
   )
 
+/** Within this time, the new owner's mark usually ends a frozen ownership, which spares the step, ms. */
+const SUCCESSOR_MS = 500
+
 /** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */
 function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
-  if (isOwnership(copy))
-    return copy.state === 'leading' ? [{ kind: 'retire-ownership', on: copy, copy }] : planList(facts, copy)
+  if (copy.state === 'leading') {
+    const later = copy.position.barrier !== undefined && { afterMs: SUCCESSOR_MS }
+    return [{ kind: 'retire-ownership', on: copy, copy, ...later }]
+  }
+  if (isOwnership(copy)) return planList(facts, copy)
   return isKept(copy) ? [waitForPerson(copy)] : undefined
 }
 
