@@ -16,7 +16,7 @@ import type { Payment } from './payments.ts'
 import { keyOf, Shop, SHOP } from './shop.ts'
 import type { ShopOptions } from './shop.ts'
 
-const SESSIONS = 24
+const SESSIONS = 40
 /** A pause may end after its operation does. */
 const AFTER_MS = 1000
 const POLICY = { soak: '1s', patience: '', maxFailurePercent: 0, autoRollback: false, regions: [] }

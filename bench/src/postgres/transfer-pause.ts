@@ -10,8 +10,8 @@ import type { Shop, ShopOptions } from './shop.ts'
 
 const [NEIGHBOUR, MOVER] = [0, 1]
 const NEIGHBOUR_PER_SECOND = 50
-/** Enough for the rate while the tenant is a round trip away. */
-const SESSIONS = 24
+/** Enough for the rate while the tenant is away, and each write takes two round trips. */
+const SESSIONS = 40
 /** With its statement and the ways, such a transaction stays below the 100 ms for which a freeze waits. */
 const SLOW = { ms: 80, sessions: 4, perSecond: 25 }
 /** The pause may end after the transfer does. */
