@@ -8,7 +8,7 @@ export function addPostgresBench(bench: Command): void {
     .summary('Measure PostgreSQL behind Meridian, beside plain solutions.')
     .description(
       'It starts three regions with PostgreSQL. proxy: CPU and memory beside PgBouncer. checks: what the read checks cost. fence: TPC-B with and without it. ' +
-        'transfer: the pause of a tenant, and what others notice. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
+        'transfer: the pause of a busy tenant, and what others notice. pause: that of a tenant with one writer. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
         'migration: the pauses of schema run. copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
         'a range for each tenant costs, also when a region is lost. list: how fast the console lists tenants. lag: a stream under TPC-B beside a plain subscription. ' +
         'sizes: adopt, moves and verify with up to 10 GB and 300 tables; this part adds 25 minutes and 30 GB of disk. ' +
@@ -16,7 +16,7 @@ export function addPostgresBench(bench: Command): void {
     )
     .option(
       '--only <part,...>',
-      'run only some of proxy, checks, schema, migration, copy, global, tax, tenants, list, sizes, lag, fence, transfer, moves',
+      'run only some of proxy, checks, schema, migration, copy, global, tax, tenants, list, sizes, lag, fence, transfer, pause, moves',
     )
     .option(
       '--tenants <n>',

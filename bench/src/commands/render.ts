@@ -9,6 +9,7 @@ import { resultsBlock } from '../documents/results-blocks.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import { speedFigures } from '../documents/speed-figures.ts'
 import { upkeepFigures } from '../documents/upkeep-figures.ts'
+import { pausePlot } from '../report/pause-plot.ts'
 import { parseResults } from '../report/report-input.ts'
 import { renderMatrixSvg, renderReport } from '../report/render-report.ts'
 import { renderSpeedPage } from '../report/speed-page.ts'
@@ -28,6 +29,8 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
   for (const name of names) texts.set(name.replace(/\.jsonl$/, ''), await readResults(join(RESULTS_DIR, name)))
   const rendered = new Map([[join(RESULTS_DIR, 'speed.html'), renderSpeedPage(texts)]])
   for (const [name, text] of texts) {
+    const pause = name.startsWith('postgres') ? pausePlot(text) : undefined
+    if (pause !== undefined) rendered.set(join(RESULTS_DIR, `${name}.svg`), pause)
     if (!name.startsWith('latency-tax-')) continue
     const { run, lines } = parseResults(text)
     rendered.set(join(RESULTS_DIR, `${name}.html`), renderReport(run, lines))
@@ -40,7 +43,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     if (name === 'outages') return outageFigures(texts)
     if (SPEEDS.includes(name)) return speedFigures(name, texts.get(name))
     if (name.startsWith('postgres-'))
-      return speedFigures(name.replace('-', ' --only ').replace('tax-', 'tax,'), texts.get(name))
+      return speedFigures(name.replaceAll('-', ',').replace(',', ' --only '), texts.get(name))
     return resultsBlock(name, texts.get(name))
   }
   for (const page of PAGES) rendered.set(page, withBlocks(await readFile(page, 'utf8'), blockOf))
