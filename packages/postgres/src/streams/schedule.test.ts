@@ -1,6 +1,7 @@
 import { EMPTY_KEY, EVERY_KEY, keyOfText, parseShardId } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { expect, it } from 'vitest'
+import { gatherCopies } from './plan/standby.ts'
 import type { Step } from './plan/step.ts'
 import { Schedule } from './schedule.ts'
 
@@ -24,6 +25,19 @@ it('counts a delay anew after a break or progress', () => {
   const take = (nowMs: number, progress: number): number =>
     schedule.take([spare({ afterMs: 10, progress })], [], nowMs).length
   expect([take(0, 1), take(10, 2), schedule.take([], [], 15).length, take(20, 2), take(30, 2)]).toEqual([0, 0, 0, 0, 1])
+})
+
+it('begins one first copy for many ranges that come in pages, and at once for a few', () => {
+  const sizesOf = (schedule: Schedule, length: number, nowMs: number): number[] => {
+    const steps = Array.from({ length }, (_, at) => {
+      const on = { start: keyOfText(`${100 + at}a`), end: keyOfText(`${100 + at}b`) }
+      return { kind: 'copy-rows', on, peer: 'a', stream: { kind: 'temporary' } } as Step
+    })
+    return schedule.take(gatherCopies(steps) as Step[], [], nowMs).map((batch) => batch.length)
+  }
+  const schedule = new Schedule(() => 0)
+  expect([32, 64, 96, 96, 96].flatMap((length, at) => sizesOf(schedule, length, 1000 * at))).toEqual([96])
+  expect(sizesOf(new Schedule(() => 0), 3, 0)).toEqual([3])
 })
 
 it('cuts a delay short without counting it anew', () => {

@@ -5,6 +5,8 @@ import { INCARNATION_KEY, isMeridianError } from '@meridian/topology'
 import { floorText } from './floor-text.ts'
 
 const PROBE_EVERY_MS = 2000
+/** The disk is measured at one of so many probes: that is all that an idle server writes. */
+const DISK_EVERY = 4
 /** This key never exists. */
 const PROBE_KEY = '/probe'
 
@@ -30,7 +32,7 @@ export interface Floor {
  * - The way to the leader, and from there to a majority and back. A linearizable read takes the same way.
  * - One fsync. It is measured on this server's disk, which stands for the disks of the tier's members.
  *
- * Both are measured every two seconds, and the smallest value of the last minute counts. A whole commit that was
+ * Both are measured every few seconds, and the smallest value of the last minute counts. A whole commit that was
  * faster than their sum counts instead: the probes were slow, or the members have faster disks.
  */
 export class RegionalFloor {
@@ -79,7 +81,7 @@ export class RegionalFloor {
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, fsync, clock, log, onRead } = this.#options
-    while (!signal.aborted) {
+    for (let probe = 0; !signal.aborted; probe++) {
       try {
         const begunMs = clock.nowMs()
         const { records } = await store.list(INCARNATION_KEY, { consistency: 'linearizable', signal })
@@ -95,7 +97,7 @@ export class RegionalFloor {
         log.debug({ err: error }, 'the regional tier was not measured')
       }
       try {
-        this.#fsyncs.record(clock.nowMs(), await fsync())
+        if (probe % DISK_EVERY === 0) this.#fsyncs.record(clock.nowMs(), await fsync())
       } catch (error) {
         log.warn({ err: error }, 'the disk was not measured')
       }
