@@ -37,6 +37,7 @@ export async function runManyMoves(
     progress(`${tenants.length} moved in ${seconds.toFixed(1)} s`)
     return seconds
   }
+  await shop.lead()
   // The first move between two regions also makes their streams.
   await shop.move([LARGE - 2], third, owner)
   const one = await timed([LARGE])

@@ -51,9 +51,15 @@ export class SharedCommits {
   }
 }
 
-/** False if another step may have caused the refusal. */
+/** False if another step may have caused the refusal. Alone, a step with an outdated stamp would only be refused again. */
 function isOutcomeOf({ guards }: Txn, outcome: TxnOutcome): boolean {
-  return outcome.committed || guards.some((guard) => 'equals' in guard && !holds(guard, outcome.records))
+  if (outcome.committed) return true
+  const { records } = outcome
+  return guards.some((guard) =>
+    guard.kind === 'value-below'
+      ? records.some(({ key, value }) => key === guard.key && Buffer.compare(value, guard.bound) >= 0)
+      : 'equals' in guard && !holds(guard, records),
+  )
 }
 
 /** Steps come in the order of their stamps. So the first guard of the stamp is the strictest, and its last put the greatest. */

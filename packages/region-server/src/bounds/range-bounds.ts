@@ -42,8 +42,8 @@ const JOIN_EVERY_MS_MAX = 16_000
 const BOUNDS_ASKED_MAX = 2048
 /** One node may lead them all. */
 const KEYSPACE_RANGES_MAX = 32_768
-/** Commits at a time. Each cuts other ranges. */
-const CUTS_MAX = 8
+/** Commits at a time. Each cuts other ranges. A region's lease is confirmed only after its server has applied them. */
+const CUTS_MAX = 3
 const PAGES_WAIT = { everyMs: 50, limitMs: 10_000 }
 
 interface RangeBoundsOptions {

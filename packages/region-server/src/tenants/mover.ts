@@ -25,6 +25,8 @@ import { Waves } from './waves.ts'
 const FAILURES_MAX = 16
 /** Changes of rules at a time: each is a commit. */
 const RULES_MAX = 32
+/** Transfers that begin at a time. More would hold up the server's leases, and their stamps would be outdated when they are sent. */
+const BEGINS_MAX = 128
 /** A tenant is given up when its next step has failed for so long, ms. */
 const PATIENCE_MS = 60_000
 const PAUSE_MS = { least: 25, most: 250, afterError: 500 }
@@ -141,11 +143,12 @@ export class Mover {
     const keyspace = this.#keyspace
     const work: Promise<void>[] = []
     const assigned: (Task & { readonly standbys: readonly RegionId[] })[] = []
-    let rules = 0
+    let [rules, begins] = [0, 0]
     for (const task of tasks) {
       const { range, step } = task
       if (step.kind === 'busy') this.#note(task, undefined)
-      if (step.kind === 'transfer') work.push(this.#attempt([task], () => this.#transfer(task)))
+      if (step.kind === 'transfer' && begins++ < BEGINS_MAX)
+        work.push(this.#attempt([task], () => this.#transfer(task)))
       if (step.kind === 'standbys') assigned.push({ ...task, standbys: step.standbys })
       if (step.kind === 'copy') {
         const { trouble } = this.#server.copies.standbyFacts(range.rangeId, step.region)
