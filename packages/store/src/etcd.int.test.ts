@@ -101,6 +101,22 @@ describe('one etcd member', () => {
   })
   afterAll(() => stack.disposeAsync())
 
+  it('lets other work run between the large commits of a backlog', async () => {
+    const puts = Array.from({ length: 100 }, (_, at) => put(`/backlog/${at}`, 'v'))
+    const fromRevision = await write(store, ...puts)
+    for (let more = 0; more < 2; more++) await write(store, ...puts)
+    const seen = []
+    for await (const _ of store.watch({
+      fromRevision,
+      prefixes: ['/backlog/'],
+      signal: new AbortController().signal,
+    })) {
+      if (seen.push('commit') >= 3) break
+      setImmediate(() => seen.push('other'))
+    }
+    expect(seen).toEqual(['commit', 'other', 'commit'])
+  })
+
   it('loses nothing if the connection is cut between the confirmation of a watch and its backlog', async () => {
     await using far = new AsyncDisposableStack()
     const client = await faultyClient(far, proxy, url)

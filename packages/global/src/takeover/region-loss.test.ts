@@ -93,7 +93,7 @@ it('says how much each standby region would have to do, and with which nodes', (
 })
 
 it('ranges after the first batches wait for more commits', () => {
-  const many = Array.from({ length: 1281 }, (_, at) => rangeSample(at + 1, { owner: US, standbys: [EU] }))
+  const many = Array.from({ length: 897 }, (_, at) => rangeSample(at + 1, { owner: US, standbys: [EU] }))
   const times = new Set(lossOf(many).ranges.map(({ unavailableMs }) => unavailableMs))
   expect([...times]).toEqual([9142n, 9212n])
 })

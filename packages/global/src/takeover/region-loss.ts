@@ -1,6 +1,6 @@
 import { toWireRange } from '@meridian/protocol'
 import type { PredictRegionLossResponse, RangeLoss, RegionHeir } from '@meridian/protocol'
-import { canGetReplicas, hasRoom, OWNERSHIP_BATCH_MAX } from '@meridian/topology'
+import { canGetReplicas, hasRoom, RANGES_PER_COMMIT_MAX } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { VotersLeft } from '../membership/member-steps.ts'
 import type { CopySights } from '../transfer/plan-request.ts'
@@ -51,7 +51,7 @@ export function regionLoss(region: RegionId, facts: LossFacts): PredictRegionLos
     const copy = target && facts.standbyFacts?.(range.rangeId, target)
     const lagMs = copy && shownLagMs(copy)
     // One commit ends the authority of the region. Then so many batches are committed at the same time.
-    const commits = 2 + Math.floor(taken / (LANES * OWNERSHIP_BATCH_MAX))
+    const commits = 2 + Math.floor(taken / (LANES * RANGES_PER_COMMIT_MAX))
     if (verdict.kind === 'take') taken += 1
     return {
       range: facts.isSummed === true ? undefined : toWireRange(range),

@@ -11,8 +11,8 @@ import { synchronousKey } from '../synchronous/synchronous-record.ts'
 import { NOT_PAUSED } from '../takeover-pause/pause-record.ts'
 import type { Batch } from './takeover-plan.ts'
 
-/** Batches in flight to G at once. They have different ranges, so none refuses another. */
-export const LANES = 32
+/** Batches in flight to G at once. None refuses another. But more would only queue at the heir, ahead of its own lease's renewals. */
+export const LANES = 8
 
 export interface TakeOrder {
   readonly region: RegionId

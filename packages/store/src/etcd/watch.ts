@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import type { BackoffPolicy } from '@meridian/loop'
 import { backoffMs } from '@meridian/loop'
 import type { Revision } from '@meridian/topology'
@@ -20,6 +21,8 @@ const RECONNECT: BackoffPolicy = { delayMsMin: 20, delayMsMax: 2000 }
 /** How often a watch on a farther server checks if the nearest one is back. */
 const NEAREST_CHECK_EVERY_MS = 10_000
 const HOMECOMING_TIMEOUT_MS = 1000
+/** After so many changes, timers and sockets get a turn. A backlog must not hold up the renewals of leases. */
+const CHANGES_PER_TURN = 64
 
 export interface WatchContext extends CallContext {
   readonly random: () => number
@@ -44,6 +47,7 @@ export async function* watchEtcd(context: WatchContext, options: WatchOptions): 
   let cursor: bigint = options.fromRevision > 0n ? options.fromRevision : 1n
   let connection: 'connected' | 'lost' | undefined
   let failures = 0
+  let delivered = 0
   /** The oldest revision at which a stream can start, as far as it is known. */
   let oldest = 1n
 
@@ -99,6 +103,10 @@ export async function* watchEtcd(context: WatchContext, options: WatchOptions): 
           const matching = changes.filter(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))
           unmatched = matching.length === 0 ? revision : undefined
           if (matching.length > 0) yield { kind: 'changes', revision, changes: matching }
+          delivered += matching.length
+          if (delivered < CHANGES_PER_TURN) continue
+          delivered = 0
+          await turn()
         }
         if (response.events.length === 0 && !response.fragment) {
           const revision = revisionOf(response.header.revision)
