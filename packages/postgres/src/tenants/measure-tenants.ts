@@ -6,7 +6,7 @@ import type { Database } from '../db/connection.ts'
 import { keysOfSpan, tenantsIn } from '../db/keys.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { firstTenants, largestTenants } from './find-tenants.ts'
-import { NO_SCAN } from './own-rows.ts'
+import { NO_SCAN } from '../db/own-rows.ts'
 import { inKeyOrder, sampleOf, tenantTables } from './tenant-tables.ts'
 import type { TenantTable } from './tenant-tables.ts'
 

@@ -5,7 +5,7 @@ import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { outlastCopyLeases } from '../../stored/read-checks.ts'
-import { NO_SCAN, ownRowsOf } from '../../tenants/own-rows.ts'
+import { NO_SCAN, ownRowsOf } from '../../db/own-rows.ts'
 import { narrow } from './publications.ts'
 
 /** One transaction deletes fewer rows than this, or those of so many pages of a table: 16 MB. */

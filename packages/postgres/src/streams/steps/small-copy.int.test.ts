@@ -53,7 +53,7 @@ async function pairOf(schema: string, fill: string, file: object = {}, keyType: 
     owner,
     db,
     /** @returns who copies the rows */
-    async copy(...tenants: string[]) {
+    copy: async (...tenants: string[]) => {
       const originals = tenants.map((tenant) => ({ ...spanOfTenant(keyType, tenant), position: {} }) as FilledCopy)
       await makeStream(await contextOf(), { kind: 'temporary', source: nodeId('a'), failover: false }, originals)
       const last = `select bool_and(srsubstate = 'r') from pg_subscription_rel group by srsubid order by srsubid desc`
@@ -75,8 +75,9 @@ it('brings exact values, and streams what is written after the start of the slot
   const pair = await pairOf(`${schema}; ${more}`, fill, file)
   const { owner, db } = pair
   const before = await textOf(owner, 't x where "$t %" = 20')
-  const { query } = pg.Client.prototype
-  const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(async function (this: Database, ...args) {
+  const clients: { query: (...args) => Promise<unknown> } = pg.Client.prototype
+  const { query } = clients
+  const spy = vi.spyOn(clients, 'query').mockImplementation(async function (this: Database, ...args) {
     const result: unknown = await Reflect.apply(query, this, args)
     if (args[0].startsWith?.('CREATE_REPLICATION_SLOT')) await owner.query('update public.t set n = 7')
     return result

@@ -9,7 +9,7 @@ import { quoteText } from '../../db/quoting.ts'
 import { temporaryPublication } from '../../stored/names.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
-import { NO_SCAN } from '../../tenants/own-rows.ts'
+import { NO_SCAN } from '../../db/own-rows.ts'
 import { MAKING_MS } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 

@@ -1,8 +1,8 @@
 import { getOrInsert, soleTenantOf } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { homeTenant, NO_TENANT, rangesCondition, tenantsIn } from '../db/keys.ts'
-import type { KeyType } from '../db/keys.ts'
-import { quoteName, quoteText } from '../db/quoting.ts'
+import { homeTenant, NO_TENANT, rangesCondition, tenantsIn } from './keys.ts'
+import type { KeyType } from './keys.ts'
+import { quoteName, quoteText } from './quoting.ts'
 
 const NAMED_MAX = 2_000
 
