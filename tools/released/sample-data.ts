@@ -3,7 +3,7 @@
 /** Runs a command with `--json` and returns its document. @throws Error if it does not succeed in the end */
 export type Run = (...args: readonly string[]) => Promise<unknown>
 
-/** etcd stores the addresses of its members, so a stored cluster keeps its ports. They are below those of other tests. */
+/** etcd stores the addresses of its members, so a stored cluster keeps its ports. `freePort` leaves them out. */
 export const BASE_PORT = 9000
 
 const ROWS = [

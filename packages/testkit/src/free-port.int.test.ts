@@ -11,6 +11,7 @@ it('gives two processes different ports, and clusters that do not overlap', asyn
   const [theirBase, ...theirs] = JSON.parse(String((await once(other.stdout, 'data'))[0]))
   const [base, own] = [await freeBasePort(), await freePorts(200)]
   expect(new Set([...theirs, ...own]).size).toBe(400)
+  expect(own.filter((port) => port >= 9_000 && port < 9_300)).toEqual([])
   expect(Math.abs(base - theirBase)).toBeGreaterThan(4_600)
   expect(Math.max(...theirs, ...own) + 3_000).toBeLessThan(Math.min(base, theirBase))
 })

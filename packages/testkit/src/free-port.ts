@@ -14,6 +14,8 @@ const WORLD_PORTS = 4_600
 const BLOCKS = { first: 15_000, size: 5_100, count: 3 }
 /** A region server has its HTTP API 3,000 ports higher. Those stay free too, above 10080, which `fetch` refuses. */
 const SINGLE = { min: 7_100, max: 10_000 }
+/** The stored clusters of earlier releases cannot change theirs. */
+const STORED = { min: 9_000, max: 9_300 }
 const ATTEMPTS_MAX = 500
 const BLOCK_WAIT_MS = 600_000
 const STARTS_MAX = 5
@@ -45,6 +47,7 @@ async function claimBlock(): Promise<number | undefined> {
 async function drawPort(min: number, max: number): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const port = randomInt(min, max)
+    if (port >= STORED.min && port < STORED.max) continue
     if ((await claim(`port-${port}`)) && (await listens({ port, host: '127.0.0.1' }, 'close'))) return port
   }
   throw new Error(`no free port between ${min} and ${max} in ${ATTEMPTS_MAX} draws`)
