@@ -204,6 +204,23 @@ export const STORY_TRACES: readonly Trace[] = [
     isSynchronous: true,
     events: [REST, 'freeze eu', 'lag eu', 'abort eu', 'wait us 6', 'kill us', 'seize eu', REST],
   })),
+  // On PostgreSQL 15, an owner gets more keys while a long transaction runs. The last transfer compares the rows.
+  ...[10, 11, 12, 13].map((seed): Trace => ({
+    seed,
+    majors: [15, 15, 15],
+    events: [
+      REST,
+      'split us b',
+      'transfer ap c',
+      `wait us ${40 + seed}`,
+      'seize ap a',
+      'wait us 8',
+      'start us',
+      REST,
+      'transfer us a',
+      REST,
+    ],
+  })),
   ...LEASE_STORIES.map((events): Trace => ({ seed: 0, majors: [17, 17], standbys: [], events: [REST, ...events] })),
   ...RESTORED_STANDBY,
   ...SYNCHRONOUS_STORIES.flatMap((events) =>
