@@ -212,7 +212,8 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
       await regions.in('ap-south', INSTALL)
       const adopt = /meridian postgres adopt.*/s.exec(example('postgres adopt'))?.[0] ?? ''
       await us(`${adopt.replace('eu-west', 'eu-west,ap-south')} --yes`)
-      for (const region of ALL) await regions.in(region, UPGRADE)
+      // With four regions on two cores, a server may need more than 3 s to answer. The hook then says to try again.
+      for (const region of ALL) await regions.until(region, UPGRADE)
       await us(example('region join'))
       await regions.healthy()
       await regions.until('us-east', 'meridian tenant move shop/43 --to ap-south --dry-run')

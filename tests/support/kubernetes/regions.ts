@@ -67,12 +67,13 @@ export class Regions {
     }
     await this.changeValues((values) => {
       values.set('image', { repository: REPOSITORY, pullPolicy: 'Never' })
-      for (const name of Object.keys(resources)) values.setIn(['resources', name, 'requests', 'cpu'], '10m')
+      // The hook keeps its request. Beside four regions, it would get too little time for its TLS handshakes.
+      for (const name of Object.keys(resources).filter((each) => each !== 'gate'))
+        values.setIn(['resources', name, 'requests', 'cpu'], '10m')
     })
     await this.#node.run(`
       ln -sfn '${HOME}/regions' regions; mkdir -p pg; ln -sf '${POSTGRES}'/bin/{psql,pg_*} pg/
-      umask 077; for file in password postgres app; do printf %s "$(openssl rand -hex 16)" >$file; done
-      echo "\\"app\\" \\"$(cat app)\\"" >users
+      ${example('openssl rand')}
       ${example('certs init')}`)
   }
 
