@@ -16,6 +16,7 @@ export interface SpeedLine {
 
 export interface SpeedRun {
   readonly date: string
+  readonly commit?: string
   readonly cores: number
   readonly cpu: string
   readonly shards?: number
@@ -60,7 +61,8 @@ export function linesOf<Line extends { readonly bench: string }>(jsonl: string, 
 /** For people: `1,230`, `0.5`. */
 export const figure = (value: number): string => value.toLocaleString('en')
 
-export function runText({ date, cores, cpu, shards, nodes, load }: SpeedRun): string {
+export function runText({ date, commit, cores, cpu, shards, nodes, load }: SpeedRun): string {
   const sizes = Object.entries({ shards, nodes }).map(([what, count]) => (count ? `, ${figure(count)} ${what}` : ''))
-  return `Run of ${date.slice(0, 10)} on ${cores} cores (${cpu})${sizes.join('')}${load === undefined ? '' : `, at a load average of ${load}`}.`
+  const at = commit === undefined ? '' : ` at commit ${commit.replace(/(?<=^\w{12})\w+/, '')}`
+  return `Run of ${date.slice(0, 10)}${at} on ${cores} cores (${cpu})${sizes.join('')}${load === undefined ? '' : `, at a load average of ${load}`}.`
 }

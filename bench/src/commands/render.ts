@@ -5,6 +5,7 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import { withBlocks } from '../documents/marked-blocks.ts'
 import { operationFigures } from '../documents/operation-figures.ts'
 import { outageFigures } from '../documents/outage-figures.ts'
+import { newestFigures, postgresFigures } from '../documents/postgres-figures.ts'
 import { resultsBlock } from '../documents/results-blocks.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import { speedFigures } from '../documents/speed-figures.ts'
@@ -18,7 +19,7 @@ import { RESULTS_DIR, writeResults } from './results.ts'
 
 /** The pages with the figures of the latest runs: for users, and for developers. */
 const PAGES = [join(HOME, 'docs/reference/benchmarks.md'), join(RESULTS_DIR, 'README.md')]
-const SPEEDS = 'api console contention definitions idle map postgres region router start'.split(' ')
+const SPEEDS = 'api console contention definitions idle map region router start'.split(' ')
 /** Exit code of `--check` when a file differs from the results. */
 const STALE = 1
 
@@ -28,9 +29,10 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
   const texts = new Map<string, string>()
   for (const name of names) texts.set(name.replace(/\.jsonl$/, ''), await readResults(join(RESULTS_DIR, name)))
   const rendered = new Map([[join(RESULTS_DIR, 'speed.html'), renderSpeedPage(texts)]])
+  const postgres = newestFigures(texts)
+  const pause = pausePlot(postgres.map(({ line }) => line))
+  if (pause !== undefined) rendered.set(join(RESULTS_DIR, 'pause.svg'), pause)
   for (const [name, text] of texts) {
-    const pause = name.startsWith('postgres') ? pausePlot(text) : undefined
-    if (pause !== undefined) rendered.set(join(RESULTS_DIR, `${name}.svg`), pause)
     if (!name.startsWith('latency-tax-')) continue
     const { run, lines } = parseResults(text)
     rendered.set(join(RESULTS_DIR, `${name}.html`), renderReport(run, lines))
@@ -42,8 +44,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     if (name === 'operations') return operationFigures(texts.get(name))
     if (name === 'outages') return outageFigures(texts)
     if (SPEEDS.includes(name)) return speedFigures(name, texts.get(name))
-    if (name.startsWith('postgres-'))
-      return speedFigures(name.replaceAll('-', ',').replace(',', ' --only '), texts.get(name))
+    if (name === 'headlines' || name === 'postgres') return postgresFigures(postgres, name === 'headlines')
     return resultsBlock(name, texts.get(name))
   }
   for (const page of PAGES) rendered.set(page, withBlocks(await readFile(page, 'utf8'), blockOf))

@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { replaceFile } from '@meridian/deploy'
 import { HOME } from '@meridian/cli'
 import { speedFigures } from '../documents/speed-figures.ts'
@@ -10,11 +9,12 @@ import { jsonLines } from '../results-file.ts'
 export const RESULTS_DIR = join(HOME, 'bench/results')
 
 /** The measured commit, with `-dirty` when there are uncommitted changes outside of the results. */
-export async function checkout(): Promise<string> {
-  const git = async (...args: string[]) => (await promisify(execFile)('git', ['-C', HOME, ...args])).stdout.trim()
+export function checkout(): string {
+  const git = (...args: string[]): string =>
+    execFileSync('git', ['-C', HOME, ...args], { encoding: 'utf8', stdio: 'pipe' }).trim()
   try {
-    const changed = await git('status', '--porcelain', '--', '.', ':!bench/results')
-    return `${await git('rev-parse', 'HEAD')}${changed === '' ? '' : '-dirty'}`
+    const changed = git('status', '--porcelain', '--', '.', ':!bench/results')
+    return `${git('rev-parse', 'HEAD')}${changed === '' ? '' : '-dirty'}`
   } catch {
     // A source archive has no git history, but can be measured.
     return 'unknown'
@@ -26,7 +26,10 @@ export function resultsText(run: object, lines: readonly object[]): string {
   const [cpu] = cpus()
   const machine = { node: process.version, cores: cpus().length, cpu: cpu?.model ?? '' }
   const load = Number(loadavg()[0]?.toFixed(1))
-  return jsonLines([{ bench: 'run', date: new Date().toISOString(), ...machine, load, ...run }, ...lines])
+  return jsonLines([
+    { bench: 'run', date: new Date().toISOString(), commit: checkout(), ...machine, load, ...run },
+    ...lines,
+  ])
 }
 
 /** Writes the results file of a benchmark, and prints it or its figures. @returns the exit code */

@@ -108,7 +108,7 @@ export async function benchPostgres(options: PostgresBenchOptions, context: Comm
     )
   if (names.includes('proxy')) findPgBouncer()
   if (names.includes('list')) findChromium()
-  const run = { commit: await checkout(), load: loadavg()[0], postgres: findPostgres()[0].major }
+  const run = { commit: checkout(), load: loadavg()[0], postgres: findPostgres()[0].major }
   const usual = options.quick === true ? QUICK : FULL
   const tenants = wholeNumber('--tenants', options.tenants ?? String(usual.tenants), 20, 20_000)
   const moves = wholeNumber('--moves', options.moves ?? String(usual.moves), 2, 10_000)

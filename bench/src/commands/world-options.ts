@@ -48,7 +48,7 @@ export async function worldOptions(options: WorldBenchOptions, signal: AbortSign
     binaries: measuredBinaries(),
     // These worlds have no data nodes.
     lacking: (region: WorldRegion) => regionLacks(region, []),
-    commit: await checkout(),
+    commit: checkout(),
     date: new Date().toISOString(),
     clock: systemClock,
     random: Math.random,

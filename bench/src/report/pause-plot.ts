@@ -1,14 +1,14 @@
 import { axisTicks, lineAt, markup, picture, PICTURE_STYLE, px, STYLE_OF, textAt } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
-import { figure, linesOf } from '../speed-line.ts'
+import { figure } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 
 const PANEL = { left: 56, width: 380, top: 56, bottom: 236 }
 const TICK_MS = 250
 
 /** The writes around the pauses of a run of `bench postgres`, as an SVG file. Undefined: it has recorded none. */
-export function pausePlot(jsonl: string): string | undefined {
-  const pauses = linesOf<SpeedLine>(jsonl, 'speed').lines.filter(({ writes }) => writes?.length)
+export function pausePlot(lines: readonly SpeedLine[]): string | undefined {
+  const pauses = lines.filter(({ writes }) => writes?.length)
   if (pauses.length === 0) return undefined
   const all = pauses.flatMap(({ writes = [] }) => writes)
   const [firstMs, lastMs] = [Math.min(...all.map(([atMs]) => atMs)), Math.max(...all.map(([atMs]) => atMs))]

@@ -1,0 +1,42 @@
+import { linesOf, runText } from '../speed-line.ts'
+import type { SpeedLine, SpeedRun } from '../speed-line.ts'
+import { speedTable } from './speed-figures.ts'
+
+/** What users ask first, in this order. */
+const HEADLINES = [
+  /^move away from \d+ transactions/,
+  /^first write after/,
+  /last tenant writable$/,
+  /^fence, NOT NULL tenant column:/,
+  /^10,000 MB.*without its rows$/,
+  /small tenants moved/,
+]
+
+interface Measured {
+  readonly run: SpeedRun
+  readonly line: SpeedLine
+}
+
+const placeOf = ({ line }: Measured): number => HEADLINES.findIndex((pattern) => pattern.test(line.what))
+
+/** The newest of each figure of `bench postgres`, whose parts may run apart. @param results the text of each file, by name */
+export function newestFigures(results: ReadonlyMap<string, string>): Measured[] {
+  const all = [...results]
+    .flatMap(([name, text]) => (name.startsWith('postgres') ? linesOf<SpeedLine>(text, 'speed') : []))
+    .toSorted((a, b) => b.run.date.localeCompare(a.run.date))
+    .flatMap(({ run, lines }) => lines.map((line) => ({ run, line })))
+  const kindOf = ({ line }: Measured): string => line.what.replace(/ of [\d,]+$/, '')
+  return all.filter((each) => all.find((other) => kindOf(other) === kindOf(each))?.run === each.run)
+}
+
+/** A table for each commit, with the headline figures or with all others. */
+export function postgresFigures(figures: readonly Measured[], areHeadlines: boolean): string {
+  const chosen = figures
+    .filter((each) => placeOf(each) >= 0 === areHeadlines)
+    .toSorted((a, b) => placeOf(a) - placeOf(b))
+  const tables = Array.from(Map.groupBy(chosen, ({ run }) => run.commit).values(), (same) => {
+    const [{ run }] = same as [Measured]
+    return `${runText(run)}\n\n${speedTable(same.map(({ line }) => line))}`
+  })
+  return tables.join('\n\n') || 'Not measured yet: `./meridian bench postgres`.'
+}
