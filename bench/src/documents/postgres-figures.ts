@@ -4,11 +4,11 @@ import { speedTable } from './speed-figures.ts'
 
 /** What users ask first, in this order. */
 const HEADLINES = [
+  /^move away from one writer/,
   /^move away from \d+ transactions/,
   /^first write after/,
   /last tenant writable$/,
   /^fence, NOT NULL tenant column:/,
-  /^10,000 MB.*without its rows$/,
   /small tenants moved/,
 ]
 

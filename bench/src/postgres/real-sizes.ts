@@ -7,9 +7,9 @@ import { figure, speedLine } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 import { runCommand } from './run-command.ts'
 import type { Cost } from './run-command.ts'
-import { hasCompleteCopies, SHOP } from './shop.ts'
+import { SHOP } from './shop.ts'
 import type { ShopOptions } from './shop.ts'
-import { openSizedCluster, pidsOf, until } from './sized-cluster.ts'
+import { openSizedCluster, pidsOf } from './sized-cluster.ts'
 import type { SizedCluster, SizedRegion } from './sized-cluster.ts'
 import { parseSizes } from './sized-database.ts'
 import type { Size } from './sized-database.ts'
@@ -85,6 +85,8 @@ async function measure(options: ShopOptions, size: Size, tell: Tell): Promise<vo
     await clock.sleep(REPORT_MS, signal)
     return sumOf(regions.map(({ admin }) => value<number>(admin, ROWS_READ)))
   }
+  // Before the moves: it would report the copies that they leave behind.
+  tellCost('verify', await runCommand(options, world.dataDir, ['postgres', 'verify', owner.url, standby.url]))
   let read = await rowsRead()
   /** Tells the median of the turns, and how many rows all databases have read for one. */
   const inTurns = async <T>(what: string, unit: string, all: readonly T[], work: (turn: T) => Promise<number>) => {
@@ -117,8 +119,6 @@ async function measure(options: ShopOptions, size: Size, tell: Tell): Promise<vo
   await inTurns('a small tenant moves to a region without its rows', 's', turns, (tenant) =>
     meridian(['tenant', 'move', `${SHOP}/${tenant}`, '--to', third.id, '--standbys', owner.id]),
   )
-  await until(options, 'complete copies', () => hasCompleteCopies(owner.admin))
-  tellCost('verify', await runCommand(options, world.dataDir, ['postgres', 'verify', ...regions.map(({ url }) => url)]))
 }
 
 /** Moves a tenant while one session in the first region writes it. */
