@@ -8,6 +8,7 @@ import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS, rttMs } from './net/geography.ts'
+import { waitsOf } from './waits.ts'
 
 // Counts in virtual time, which no load can change. Raise a budget only for work that is worth its time.
 
@@ -36,14 +37,7 @@ async function startCluster() {
   processes.startAll()
   const clients = new Map(sim.plans.map((plan) => [plan.region, processes.startClient(plan, () => {})]))
   const clientIn = (region: RegionId) => clients.get(region) as MeridianClient
-  const pass = (ms: number, done?: () => boolean) => sim.scheduler.run(sim.nowMs + ms, done)
-  const answer = async <T>(call: Promise<T>): Promise<T> => {
-    let ended = false
-    const end = (): boolean => (ended = true)
-    call.then(end, end)
-    await pass(60_000, () => ended)
-    return call
-  }
+  const { pass, answer } = waitsOf(sim)
   const { control } = clientIn(NEAR)
   await pass(5000)
   await answer(control.createKeyspace(operationId('create'), KEYSPACE, NEAR, [FAR]))

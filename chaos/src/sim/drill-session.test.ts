@@ -13,6 +13,7 @@ import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS } from './net/geography.ts'
 import { transportOf } from './net/transport.ts'
+import { waitsOf } from './waits.ts'
 
 const [A, B, C] = REGIONS.slice(0, 3).map(regionId) as [RegionId, RegionId, RegionId]
 const [SHOP, ID] = [keyspaceName('shop'), keyspaceName('drill-0000000a')]
@@ -39,24 +40,7 @@ async function startCluster(seed: number) {
     const dialling = { transport: transportOf(sim.network, life) }
     return { label: region, displayName: '', region, servers: servers.map(addressOf), nats: [], dialling }
   })
-  const pass = (ms: number, done?: () => boolean) => sim.scheduler.run(sim.nowMs + ms, done)
-  const answer = async <T>(call: Promise<T>): Promise<T> => {
-    let ended = false
-    const end = (): boolean => (ended = true)
-    call.then(end, end)
-    await pass(90_000, () => ended)
-    expect(ended, 'the call has ended').toBe(true)
-    return call
-  }
-  const eventually = async <T>(call: () => Promise<T> | T): Promise<T> => {
-    for (const untilMs = sim.nowMs + 90_000; ; await pass(500)) {
-      try {
-        return await answer(Promise.resolve(call()))
-      } catch (error) {
-        if (sim.nowMs > untilMs) throw error
-      }
-    }
-  }
+  const { pass, answer, eventually } = waitsOf(sim)
   const { control, operations, calls } = operator
   const create = async (keyspace: KeyspaceName): Promise<void> => {
     await eventually(() => control.createKeyspace(operationId(`create-${keyspace}`), keyspace, C, [A]))

@@ -7,6 +7,7 @@ import { PROFILES } from './cluster/plan.ts'
 import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
+import { waitsOf } from './waits.ts'
 
 const nth = <T>(list: readonly T[], at: number): T => list[at] ?? expect.unreachable(`no item ${at}`)
 
@@ -39,20 +40,7 @@ async function start(release = RELEASE) {
   for (const { region } of sim.plans) processes.releases.set(region, release)
   processes.startAll()
   const clients = sim.plans.map((plan) => processes.startClient(plan, () => {}))
-  const pass = (ms: number, done?: () => boolean) => sim.scheduler.run(sim.nowMs + ms, done)
-  const answer = async <T>(call: () => Promise<T>): Promise<T> => {
-    for (const untilMs = sim.nowMs + 90_000; ; await pass(250)) {
-      let ended = false
-      const asked = call()
-      asked.finally(() => (ended = true)).catch(String)
-      await pass(60_000, () => ended)
-      try {
-        return await asked
-      } catch (error) {
-        if (sim.nowMs > untilMs) throw error
-      }
-    }
-  }
+  const { pass, eventually: answer } = waitsOf(sim)
   const heard = async (type: string) => {
     await pass(90_000, () => got.some((event) => event.type === type))
     return got.find((event) => event.type === type)?.data

@@ -17,6 +17,7 @@ import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS } from './net/geography.ts'
+import { waitsOf } from './waits.ts'
 
 const [DOOMED, KEPT] = [keyspaceName('doomed'), keyspaceName('kept')]
 const [A, B, C] = REGIONS.slice(0, 3).map(regionId) as [RegionId, RegionId, RegionId]
@@ -33,25 +34,7 @@ async function startCluster(seed: number) {
     MeridianClient,
     MeridianClient,
   ]
-  const pass = (ms: number, done?: () => boolean) => sim.scheduler.run(sim.nowMs + ms, done)
-  /** Runs the cluster until the call has its answer. */
-  const answer = async <T>(call: Promise<T>): Promise<T> => {
-    let ended = false
-    const end = (): boolean => (ended = true)
-    call.then(end, end)
-    await pass(60_000, () => ended)
-    expect(ended, 'the call has ended').toBe(true)
-    return call
-  }
-  const eventually = async <T>(call: () => Promise<T>): Promise<T> => {
-    for (const untilMs = sim.nowMs + 90_000; ; await pass(250)) {
-      try {
-        return await answer(call())
-      } catch (error) {
-        if (sim.nowMs > untilMs) throw error
-      }
-    }
-  }
+  const { pass, answer, eventually } = waitsOf(sim)
   const write = async (client: MeridianClient, keyspace: KeyspaceName, key: string, timeoutMs = 1000) => {
     const [outcome] = await client.write(keyspace, [{ key: keyOfText(key), value: Buffer.from(key) }], { timeoutMs })
     if (outcome?.status !== 'ok') throw new Error(`${key} was not written: ${outcome?.message}`)

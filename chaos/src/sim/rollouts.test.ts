@@ -25,6 +25,7 @@ import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS } from './net/geography.ts'
 import { runSeed } from './run-seed.ts'
 import { complaintsOf } from './run-sim.ts'
+import { waitsOf } from './waits.ts'
 
 it('rollouts keep their invariants beside splits, transfers, takeovers and failing targets', async () => {
   // A run creates thousands of errors, and nobody reads their stack traces.
@@ -66,24 +67,7 @@ async function startCluster() {
   processes.startAll()
   const client = processes.startClient(sim.plans[1], () => {})
   const { control, calls } = client
-  const pass = (ms, done?) => sim.scheduler.run(sim.nowMs + ms, done)
-  const answer = async (call) => {
-    let ended = false
-    const end = () => (ended = true)
-    call.then(end, end)
-    await pass(60_000, () => ended)
-    expect(ended, 'the call has ended').toBe(true)
-    return call
-  }
-  const eventually = async (call) => {
-    for (const untilMs = sim.nowMs + 120_000; ; await pass(250)) {
-      try {
-        return await answer(call())
-      } catch (error) {
-        if (sim.nowMs > untilMs) throw error
-      }
-    }
-  }
+  const { pass, answer, eventually } = waitsOf(sim)
   let ids = 0
   const next = () => operationId(`op-${(ids += 1)}`)
   const once = (call, id = next()) => eventually(() => call(id))
