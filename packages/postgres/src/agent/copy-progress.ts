@@ -1,7 +1,7 @@
 import type { ShardPosition } from '@meridian/protocol'
 import { getOrInsert, parseShardId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
-import { rows, transaction, value } from '../db/connection.ts'
+import { rows, rowsOfAll, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
@@ -30,10 +30,9 @@ export async function publishedRows(source: Database, publications: readonly str
        where pubname = any($1) group by 1, 2`,
       [publications],
     )
-    // One round trip for all tables.
     const sql = tables.map(({ name, only, filter }) => `select count(*)::float8 from ${only} ${name} where ${filter}`)
-    const results = [await source.query<{ count: number }>(sql.join(';'))].flat()
-    return new Map(tables.map(({ name }, at) => [name, results[at]?.rows[0]?.count ?? 0]))
+    const counts = await rowsOfAll<{ count: number }>(source, sql)
+    return new Map(tables.map(({ name }, at) => [name, counts[at]?.count ?? 0]))
   }
   // A row policy must fail the count, and not hide rows from it.
   const settings = {

@@ -10,7 +10,7 @@ import { agentSql } from '../stored/agent-sql.ts'
 import { IS_OUR_TRIGGER } from '../stored/assumptions.ts'
 import { findInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
-import { compileChildSql, ORIGINAL_NAME, TRY_COMPILE_CHILDREN } from '../stored/sql/child-compile-sql.ts'
+import { compileChildSql, ORIGINAL_NAME } from '../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql } from '../stored/sql/child-sql.ts'
 import { briefly } from '../stored/table-locks.ts'
 
@@ -112,26 +112,11 @@ export async function mendTriggers(
 
 const OWN_MODES = modesIn(agentSql('bigint'))
 
-const COMPILE_EVERY_MS = 30_000
-const compiledAtMs = new WeakMap<Database, number>()
-
-/** After a restore, or DDL outside `schema run`. Until then the writes of a child are right, but slow. */
-async function compileChildren(db: Database): Promise<void> {
-  if (performance.now() < (compiledAtMs.get(db) ?? -Infinity) + COMPILE_EVERY_MS) return
-  await db.query(TRY_COMPILE_CHILDREN)
-  compiledAtMs.set(db, performance.now())
-}
-
-/**
- * Switches on the triggers of the tables in the schema `meridian`, and keeps the functions of child tables compiled.
- *
- * @returns whether a trigger was wrong
- */
+/** Switches on the triggers of the tables in the schema `meridian`. @returns whether one was wrong */
 export async function mendOwnTriggers(db: Database): Promise<boolean> {
   const own = `${TRIGGERS} where tgrelid = any(array(select objid from pg_depend
     where refclassid = 'pg_namespace'::regclass and refobjid = 'meridian'::regnamespace and classid = 'pg_class'::regclass))`
   const repairs = modeRepairs(await rows<Trigger>(db, own), OWN_MODES)
   for (const sql of repairs) await briefly(db, [], () => db.query(sql))
-  await compileChildren(db)
   return repairs.length > 0
 }

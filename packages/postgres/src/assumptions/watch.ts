@@ -13,6 +13,7 @@ import {
   TABLE_ASSUMPTIONS,
 } from '../stored/assumptions.ts'
 import { stopSubscription } from '../stored/remove-streams.ts'
+import { TRY_COMPILE_CHILDREN } from '../stored/sql/child-compile-sql.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
 import { buildIdentity, mendIdentity } from './identity.ts'
@@ -22,6 +23,7 @@ import { fencedTables, mendOwnTriggers, mendTriggers } from './triggers.ts'
 
 /** Each wait for a lock delays the application a little. */
 const RETRY_MS = 1_000
+const COMPILE_EVERY_MS = 30_000
 
 type Name = keyof typeof TABLE_ASSUMPTIONS
 
@@ -68,6 +70,7 @@ export class AssumptionWatch {
   readonly #failures = new Map<string, { readonly text: string; readonly atMs: number }>()
   /** Tables whose replica identity is being built. */
   readonly #building = new Set<string>()
+  #compiledAtMs = -Infinity
 
   constructor(options: WatchOptions) {
     this.#options = options
@@ -117,6 +120,7 @@ export class AssumptionWatch {
     }
     if (parts.length > 0) {
       await mend('the triggers in the schema meridian', mendOwnTriggers)
+      await mend('the functions of child tables', (db) => this.#compileChildren(db))
       await mend('the publications', async (db) => (await mendPublications(db)).length > 0)
     }
     const building = [...this.#building].map(
@@ -126,6 +130,15 @@ export class AssumptionWatch {
     const texts = parts.flatMap((part) => part.broken.map((name) => textOf(part, name)))
     const others = (await forSteps.use((db) => value<string[]>(db, BREACHES))) ?? []
     this.notes = [...new Set([...texts, ...others, ...failed, ...building])]
+  }
+
+  /** After a restore, or DDL outside `schema run`. Until then the writes of a child are right, but slow. So it is no breach. */
+  async #compileChildren(db: Database): Promise<false> {
+    const nowMs = this.#options.clock.nowMs()
+    if (nowMs < this.#compiledAtMs + COMPILE_EVERY_MS) return false
+    await db.query(TRY_COMPILE_CHILDREN)
+    this.#compiledAtMs = nowMs
+    return false
   }
 
   async #stopStreams(db: Database): Promise<void> {

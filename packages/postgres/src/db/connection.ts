@@ -121,6 +121,11 @@ export async function rows<R extends QueryResultRow>(db: Database, sql: string, 
   return (await db.query<R>(sql, values)).rows
 }
 
+/** The rows of all statements, in their order. They share one round trip. */
+export async function rowsOfAll<R extends QueryResultRow>(db: Database, statements: readonly string[]): Promise<R[]> {
+  return [await db.query<R>(statements.join(';'))].flat().flatMap((result) => result.rows)
+}
+
 /** The first column of the first row; undefined for no row and for NULL. A `bigint` arrives as a string. */
 export async function value<T>(db: Database, sql: string, values?: unknown[]): Promise<T | undefined> {
   const result = await db.query<[T | null]>({ text: sql, values: values ?? [], rowMode: 'array' })

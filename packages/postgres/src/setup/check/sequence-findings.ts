@@ -44,7 +44,7 @@ interface State {
 export async function addSequenceFindings(
   inspected: readonly WithTables[],
   { shared, local = [] }: Tables,
-  onProgress: OnProgress = () => {},
+  onProgress: OnProgress,
 ): Promise<void> {
   const usable = inspected.filter(({ copied }) => copied.length > 0)
   // Earlier releases have installed shared tables without these rules, and `install` must go on working there.

@@ -1,8 +1,10 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
+import { silentLogger, systemClock } from '@meridian/loop'
 import type { QueryResult } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { fencedTables, mendOwnTriggers, mendTriggers } from '../../assumptions/triggers.ts'
+import { fencedTables, mendTriggers } from '../../assumptions/triggers.ts'
+import { AssumptionWatch } from '../../assumptions/watch.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { findPostgres } from '../../db/local/programs.ts'
@@ -163,13 +165,17 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
     run('psql', 'restored', run('pg_dump', 'running'))
     const there = await restored.session()
     expect(await written(there, INSERT)).toBe('10 general')
-    expect(await mendOwnTriggers(await restored.connect())).toBe(false)
+    const look = (at) => {
+      const session = { forSteps: { use: (work) => work(at) } }
+      return new AssumptionWatch({ session, clock: systemClock, log: silentLogger }).look(new AbortController().signal)
+    }
+    await look(await restored.connect())
     expect(await written(there, INSERT)).toBe('10 compiled')
 
     const version = `select xmin::text from pg_proc where proname = 'follow_parent_1'`
     const before = await value(db, version)
     await owner.query('begin; lock table orders, lines')
-    await mendOwnTriggers(db)
+    await look(db)
     expect(await value(db, version)).toBe(before)
   })
 })

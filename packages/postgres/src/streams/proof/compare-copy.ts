@@ -1,6 +1,6 @@
 import { EMPTY_KEY, MeridianError } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { rows } from '../../db/connection.ts'
+import { rows, rowsOfAll } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { byStart, common, overlapping, union } from '../../db/key-sets.ts'
 import { rangeIndexSql } from '../../db/keys.ts'
@@ -55,8 +55,8 @@ export async function tablesOf(db: Database, keys: readonly KeyRange[], withShar
 
 /** One round trip for all tables. Each has its own transaction, so that no lock is held for long. */
 async function totalsOf(db: Database, tables: readonly ComparedTable[]): Promise<unknown[]> {
-  const sql = tables.map((each) => `begin; ${each.rows.totalSql}; commit`).join(';')
-  return [await db.query<{ total: string }>(sql)].flat().flatMap((result) => result.rows.map(({ total }) => total))
+  const sql = tables.map((each) => `begin; ${each.rows.totalSql}; commit`)
+  return (await rowsOfAll<{ total: string }>(db, sql)).map(({ total }) => total)
 }
 
 interface Sides {

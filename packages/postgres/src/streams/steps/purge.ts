@@ -1,5 +1,5 @@
 import type { KeyRange } from '@meridian/topology'
-import { transaction, value } from '../../db/connection.ts'
+import { rowsOfAll, transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
@@ -12,8 +12,8 @@ import { narrow } from './publications.ts'
 const BATCH = { rows: 50_000, pages: 2_048 }
 
 async function countUpTo(db: Database, from: string, most: number): Promise<number> {
-  const sql = `${NO_SCAN}; select count(*)::int from (select from ${from} limit ${most}) found`
-  return [await db.query<{ count: number }>(sql)].flat().at(-1)?.rows[0]?.count ?? most
+  const sql = `select count(*)::int from (select from ${from} limit ${most}) found`
+  return (await rowsOfAll<{ count: number }>(db, [NO_SCAN, sql])).at(-1)?.count ?? most
 }
 
 /** The first table that has rows of these keys. */
