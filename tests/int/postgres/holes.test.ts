@@ -100,6 +100,8 @@ describe('a copy that differs', () => {
     await regions.until('the write', () => eu.sql(`update notes set body = 'acknowledged'`))
     // This load keeps the agent from the triggers.
     const load = await eu.database.session('meridian')
+    // On PostgreSQL 15 the agent is a superuser, and so has installed the guard, which would keep them on.
+    await load.query(`set meridian.ddl = 'on'`)
     await load.query('alter table notes disable trigger user; commit; begin; lock table notes in row exclusive mode')
     regions.cutOff('us', false)
     await regions.noted(eu, /meridian: the table notes has lost the triggers/)
