@@ -283,7 +283,7 @@ describe.skipIf(forbidden !== '')(`a region of three hosts${forbidden}`, { timeo
       'UsageService/readUsage',
     ]
     // A reference node does not know these services, so it cannot forbid them.
-    const ofAgents = /^(CommitMode|TakeoverRecord|TenantRows)Service/
+    const ofAgents = /^(CommitMode|StopNotice|TakeoverRecord|TenantRows)Service/
     expect(stolen.map(({ possible }) => possible.filter((method) => !ofAgents.test(method)))).toEqual([
       [...asked, ...ofNodes].toSorted(),
       [...asked, ...ofServers].toSorted(),
