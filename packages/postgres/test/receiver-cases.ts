@@ -137,6 +137,11 @@ export const RECEIVER_CASES: Readonly<Record<string, ReceiverCase>> = {
     news: GOES_ON,
     outcome: FOLLOWS,
   },
+  'a copy that follows from the place of a takeover is to be compared': {
+    copies: [copy('sealed', at('old', 1, { lsn: 50 }))],
+    news: terms(item(RUNNING, { from: at('old', 1, { lsn: 50 }) })),
+    outcome: { copies: [{ ...FOLLOWS.copies[0], unproven: {} }] },
+  },
   'a former owner follows from its barrier': { copies: [copy('retired', OLD)], news: GOES_ON, outcome: FOLLOWS },
   ...Object.fromEntries(
     Object.entries<Partial<ReceiverCase>>({

@@ -235,8 +235,8 @@ const EVENTS = {
       const awaited = /until commits wait for (\w+)/.exec(obstacle)?.[1]
       if (kept) play(world, `drop ${node} ${kept}`)
       else if (obstacle.includes('postgres recopy')) play(world, `recopy ${node} ${range.shard}`)
-      else if (world.transfers.size > 0) continue
       else if (needsHome(world, node)) play(world, `standby ${node} ${GLOBAL}`)
+      else if (world.transfers.size > 0) continue
       else if (awaited && !range.standbys.some((each) => each === awaited))
         play(world, `standby ${awaited} ${range.start || 'a'}`)
       else if (ahead) play(world, `transfer ${ahead} ${range.start || 'a'}`)

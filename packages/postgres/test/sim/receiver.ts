@@ -80,6 +80,7 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
         const isOvertaken = had.state === 'leading' && position.barrier === undefined && laterBy(item, had) < 0
         if (isOvertaken && flaw !== 'no stop') db.enable(own, false)
         if (!isWhole || !item.to.includes(db.node) || !continues(had, item) || had.tables !== tables) continue
+        if (item.from?.barrier === undefined) unproven ??= {}
       } else if (position.barrier !== undefined && !isCompared) unproven ??= {}
       const copy = { ...keysOf(had), shard, history, tables, unproven, position }
       const doubt = unproven?.difference ? { doubted: true, differs: true } : !isWhole && { doubted: true }

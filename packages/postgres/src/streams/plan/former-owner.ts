@@ -65,7 +65,7 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
 function lacks(facts: Facts, successor: Ownership, had: Position): boolean {
   if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
-  if (has === undefined || fallsShort(has, had)) return true
+  if (has === undefined || has.doubted || fallsShort(has, had)) return true
   // That database has begun anew since, perhaps with rows that lacked its own earlier writes.
   if (has.generation > had.generation && has.term !== had.term && isOpenEnded(had)) return true
   // A restored database counts its marks a second time.

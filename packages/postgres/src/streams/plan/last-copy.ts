@@ -66,6 +66,8 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
     return [saveBeside(facts, copy, ownership, was)]
   }
+  // The next case has been noted. After a merge, the generation of `since` does not show that.
+  if (isSamePosition(was, ownership.since)) return []
   // Its backup is from before an ownership of its own that ended in a takeover.
   const taken = ownership.history[facts.self]
   if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
