@@ -61,8 +61,10 @@ export function linesOf<Line extends { readonly bench: string }>(jsonl: string, 
 /** For people: `1,230`, `0.5`. */
 export const figure = (value: number): string => value.toLocaleString('en')
 
+export const atCommit = (commit: string | undefined): string =>
+  commit === undefined ? '' : ` at commit ${commit.replace(/(?<=^\w{12})\w+/, '')}`
+
 export function runText({ date, commit, cores, cpu, shards, nodes, load }: SpeedRun): string {
   const sizes = Object.entries({ shards, nodes }).map(([what, count]) => (count ? `, ${figure(count)} ${what}` : ''))
-  const at = commit === undefined ? '' : ` at commit ${commit.replace(/(?<=^\w{12})\w+/, '')}`
-  return `Run of ${date.slice(0, 10)}${at} on ${cores} cores (${cpu})${sizes.join('')}${load === undefined ? '' : `, at a load average of ${load}`}.`
+  return `Run of ${date.slice(0, 10)}${atCommit(commit)} on ${cores} cores (${cpu})${sizes.join('')}${load === undefined ? '' : `, at a load average of ${load}`}.`
 }

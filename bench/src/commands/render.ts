@@ -9,6 +9,7 @@ import { newestFigures, postgresFigures } from '../documents/postgres-figures.ts
 import { resultsBlock } from '../documents/results-blocks.ts'
 import { scaleFigures } from '../documents/scale-figures.ts'
 import { speedFigures } from '../documents/speed-figures.ts'
+import { tlsFigures } from '../documents/tls-figures.ts'
 import { upkeepFigures } from '../documents/upkeep-figures.ts'
 import { pausePlot } from '../report/pause-plot.ts'
 import { parseResults } from '../report/report-input.ts'
@@ -42,6 +43,7 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
     if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
     if (name === 'scale') return scaleFigures(texts.get(name))
     if (name === 'operations') return operationFigures(texts.get(name))
+    if (name === 'tls') return tlsFigures(texts.get(name))
     if (name === 'outages') return outageFigures(texts)
     if (SPEEDS.includes(name)) return speedFigures(name, texts.get(name))
     if (name === 'headlines' || name === 'postgres') return postgresFigures(postgres, name === 'headlines')

@@ -1,4 +1,4 @@
-import { linesOf } from '../speed-line.ts'
+import { atCommit, linesOf } from '../speed-line.ts'
 import { verdictOf } from '../verdict.ts'
 import type { FailoverResult } from '../outage/failover.ts'
 import type { RegionLossResult } from '../outage/region-loss.ts'
@@ -28,7 +28,7 @@ export function outageFigures(texts: ReadonlyMap<string, string>): string {
   ])
   const byMachine = Map.groupBy(
     files.flatMap(({ command, run }) => (run === undefined ? [] : [{ command, run }])),
-    ({ run }) => `on ${run.date.slice(0, 10)} on ${run.cores} cores (${run.cpu})`,
+    ({ run }) => `on ${run.date.slice(0, 10)}${atCommit(run.commit)} on ${run.cores} cores (${run.cpu})`,
   )
   return [
     ...Array.from(

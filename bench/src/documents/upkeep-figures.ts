@@ -4,6 +4,7 @@ import type { SplitResult } from '../outage/split.ts'
 import { repairGoals } from '../repair/repair-goals.ts'
 import type { RepairResult } from '../repair/repair-goals.ts'
 import { readLines } from '../results-file.ts'
+import { runText } from '../speed-line.ts'
 import type { SpeedRun } from '../speed-line.ts'
 
 /** What each run of `bench repair` or `bench split` found. @param texts all results files, by their names */
@@ -11,14 +12,9 @@ export function upkeepFigures(bench: 'repair' | 'split', texts: ReadonlyMap<stri
   const names = [...texts.keys()].filter((name) => name.startsWith(`${bench}-`)).toSorted()
   const runs = names.map((name) => {
     const lines = readLines(texts.get(name) ?? '', (json) => json)
-    const { date, cores, cpu } = lines[0] as SpeedRun
     const found =
       bench === 'split' ? splitLines(lines.at(-1) as SplitResult) : repairLines(lines.at(-1) as RepairResult)
-    return [
-      `Run of ${date.slice(0, 10)} on ${cores} cores (${cpu}), \`${name}.jsonl\`:`,
-      '',
-      ...found.map((line) => `- ${line}`),
-    ].join('\n')
+    return [runText(lines[0] as SpeedRun), '', ...found.map((line) => `- ${line}`)].join('\n')
   })
   return runs.join('\n\n') || `Not measured yet: \`./meridian bench ${bench}\`.`
 }

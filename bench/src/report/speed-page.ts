@@ -9,7 +9,7 @@ import { verdictOf } from '../verdict.ts'
 const SECTIONS = [
   ['map', "The router's map"],
   ['region', 'One region server'],
-  ['scale', 'Ten thousand nodes, with faults'],
+  ['scale', 'Many nodes, with faults'],
   ['contention', 'Global changes at the same time'],
   ['transfer', 'A planned transfer'],
   ['idle', 'Doing nothing'],
