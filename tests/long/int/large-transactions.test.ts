@@ -46,7 +46,7 @@ describe('a move', () => {
     await large.query(`${READ_LEASE.joinSql}; begin; ${fill(OTHER, 1000, 30_000)}; delete from accounts where ${last}`)
     const froze = Promise.withResolvers<unknown>()
     us.onStep = (step) => {
-      if (step !== 'freeze') return
+      if (step !== 'freeze-fence') return
       us.onStep = undefined
       froze.resolve(large.query('commit; select pg_advisory_unlock_all()'))
     }
