@@ -1,3 +1,4 @@
+import { unlessAborted } from '@meridian/loop'
 import { dial, sendCancel } from './dial.ts'
 import type { Way } from './dial.ts'
 import type { KeysFor } from './login/client-login.ts'
@@ -73,6 +74,8 @@ export class ServerConnection {
   onNotification: ((whole: Buffer) => void) | undefined
   readonly #way: Way
   #cancelKey: Buffer | undefined
+  /** Until the answer to the last `tell` is read. It never rejects. */
+  #telling: Promise<void> | undefined
 
   private constructor(address: string, peer: Peer, way: Way) {
     this.address = address
@@ -108,7 +111,7 @@ export class ServerConnection {
 
   /** As `ask`, with a Sync after each batch. @returns the rows or the error of each */
   askEach(batches: readonly Buffer[], signal: AbortSignal): Promise<(Row[] | SqlError)[]> {
-    return this.#asking(Buffer.concat(batches.flatMap((batch) => [batch, SYNC])), async () => {
+    return this.#asking(Buffer.concat(batches.flatMap((batch) => [batch, SYNC])), signal, async () => {
       const answers = [await this.#answer(signal)]
       const { askedStatus } = this
       while (answers.length < batches.length) answers.push(await this.#answer(signal))
@@ -123,7 +126,7 @@ export class ServerConnection {
    * @throws Error if it fails; the connection is then closed
    */
   peek(text: string, values: readonly string[], signal: AbortSignal): Promise<Row[]> {
-    return this.#asking(Buffer.concat([statementIn(OWN_STATEMENT, text, [values]), FLUSH]), async () => {
+    return this.#asking(Buffer.concat([statementIn(OWN_STATEMENT, text, [values]), FLUSH]), signal, async () => {
       const rows: Row[] = []
       for (let closes = 0; closes < 3;) {
         const whole = await this.peer.next(ANSWER_BYTES_MAX, signal)
@@ -135,15 +138,36 @@ export class ServerConnection {
     })
   }
 
+  /** As `ask`, but more may be sent at once. A failure closes the connection. */
+  tell(messages: readonly Buffer[]): void {
+    this.peer.socket.write(Buffer.concat([...messages, SYNC]))
+    const read = async (before: Promise<void> | undefined): Promise<void> => {
+      await before
+      if (this.peer.socket.destroyed) return
+      const answer = await this.#answer(new AbortController().signal).catch(() => undefined)
+      if (!Array.isArray(answer)) return void this.peer.socket.destroy()
+      if (this.#telling === telling) this.#telling = undefined
+      this.peer.listener?.onInput()
+    }
+    const telling = (this.#telling = read(this.#telling))
+  }
+
+  /** The next messages of the database answer a `tell`. It stays true after a failure. */
+  get isTelling(): boolean {
+    return this.#telling !== undefined
+  }
+
   /** Stops the database's idle timeouts until its next ReadyForQuery, as any message does. Only between two messages. */
   keepAwake(): void {
     if (!this.peer.isClosed) this.peer.socket.write(FLUSH)
   }
 
-  async #asking<T>(messages: Buffer, read: () => Promise<T>): Promise<T> {
+  async #asking<T>(messages: Buffer, signal: AbortSignal, read: () => Promise<T>): Promise<T> {
     this.isAsking = true
     this.peer.socket.write(messages)
     try {
+      if (this.#telling !== undefined) await unlessAborted(this.#telling, signal)
+      if (this.isTelling) throw new Error('the connection was closed')
       const answer = await read()
       this.isAsking = false
       return answer

@@ -145,6 +145,28 @@ export async function peekTenants(
   return tenantsOf(await server.peek(READ_TENANTS, [`{${settings.join()}}`], signal))
 }
 
+/** The messages that leave a session only the settings of `state`, and its named statements. */
+export function resetTo(server: ServerConnection, state: SessionState, ...questions: Buffer[]): Buffer[] {
+  // An older server has no `transaction_timeout`.
+  const unknown = TIMEOUTS.slice(timeoutsOf(server).length).map(toHex)
+  const settings = state.settings.filter(([name = '', value]) => !unknown.includes(name) || value !== toHex('0'))
+  return [
+    closeStatement(''),
+    BEGIN,
+    ...withoutTimeouts(server),
+    ...RESETS,
+    ...withoutTimeouts(server),
+    OWN_SEARCH_PATH,
+    ...questions,
+    statement(SET_ONE, ...settings),
+    RESTORED,
+  ]
+}
+
+/** Whether it is below a second, and so may end a query of the proxy before that has lifted it. */
+export const hasShortTimeout = ({ settings }: SessionState): boolean =>
+  settings.some(([name, value]) => fromHex(name) === 'statement_timeout' && /^\d{1,3}ms$/.test(fromHex(value)))
+
 /**
  * Makes the session in `server` like the one that `state` was read from. Nothing else of it is left.
  *
@@ -166,19 +188,9 @@ export async function restoreState(
   // Only the session can translate their OIDs.
   const later = lacking.filter(([, parse]) => hasUserTypes(parse))
   const wanted = lacking.filter(([, parse]) => !hasUserTypes(parse))
-  // An older server has no `transaction_timeout`.
-  const unknown = TIMEOUTS.slice(timeoutsOf(server).length).map(toHex)
-  const settings = state.settings.filter(([name = '', value]) => !unknown.includes(name) || value !== toHex('0'))
   const messages = [
-    ...['', ...[...differing(has, state.prepared), ...lacking].map(([name]) => name)].map(closeStatement),
-    BEGIN,
-    ...withoutTimeouts(server),
-    ...RESETS,
-    ...withoutTimeouts(server),
-    OWN_SEARCH_PATH,
-    typeLists.question(server.address),
-    statement(SET_ONE, ...settings),
-    RESTORED,
+    ...[...differing(has, state.prepared), ...lacking].map(([name]) => closeStatement(name)),
+    ...resetTo(server, state, typeLists.question(server.address)),
   ]
   // The unnamed statement is most often used up, and may be one that cannot be parsed again.
   const batches = [Buffer.concat(messages), ...wanted.map(([, parse]) => parse), ...(unnamed ? [unnamed] : [])]

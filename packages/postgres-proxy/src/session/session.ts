@@ -218,7 +218,7 @@ export class Session {
     // All that is here has arrived before this look at the clock.
     const isCovered = line.permit?.mayAnswer() !== false
     this.#isWithheld = !isCovered && line.phase.name !== 'aborting'
-    const mayRead = (): boolean => !server.isAsking && !this.#isWithheld && !line.hasEnded
+    const mayRead = (): boolean => !server.isAsking && !server.isTelling && !this.#isWithheld && !line.hasEnded
     while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(line, isCovered));
     const { phase } = line
     if (phase.name === 'detouring') {

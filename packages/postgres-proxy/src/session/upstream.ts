@@ -14,7 +14,7 @@ import { askOwn, beginOwn, ROLLBACK } from './own-queries.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
 import { awaitedLease, fenceWait, fenceWarmUp } from './send-ahead.ts'
-import { restoreState, stateOf, stateQuestion } from './session-state.ts'
+import { hasShortTimeout, resetTo, restoreState, stateOf, stateQuestion } from './session-state.ts'
 import type { SessionState } from './session-state.ts'
 import { Spares } from './spares.ts'
 import type { Spare } from './spares.ts'
@@ -258,10 +258,20 @@ export class Upstream {
     this.server = server
     this.missing = missing
     journey.onMove(left.server)
-    // It must keep nothing that the state does not have, such as the last id, or a setting whose name the proxy does not know.
     if (journey.mayReturn && !journey.signal.aborted)
-      this.#spares.keep(left.server.address, this.#reset(left, state, undefined, step))
+      this.#spares.keep(left.server.address, this.#leave(left, state, step))
     else left.server.close()
+  }
+
+  /**
+   * A connection must keep nothing that the state lacks, such as the last id, or a setting whose name the proxy does not know.
+   * A session that returns at once does not wait for that: the database works in order.
+   */
+  #leave(left: Spare, state: SessionState, step: Step): Promise<Spare> {
+    if (hasShortTimeout(state)) return this.#reset(left, state, undefined, step)
+    left.server.tell(resetTo(left.server, state))
+    left.server.keepAwake()
+    return Promise.resolve(left)
   }
 
   /** @returns whether the batch of the journey has run */
@@ -272,6 +282,7 @@ export class Upstream {
     key: Key,
   ): Promise<boolean> {
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
+    if (this.server.isTelling) return false
     const { destinations, holdMs } = this.#options
     // The answer needs a read lease, so that must not come a round trip later.
     using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
