@@ -133,7 +133,7 @@ describe.each([
 
   if (forms !== OBJECTS) return
   it('halts over a tenant that the version has stopped', async () => {
-    const { us, sites } = shop.regions
+    const { us, eu, sites, until } = shop.regions
     // The worker of a stream has no search path, so it does not find the table.
     const valid = (
       table: string,
@@ -148,6 +148,9 @@ describe.each([
     for (const site of sites) await site.sql(valid('public.kinds'))
     await shop.steer('retryRollout')
     await shop.comesTo('done')
+    // Until its new copy begins, the old one counts as settled.
+    const unfinished = `select from meridian.copy where document ->> 'state' not in ('leading', 'following')`
+    await until('the tenant is copied again', async () => (await eu.sql(unfinished)).length === 0)
     await shop.sound()
   })
 })
