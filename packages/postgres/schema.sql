@@ -177,6 +177,8 @@ begin
         is_overtaken := is_overtaken or (had ->> 'state' = 'leading' and not copy -> 'position' ? 'barrier'
           and (had #>> '{position,generation}')::bigint > (copy #>> '{position,generation}')::bigint);
         continue when not (is_open and item -> 'to' ? self and meridian.continues(had, item) and had -> 'tables' = stream -> 'tables');
+        -- Nothing has compared the rows with which a takeover begins.
+        if not item -> 'from' ? 'barrier' then copy := '{"unproven": {}}' || copy; end if;
       elsif copy -> 'position' ? 'barrier' and not is_compared then
         copy := '{"unproven": {}}' || copy;
       end if;
