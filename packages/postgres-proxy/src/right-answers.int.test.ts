@@ -281,6 +281,17 @@ it('a global write fails while the home lacks what its region has written, and t
   }
 })
 
+it('warns with the commit itself that a region lacks its global rows', async () => {
+  const { agent } = regions.east
+  const definition = await one(agent, `select pg_get_functiondef('meridian.await_readers'::regproc)`)
+  await agent.query(`create or replace function meridian.await_readers(node text = '') returns boolean return false`)
+  onTestFinished(async () => void (await agent.query(String(definition))))
+  const peer = await rawSession(running.port)
+  onTestFinished(() => peer.end())
+  peer.socket.write(query(write()))
+  expect(await answers(peer, isReady)).toEqual(['C', 'N', 'Z I'])
+})
+
 describe('a session that changes its database', () => {
   const as = (tenant: number, sql: string): Step[] => ['begin', `set local meridian.key = ${tenant}`, sql, 'commit']
   const add = (tenant: number) => as(tenant, `insert into notes values (${tenant})`)

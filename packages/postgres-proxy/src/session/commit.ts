@@ -1,5 +1,5 @@
 import { statement } from '../server-connection.ts'
-import { CLIENT, IDLE, IN_TRANSACTION, message } from '../wire/messages.ts'
+import { CLIENT, IDLE, IN_TRANSACTION, message, SERVER } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import type { Line } from './line.ts'
 import { followSessionTenant, hasFailed } from './naming.ts'
@@ -10,6 +10,7 @@ import { begunBy } from './replay.ts'
 import { stateQuestion } from './session-state.ts'
 
 const SHOW_MODES = ['isolation', 'read_only', 'deferrable'].map((mode) => statement(`show transaction_${mode}`, []))
+const READY = message(SERVER.ready, Buffer.of(IDLE))
 
 /** Something for which the last answers of a transaction wait. It may ask `line.server`. If it rejects, the session ends with 08007. */
 type Wait = () => Promise<void>
@@ -68,8 +69,16 @@ async function awaitGlobalRows(line: Line): Promise<void> {
   // Its way back then needs no further round trip.
   const more = line.recorder.detours > 0 ? stateQuestion(line.watch, line.destinations.typeLists, server) : []
   const rows = await line.step((signal) => awaitReaders(server, signal, { more }))
-  if (rows === undefined) line.toClient.add(NOT_EVERYWHERE)
+  if (rows === undefined) warn(line, NOT_EVERYWHERE)
   else if (more.length > 0) line.upstream.noteState(rows)
+}
+
+/** A driver stops reading at ReadyForQuery. It would show a later warning with the next statement, or never. */
+function warn({ toClient }: Line, warning: Buffer): void {
+  const kept = toClient.take()
+  const endsReady = kept.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
+  const at = kept.length - (endsReady ? READY.length : 0)
+  toClient.add(Buffer.concat([kept.subarray(0, at), warning, kept.subarray(at)]))
 }
 
 /** No transaction runs any more, and the client knows. */
