@@ -146,6 +146,8 @@ describe.each([
     })
     expect((await shop.comesTo('halted')).note).toMatch(/tenant 1 is set aside.* of t: a trigger or function/)
     for (const site of sites) await site.sql(valid('public.kinds'))
+    const refused = `select from meridian.copy where document -> 'refusal' is not null`
+    await until('the agent has tried the row again', async () => (await eu.sql(refused)).length === 0)
     await shop.steer('retryRollout')
     await shop.comesTo('done')
     // Until its new copy begins, the old one counts as settled.
