@@ -12,6 +12,7 @@ it('gives two processes different ports, and clusters that do not overlap', asyn
   const [base, own] = [await freeBasePort(), await freePorts(200)]
   expect(new Set([...theirs, ...own]).size).toBe(400)
   expect(own.filter((port) => port >= 9_000 && port < 9_300)).toEqual([])
+  expect(own.map((port) => port + 3_000).filter((api) => api >= 11_000 && api < 12_300)).toEqual([])
   expect(Math.abs(base - theirBase)).toBeGreaterThan(4_600)
   expect(Math.max(...theirs, ...own) + 3_000).toBeLessThan(Math.min(base, theirBase))
 })

@@ -14,8 +14,8 @@ const WORLD_PORTS = 4_600
 const BLOCKS = { first: 15_000, size: 5_100, count: 3 }
 /** A region server has its HTTP API 3,000 ports higher. Those stay free too, above 10080, which `fetch` refuses. */
 const SINGLE = { min: 7_100, max: 10_000 }
-/** The stored clusters of earlier releases cannot change theirs. */
-const STORED = { min: 9_000, max: 9_300 }
+/** The stored clusters of earlier releases cannot change theirs: from 9,000, and for their links from 11,000, where HTTP APIs would be. */
+const STORED = { min: 8_000, max: 9_300 }
 const ATTEMPTS_MAX = 500
 const BLOCK_WAIT_MS = 600_000
 const STARTS_MAX = 5
