@@ -1,5 +1,5 @@
 import { statement } from '../server-connection.ts'
-import { CLIENT, IDLE, IN_TRANSACTION, message, SERVER } from '../wire/messages.ts'
+import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import type { Line } from './line.ts'
 import { followSessionTenant, hasFailed } from './naming.ts'
@@ -10,7 +10,7 @@ import { begunBy } from './replay.ts'
 import { stateQuestion } from './session-state.ts'
 
 const SHOW_MODES = ['isolation', 'read_only', 'deferrable'].map((mode) => statement(`show transaction_${mode}`, []))
-const READY = message(SERVER.ready, Buffer.of(IDLE))
+const READY = ready(IDLE)
 
 /** Something for which the last answers of a transaction wait. It may ask `line.server`. If it rejects, the session ends with 08007. */
 type Wait = () => Promise<void>
