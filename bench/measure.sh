@@ -8,16 +8,22 @@ if [ -n "$(git status --porcelain -- . ':!bench/results')" ]; then
   exit 2
 fi
 commit=$(git rev-parse HEAD)
+failed=''
 
 # measure RESULTS ARGUMENT...
 measure() {
   results=bench/results/$1.jsonl
   shift
   if grep -qs "\"commit\":\"$commit\"" "$results"; then return; fi
-  echo "== meridian bench $*"
-  ./meridian bench "$@"
+  echo "== $(date +%T) meridian bench $*"
+  ./meridian bench "$@" || failed="$failed ${results##*/}"
 }
+trap 'exit 130' INT
 
+for parts in sizes lag-fence-transfer-pause-moves tenants proxy checks schema migration copy global tax list; do
+  measure "postgres-$parts" postgres --only "$(echo "$parts" | tr - ,)"
+done
+for name in latency-tax leader-shift; do measure "$name-aws-3" "$name" --topology aws-3; done
 for name in map api definitions region contention idle; do measure "$name" "$name"; done
 measure router router --seconds 2
 measure start start --rounds 2 --samples 10
@@ -32,8 +38,8 @@ measure failover-6000 failover --kills 8
 measure failover-6000-lease-reads failover --lease-reads --kills 4
 measure region-loss-4000 region-loss
 measure region-loss-4000-leader region-loss --with-leader
-for name in leader-shift latency-tax; do measure "$name-aws-3" "$name" --topology aws-3; done
-for parts in proxy checks schema migration copy global tax list lag-fence-transfer-pause-moves tenants sizes; do
-  measure "postgres-$parts" postgres --only "$(echo "$parts" | tr - ,)"
-done
+if [ -n "$failed" ]; then
+  echo "Not measured:$failed. Run this script again." >&2
+  exit 1
+fi
 ./meridian bench render
