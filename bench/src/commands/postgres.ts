@@ -11,7 +11,7 @@ export function addPostgresBench(bench: Command): void {
         'transfer: the pause of a busy tenant, and what others notice. pause: that of a tenant with one writer. schema: what an application notices of a new column, table and index, and of a dropped column. ' +
         'migration: the pauses of schema run. copy: a first copy beside CREATE SUBSCRIPTION. global: a write of a global row. tax: what counting and advice cost. tenants: what ' +
         'a range for each tenant costs, also when a region is lost. list: how fast the console lists tenants. lag: a stream under TPC-B beside a plain subscription. ' +
-        'sizes: adopt, moves and verify with up to 10 GB and 300 tables; this part adds more than half an hour and 30 GB of disk. ' +
+        'sizes: adopt, moves and verify with up to 10 GB and 300 tables; this part adds about an hour and 30 GB of disk. ' +
         'moves: many small tenants beside a large one. Takes about 50 minutes without sizes. Needs Linux, pgbench, PgBouncer and Chromium, 8 GB of memory and 8 GB of disk.',
     )
     .option(

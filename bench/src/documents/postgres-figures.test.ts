@@ -5,20 +5,24 @@ import { speedLine } from '../speed-line.ts'
 import { newestFigures, postgresFigures } from './postgres-figures.ts'
 
 const FIRST = "first write after a region's loss"
+const lagAt = (rate) => `stream, TPC-B at ${rate} transactions/s: median lag`
 const file = (date, commit, figures) =>
   jsonLines([{ date, commit }, ...Object.entries(figures).map(([what, ours]) => speedLine(what, 's', ours))])
 
 it('the newest of each figure stands once, below its commit', () => {
   const figures = newestFigures(
     new Map([
-      ['postgres', file('2026-01-01', 'old', { [FIRST]: 1, 'failed of 1,200': 2, copy: 3 })],
-      ['postgres-tenants', file('2026-01-02', 'new', { [FIRST]: 4, 'failed of 900': 5 })],
+      ['postgres', file('2026-01-01', 'old', { [FIRST]: 1, 'failed of 1,200': 2, copy: 3, [lagAt(174)]: 7 })],
+      [
+        'postgres-tenants',
+        file('2026-01-02', 'new', { [FIRST]: 4, 'failed of 900': 5, [lagAt(90)]: 8, [lagAt(180)]: 9 }),
+      ],
       ['idle', file('2026-01-03', 'new', { copy: 6 })],
     ]),
   )
   const shown = (areHeadlines) => postgresFigures(figures, areHeadlines).match(/commit \w+|\d s\b/g)
   expect(shown(true)).toEqual(['commit new', '4 s'])
-  expect(shown(false)).toEqual(['commit new', '5 s', 'commit old', '3 s'])
+  expect(shown(false)).toEqual(['commit new', '5 s', '8 s', '9 s', 'commit old', '3 s'])
 })
 
 it('the plot of a pause has a point for each write', () => {

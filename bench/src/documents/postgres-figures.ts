@@ -25,7 +25,8 @@ export function newestFigures(results: ReadonlyMap<string, string>): Measured[] 
     .flatMap(([name, text]) => (name.startsWith('postgres') ? linesOf<SpeedLine>(text, 'speed') : []))
     .toSorted((a, b) => b.run.date.localeCompare(a.run.date))
     .flatMap(({ run, lines }) => lines.map((line) => ({ run, line })))
-  const kindOf = ({ line }: Measured): string => line.what.replace(/ of [\d,]+$/, '')
+  // Counts and rates that a run has reached are part of a name, and differ in the next.
+  const kindOf = ({ line }: Measured): string => line.what.replace(/ of [\d,]+$| at [\d,]+(?= transactions)/, '')
   return all.filter((each) => all.find((other) => kindOf(other) === kindOf(each))?.run === each.run)
 }
 
