@@ -16,7 +16,12 @@ measure() {
   shift
   if grep -qs "\"commit\":\"$commit\"" "$results"; then return; fi
   echo "== $(date +%T) meridian bench $*"
-  ./meridian bench "$@" || failed="$failed ${results##*/}"
+  if ./meridian bench "$@"; then return; fi
+  # The next benchmark empties the folder of this one.
+  logs=.meridian/failed-$(basename "$results" .jsonl).tar.gz
+  mkdir -p .meridian
+  find .meridian -name '*.log' | tar -czf "$logs" -T -
+  failed="$failed $logs"
 }
 trap 'exit 130' INT
 
@@ -39,7 +44,7 @@ measure failover-6000-lease-reads failover --lease-reads --kills 4
 measure region-loss-4000 region-loss
 measure region-loss-4000-leader region-loss --with-leader
 if [ -n "$failed" ]; then
-  echo "Not measured:$failed. Run this script again." >&2
+  echo "Some benchmarks have failed. Read their logs, and run this script again:$failed" >&2
   exit 1
 fi
 ./meridian bench render
