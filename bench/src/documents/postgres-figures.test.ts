@@ -31,3 +31,10 @@ it('the plot of a pause has a point for each write', () => {
   const plot = pausePlot([{ ...line, writes: [-10, 0, 500].map((atMs) => [atMs, 20 + atMs]) }])
   expect(plot.match(/<circle[^>]* cx="[\d.]+" cy="[\d.]+"/g)).toHaveLength(3)
 })
+
+it.each([800, 2600, 20_000])('a plot of %i ms has room for the labels of its time axis', (lastMs) => {
+  const plot = pausePlot([{ ...speedLine('pause', 'ms', 500), writes: [0, lastMs].map((atMs) => [atMs, 20]) }])
+  const labels = plot.match(/class="mid small soft"[^>]*>[\d,]+</g)
+  expect(labels.length).toBeGreaterThan(2)
+  expect(labels.length).toBeLessThanOrEqual(7)
+})

@@ -4,7 +4,6 @@ import { figure } from '../speed-line.ts'
 import type { SpeedLine } from '../speed-line.ts'
 
 const PANEL = { left: 56, width: 380, top: 56, bottom: 236 }
-const TICK_MS = 250
 
 /** The writes around the pauses of a run of `bench postgres`, as an SVG file. Undefined: it has recorded none. */
 export function pausePlot(lines: readonly SpeedLine[]): string | undefined {
@@ -13,7 +12,7 @@ export function pausePlot(lines: readonly SpeedLine[]): string | undefined {
   const all = pauses.flatMap(({ writes = [] }) => writes)
   const [firstMs, lastMs] = [Math.min(...all.map(([atMs]) => atMs)), Math.max(...all.map(([atMs]) => atMs))]
   const heights = axisTicks(Math.max(...all.map(([, tookMs]) => tookMs)), 4)
-  const times = Array.from({ length: 1 + lastMs / TICK_MS }, (_, at) => at * TICK_MS)
+  const times = axisTicks(lastMs, 6).filter((tick) => tick <= lastMs)
   const yOf = (tookMs: number): number => PANEL.bottom - ((PANEL.bottom - PANEL.top) * tookMs) / (heights.at(-1) ?? 1)
   const titleOf = ({ what, ours, unit }: SpeedLine): string => `${what}: ${figure(ours)} ${unit}`
   const panel = (pause: SpeedLine, place: number): Markup[] => {
