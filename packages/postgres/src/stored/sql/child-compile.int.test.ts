@@ -7,6 +7,7 @@ import { fencedTables, mendTriggers } from '../../assumptions/triggers.ts'
 import { AssumptionWatch } from '../../assumptions/watch.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { Connections } from '../../db/connections.ts'
 import { findPostgres } from '../../db/local/programs.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import { ENTER } from '../../schema/run/enter.ts'
@@ -47,7 +48,7 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
     const database = await server.createDatabase(name, schema)
     const db = await database.connect()
     await installWith(db, tables)
-    return { db, app: await database.session(), owner: await database.session('meridian') }
+    return { database, db, app: await database.session(), owner: await database.session('meridian') }
   }
 
   it('serves the usual rows with odd names, operators, partitions and row security', async () => {
@@ -142,7 +143,7 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
   })
 
   it('notices a renaming during a transaction, and is compiled again by the agent after a restore', async () => {
-    const { db, app, owner } = await installed('running')
+    const { database: running, db, app, owner } = await installed('running')
     for (const [isolation, change] of [
       ['read committed', 'alter table orders rename to purchases'],
       ['repeatable read', 'alter table purchases rename to orders'],
@@ -166,16 +167,17 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
     const there = await restored.session()
     expect(await written(there, INSERT)).toBe('10 general')
     const look = (at) => {
-      const session = { forSteps: { use: (work) => work(at) } }
+      // The watch builds an index beside its look, so one connection would mix their transactions.
+      const session = { forSteps: new Connections(() => at.connect()) }
       return new AssumptionWatch({ session, clock: systemClock, log: silentLogger }).look(new AbortController().signal)
     }
-    await look(await restored.connect())
+    await look(restored)
     expect(await written(there, INSERT)).toBe('10 compiled')
 
     const version = `select xmin::text from pg_proc where proname = 'follow_parent_1'`
     const before = await value(db, version)
     await owner.query('begin; lock table orders, lines')
-    await look(db)
+    await look(running)
     expect(await value(db, version)).toBe(before)
   })
 })

@@ -87,7 +87,8 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
 
   // Standbys follow, but not beyond the owner, nor to the end of a sequence.
   const follow = (db: typeof agentA) => new IdFollower(clock).look(db)
-  await agentA.query(`select setval('public."Big ""one"', 48e12::bigint + 1)`)
+  // Each gap is large: the standby may follow an older value first, and leaves a small gap as it is.
+  await agentA.query(`select setval('public.notes_id_seq', 1920001), setval('public."Big ""one"', 48e12::bigint + 1)`)
   await agentC.query('alter sequence public.cached maxvalue 1000')
   await pool.until('it has followed', async () => {
     await follow(agentA)
