@@ -1,6 +1,6 @@
 #!/bin/sh
 # Measures every figure of the documents at the commit that is checked out.
-# It skips what has results of this commit, so it goes on where it has stopped.
+# It skips what has results of this commit, so it goes on where it has stopped. It repeats a run that has rejected itself.
 set -eu
 cd "$(dirname "$0")/.."
 if [ -n "$(git status --porcelain -- . ':!bench/results')" ]; then
@@ -14,7 +14,7 @@ failed=''
 measure() {
   results=bench/results/$1.jsonl
   shift
-  if grep -qs "\"commit\":\"$commit\"" "$results"; then return; fi
+  if grep -qs "\"commit\":\"$commit\"" "$results" && ! grep -q '"rejected":"' "$results"; then return; fi
   echo "== $(date +%T) meridian bench $*"
   if ./meridian bench "$@"; then return; fi
   # The next benchmark empties the folder of this one.

@@ -25,6 +25,15 @@ it('the newest of each figure stands once, below its commit', () => {
   expect(shown(false)).toEqual(['commit new', '5 s', '8 s', '9 s', 'commit old', '3 s'])
 })
 
+it('figures of one commit stand below the processor that has measured them', () => {
+  const part = (cpu, load, ours) => ({
+    run: { date: '2026-01-01', commit: 'one', cores: 2, cpu, load },
+    line: speedLine(`part ${ours}`, 's', ours),
+  })
+  const shown = postgresFigures([part('slow', 1, 1), part('fast', 2, 2), part('slow', 3, 3)], false)
+  expect(shown.match(/slow|fast|load|\d s\b/g)).toEqual(['slow', '1 s', '3 s', 'fast', '2 s'])
+})
+
 it('the plot of a pause has a point for each write', () => {
   const line = speedLine('pause', 'ms', 500)
   expect(pausePlot([line])).toBeUndefined()

@@ -30,14 +30,13 @@ export function newestFigures(results: ReadonlyMap<string, string>): Measured[] 
   return all.filter((each) => all.find((other) => kindOf(other) === kindOf(each))?.run === each.run)
 }
 
-/** A table for each commit, with the headline figures or with all others. */
+/** A table for each day, commit and processor, with the headline figures or with all others. */
 export function postgresFigures(figures: readonly Measured[], areHeadlines: boolean): string {
   const chosen = figures
     .filter((each) => placeOf(each) >= 0 === areHeadlines)
     .toSorted((a, b) => placeOf(a) - placeOf(b))
-  const tables = Array.from(Map.groupBy(chosen, ({ run }) => run.commit).values(), (same) => {
-    const [{ run }] = same as [Measured]
-    return `${runText(run)}\n\n${speedTable(same.map(({ line }) => line))}`
-  })
+  // Each part has a load of its own.
+  const byRun = Map.groupBy(chosen, ({ run: { load: _, ...run } }) => runText(run))
+  const tables = Array.from(byRun, ([text, same]) => `${text}\n\n${speedTable(same.map(({ line }) => line))}`)
   return tables.join('\n\n') || 'Not measured yet: `./meridian bench postgres`.'
 }
