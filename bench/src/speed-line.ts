@@ -22,7 +22,7 @@ export interface SpeedRun {
   readonly shards?: number
   readonly nodes?: number
   /** The load average of the machine, over the last minute of the run. */
-  readonly load?: number
+  readonly load?: number | undefined
 }
 
 /** `atLeast` and `within`: ours divided by the peer's. `above`: ours less the peer's. `most`: ours, in its unit. */

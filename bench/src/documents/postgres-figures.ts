@@ -36,7 +36,7 @@ export function postgresFigures(figures: readonly Measured[], areHeadlines: bool
     .filter((each) => placeOf(each) >= 0 === areHeadlines)
     .toSorted((a, b) => placeOf(a) - placeOf(b))
   // Each part has a load of its own.
-  const byRun = Map.groupBy(chosen, ({ run: { load: _, ...run } }) => runText(run))
+  const byRun = Map.groupBy(chosen, ({ run }) => runText({ ...run, load: undefined }))
   const tables = Array.from(byRun, ([text, same]) => `${text}\n\n${speedTable(same.map(({ line }) => line))}`)
   return tables.join('\n\n') || 'Not measured yet: `./meridian bench postgres`.'
 }
