@@ -115,7 +115,7 @@ function whilePassing(line: Line): boolean {
 
 /** Whether the current message may be sent behind those before it. If not, it starts what will let it go. */
 function mayFollow(line: Line): boolean {
-  const { seams, exchange, watch, found } = line
+  const { seams, exchange, watch, found, phase } = line
   if (seams.due !== undefined && !closeSeam(line)) return false
   if (found !== undefined) {
     if (!nameTenant(line, found) && line.phase.name !== 'aside') return false
@@ -126,8 +126,10 @@ function mayFollow(line: Line): boolean {
   // It would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return line.isAnswered()
   if (exchange.isInBatch || !mayBeNext(line)) return true
+  // In a replay, the proxy's own setting may stand before the BEGIN.
+  const isBlock = seams.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
   // The answer to a commit can be held back only while nothing follows it.
-  const mayHaveEnded = !seams.hasBegin || seams.hasEnding
+  const mayHaveEnded = !isBlock || seams.hasEnding
   return !line.shared.hasPipelineFailed && !(mayHaveEnded && line.reads.mayCommitWait)
 }
 
