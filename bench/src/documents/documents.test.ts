@@ -89,6 +89,12 @@ describe('figures in documents', () => {
     expect(block).toMatch(/^\| after the move +\| b +\| b +\| +73\.5 \| +75\.3 \|/m)
     expect(block).toContain('the longest time without any answer was 350.0 ms, 1.5 round trips between the two')
     expect(block.match(/\| met /g)).toHaveLength(3)
+    expect(block).not.toContain('rejected itself')
+  })
+
+  it('of a shift say why its run has rejected itself', () => {
+    const rejected = { ...run, parameters: { ...run.parameters, rejected: 'the driver was late' } }
+    expect(resultsBlock('leader-shift-abc-3', shiftText(rejected, shifted))).toContain('because the driver was late.')
   })
 })
 

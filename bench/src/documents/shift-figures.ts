@@ -15,10 +15,14 @@ export function shiftFigures({ run, lines }: Results<ShiftLine>): string {
   const moves = lines.filter((line) => line.kind === 'move')
   const goals = lines.filter((line) => line.kind === 'goal')
   const { machine, parameters } = run
+  const { rejected } = parameters
   return [
     `Run of ${run.date.slice(0, 10)} at commit ${run.commit.slice(0, 12)}: ${machine.cores} cores (${machine.cpu}), ` +
       `load ${String(parameters['loadAverage'])} before it, ${String(parameters['commits'])} commits at ` +
       `${String(parameters['ratePerS'])} per second, ms.`,
+    ...(typeof rejected === 'string'
+      ? [`**This run has rejected itself**, because ${rejected}. So its times say little.`]
+      : []),
     markdownTable(
       3,
       ['phase', 'leader', 'client', 'predicted', 'mean', 'p50', 'p99', 'commits', 'failed'],
