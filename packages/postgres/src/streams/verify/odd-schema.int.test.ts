@@ -5,6 +5,7 @@ import { rows, transaction, value } from '../../db/connection.ts'
 import { keyOfTenant } from '../../db/keys.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import { check } from '../../setup/check/check.ts'
+import { readRelations } from '../../setup/catalog.ts'
 import { install } from '../../setup/install/install.ts'
 import { uninstall } from '../../setup/install/uninstall.ts'
 import { openShard } from '../../stored/fence/fence.ts'
@@ -16,6 +17,7 @@ import { replaceRows, stageRows } from '../home/copy-home.ts'
 import { tablesOf } from '../proof/compare-copy.ts'
 import { findOpenCascades } from './cascades.ts'
 import { compare } from './compare.ts'
+import { TableRows } from './table-rows.ts'
 
 const { schema, rows: fill, ...listed } = ODD_SCHEMA
 const FILE = tablesFile.parse({ keyspace: 'shop', ...listed })
@@ -126,4 +128,17 @@ it('is removed again', async () => {
   await owner.query('drop publication p')
   await uninstall(owner)
   expect(await value(owner, `select to_regnamespace('meridian')`)).toBeUndefined()
+})
+
+it('sorts no whole rows, which would write a large table to temporary files', async () => {
+  await owner.query(`create table public.wide (id int primary key, body text);
+    insert into public.wide select n, repeat('x', 1500) from generate_series(1, 3000) n`)
+  const [relation] = await readRelations(owner, [{ schema: 'public', name: 'wide' }])
+  const table = new TableRows(relation, 'true')
+  const db = await database.connect('postgres')
+  await db.query(`set enable_hashagg = off; set work_mem = '1MB'; set temp_file_limit = 0`)
+  const { buckets, parts } = await table.checksums(db)
+  expect(parts.get(0)?.count).toBe(3000)
+  expect(await Array.fromAsync(table.digests(db, [...buckets.keys()]))).toHaveLength(3000)
+  await db.end()
 })

@@ -28,7 +28,8 @@ const WHOLE_ROW = 'md5 of the row'
 export const SAME_TEXT = `set timezone = 'GMT'; set datestyle = 'ISO, YMD'; set intervalstyle = 'postgres';
   set extra_float_digits = 3; set bytea_output = 'hex'; set lc_monetary = 'C'`
 
-const sumOf = (md5: string): string => `sum(('x' || left(${md5}, 15))::bit(60)::bigint)::text`
+const numberOf = (md5: string): string => `('x' || left(${md5}, 15))::bit(60)::bigint`
+const sumOf = (md5: string): string => `sum(${numberOf(md5)})::text`
 
 /** Its values go to JSON and back unchanged. Those of arrays, of `json` and of extensions may not, so they go as text. */
 const isPlain = ({ base }: Pick<Column, 'base'>): boolean => base !== null && !/^(_|json)/.test(base)
@@ -54,7 +55,7 @@ export class TableRows {
   readonly #columns: readonly Field[]
   readonly #key: readonly Field[]
   readonly #keyText: string
-  readonly #digest: string
+  readonly #md5: string
   readonly #part: string
   /** By column of the key, the `=` of its index. Those of extensions are not on the search path. */
   #equals: ReadonlyMap<string, string | undefined> | undefined
@@ -74,19 +75,19 @@ export class TableRows {
       ? this.#columns.filter(({ name }) => index.columns.includes(name))
       : [{ name: WHOLE_ROW, type: 'text', base: 'text', sql: md5 }]
     this.#keyText = jsonOf(this.#key)
-    this.#digest = sumOf(md5)
+    this.#md5 = md5
   }
 
   /** Gives one checksum of all rows, as `total`. */
   get totalSql(): string {
-    return `select ${this.#digest} as total ${this.#from}`
+    return `select ${sumOf(this.#md5)} as total ${this.#from}`
   }
 
   async checksums(db: Database): Promise<Checksums> {
     const found = await rows<{ bucket: number | null; part: number | null; count: number; digest: string }>(
       db,
-      `select ${this.#bucket()} as bucket, ${this.#part} as part, count(*)::float8 as count, ${this.#digest} as digest
-       ${this.#from} group by grouping sets (1, 2)`,
+      `select bucket, part, count(*)::float8 as count, sum(digest)::text as digest
+       ${this.#fromDigests(`${this.#bucket()} as bucket`)} group by grouping sets (1, 2)`,
     )
     return {
       buckets: new Map(found.flatMap((each) => (each.bucket === null ? [] : [[each.bucket, each]]))),
@@ -98,8 +99,8 @@ export class TableRows {
   async *digests(db: Database, buckets: readonly number[]): AsyncGenerator<Digest, undefined> {
     await db.query(
       `declare digests cursor with hold for select * from (
-         select ${this.#keyText} as key, ${this.#digest} as digest, min(${this.#part}) as part
-         ${this.#from} and ${this.#bucket()} = any('{${buckets.join()}}') group by 1
+         select key, sum(digest)::text as digest, min(part) as part
+         ${this.#fromDigests(`${this.#keyText} as key`, `${this.#bucket()} = any('{${buckets.join()}}')`)} group by 1
        ) found order by convert_to(key, 'UTF8')`,
     )
     try {
@@ -154,6 +155,12 @@ export class TableRows {
 
   get hasKey(): boolean {
     return this.#key[0]?.name !== WHOLE_ROW
+  }
+
+  /** Each row's `digest` and `part`, and one more column. `offset` keeps PostgreSQL from sorting whole rows to group them. */
+  #fromDigests(column: string, condition = 'true'): string {
+    return `from (select ${column}, ${this.#part} as part, ${numberOf(this.#md5)} as digest
+      ${this.#from} and ${condition} offset 0) digests`
   }
 
   #bucket(): string {
