@@ -1,7 +1,7 @@
 name: kill-global-leader
 description: >-
   The etcd member that leads the global tier is killed. The tier commits again after an election, no lease ends, and
-  clients notice nothing.
+  clients notice nothing. A split vote needs a second election, which can miss the objective for the global tier.
 region: $global-leader
 objectives: { recoveryTime: 2s, controlRecoveryTime: 6s, takeovers: 0 }
 steps:

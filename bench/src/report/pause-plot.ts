@@ -20,7 +20,7 @@ export function pausePlot(lines: readonly SpeedLine[]): string | undefined {
     const xOf = (atMs: number): number => left + (PANEL.width * (atMs - firstMs)) / (lastMs - firstMs)
     return [
       textAt(left, 24, titleOf(pause), { look: 'small bold' }),
-      textAt(left, 44, 'time of each write, ms', { look: 'small soft' }),
+      textAt(left, 44, 'latency of each write, ms', { look: 'small soft' }),
       ...heights.flatMap((tick) => [
         lineAt(tick === 0 ? 'axis' : 'grid', left, yOf(tick), left + PANEL.width, yOf(tick)),
         textAt(left - 8, yOf(tick) + 4, figure(tick), { look: 'end small soft' }),
