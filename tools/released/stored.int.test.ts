@@ -17,7 +17,7 @@ import { BASE_PORT, SAMPLE } from './sample-data.ts'
 import type { Run } from './sample-data.ts'
 import { readSnapshot, STORED } from './snapshots.ts'
 
-const NEWEST = 5
+const NEWEST = 6
 /** Its events are in the global tier, and move when it is finalized. */
 const GLOBAL_EVENTS = 4
 const SLOW = { timeout: 400_000 }
@@ -66,7 +66,7 @@ it.each([1, 2])(
   },
 )
 
-it.each([3, GLOBAL_EVENTS, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
+it.each([3, GLOBAL_EVENTS, 5, NEWEST])('a cluster and a backup of format %i open whole', SLOW, async (format) => {
   await using cluster = await openStored(format)
   const { run, folder, data } = cluster
   await expectSample(run)
