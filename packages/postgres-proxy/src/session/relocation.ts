@@ -174,7 +174,9 @@ export function giveUp(line: Line, replay: Replay, wasChecking: boolean): void {
   const why = 'the transaction had to go to another database, and got other answers there'
   const isHopeless = wasChecking && replay.refusal === undefined && line.shared.noteReplay(replay.kind, true)
   const error = isHopeless
-    ? cannotReplay('it gets other answers there each time, as from now() or nextval()')
+    ? cannotReplay(
+        'it gets other answers there each time, as from now(), nextval(), or a write that ROLLBACK TO has undone',
+      )
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
   line.enter(PASSING)
   if (!wasChecking || replay.hasPrepared || line.exchange.isSkipping) return line.events.onEnd(error)
