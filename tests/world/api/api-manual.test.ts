@@ -128,7 +128,8 @@ it('a transfer begins only if If-Match holds', async () => {
 it('a move answers 202, with a location at which a server of another region waits for it', async () => {
   const { call } = httpApi(api.server, await readPems(api.certificate))
   await call('POST /v1/keyspaces', { body: { keyspace: 'single', owner: 'eu-west' } })
-  await call('PUT /replication/config', { body: { keyspace: 'single', replication_factor: 1 } })
+  const set = await call('PUT /replication/config', { body: { keyspace: 'single', replication_factor: 1 } })
+  expect(set.body).toMatchObject({ status: 'success', ranges_changed: 1 })
   await call('POST /v1/keyspaces/single/ranges:open', { body: { openings: [{}] } })
   const shard = async () => (await call('GET /shards?keyspace=single')).body.shards[0]
   await expect.poll(shard, PATIENCE).toMatchObject({ leader: expect.stringContaining('eu-west') })

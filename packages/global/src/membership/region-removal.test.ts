@@ -49,6 +49,24 @@ it('takes one step with each call, until the region is gone from everywhere', as
   expect(decodeRegionLease(lease?.value ?? new Uint8Array())).toMatchObject({ status: 'barred', term: 2n })
 })
 
+it('the next call knows that the region has left, although the watch is late', async () => {
+  await using opened = await rig()
+  const { store, globalView } = opened
+  const send = store.txn.bind(store)
+  let hasLeft = false
+  store.txn = (txn, signal) => {
+    if (!txn.operations.some(({ key }) => key === memberKey(AP))) return send(txn, signal)
+    hasLeft = true
+    store.faults.isolate()
+    setImmediate(() => store.faults.heal())
+    return Promise.resolve(opened.cluster.apply(txn))
+  }
+  for (let step = 0; step < 2; step += 1) await opened.remove(AP)
+  expect([hasLeft, globalView.regions.has(AP)]).toEqual([false, true])
+  await opened.remove(AP)
+  expect([hasLeft, globalView.regions.has(AP)]).toEqual([true, false])
+})
+
 it('a removed region is not registered again, and one that was only failed over is', async () => {
   await using opened = await rig()
   const record = { region: AP, displayName: 'AP', servers: ['ap.test:2'] }

@@ -122,7 +122,7 @@ export class RegionRemoval {
     const lease = this.#lease(region) ?? NO_LEASE
     const bar = { reason: 'it was removed from this cluster', poweredOff: lease.bar?.poweredOff ?? false }
     const barred = passedOn(lease, { term: lease.term + 1n, status: 'barred', bar })
-    const { committed } = await this.#writer.commit(
+    const outcome = await this.#writer.commit(
       {
         guards: [
           { kind: 'mod-revision', key: STAMP_KEY, equals: stamp },
@@ -139,7 +139,9 @@ export class RegionRemoval {
       undefined,
       signal,
     )
-    return committed
+    // The next call must not give the region a range.
+    if (outcome.committed) await view.mirror.waitFor(outcome.revision, signal)
+    return outcome.committed
   }
 
   /** Lets a removed region take part again, with its next term. @returns false for any other region */

@@ -51,7 +51,7 @@ import type { BoundsParts } from './shard-bounds.ts'
 
 /** What only the owner region knows of its ranges. It comes from the region's own tier. */
 export interface OwnershipParts extends BoundsParts {
-  readonly ownership: Pick<OwnershipService, 'mutate' | 'lookup' | 'lookupLocal' | 'catchUp'>
+  readonly ownership: Pick<OwnershipService, 'mutate' | 'lookup' | 'lookupLocal' | 'catchUp' | 'seeOwnChanges'>
   readonly globalStore: Store
   readonly globalView: GlobalView
   readonly regionView: BoundsParts['regionView'] & {
@@ -71,8 +71,18 @@ const SHARD_BOUNDS_MAX = 4096
 export function ownershipHandlers(
   parts: () => OwnershipParts,
 ): Omit<HandlersOf<typeof OwnershipServiceDefinition>, 'mergeShards' | 'deleteKeyspace'> {
-  const mutate = async (call: Call, request: Parameters<typeof mutateOrPreview>[1], command: OwnershipCommand) => {
-    const { ranges, revision } = await mutateOrPreview(parts(), request, command, call.signal)
+  const mutate = async (
+    call: Call,
+    request: Parameters<typeof mutateOrPreview>[1],
+    command: OwnershipCommand,
+    check?: () => void,
+  ) => {
+    const { ranges, revision } = await mutateOrPreview(parts(), request, command, call.signal, check)
+    // Calls that only read the view would say that there is no such keyspace. It exists even if the wait fails.
+    if (command.kind === 'create-keyspace')
+      await parts()
+        .ownership.seeOwnChanges(call.signal)
+        .catch(() => {})
     return { ranges: ranges.map(toWireRange), revision }
   }
   return {
@@ -106,8 +116,8 @@ export function ownershipHandlers(
     splitRange: async (request, call) => {
       const keyspace = keyspaceName(request.keyspace)
       const at = bounded('split points', request.at, OWNERSHIP_BATCH_MAX).map(keyOfBytes)
-      checkShardBounds(parts(), keyspace, at)
-      return mutate(call, request, { kind: 'split', keyspace, at, ...expectedOf(request.expected) })
+      const command = { kind: 'split', keyspace, at, ...expectedOf(request.expected) } as const
+      return mutate(call, request, command, () => checkShardBounds(parts(), keyspace, at))
     },
 
     splitShard: async ({ operation, keyspace, key, dryRun }, { signal }) =>
@@ -116,13 +126,8 @@ export function ownershipHandlers(
     mergeRanges: async (request, call) => {
       const keyspace = keyspaceName(request.keyspace)
       const at = keyOfBytes(request.at)
-      checkMergedShards(parts(), keyspace, at)
-      return mutate(call, request, {
-        kind: 'merge',
-        keyspace,
-        at,
-        ...expectedOf(request.expected),
-      })
+      const command = { kind: 'merge', keyspace, at, ...expectedOf(request.expected) } as const
+      return mutate(call, request, command, () => checkMergedShards(parts(), keyspace, at))
     },
 
     assignRanges: async (request, call) => {
@@ -134,15 +139,17 @@ export function ownershipHandlers(
         }),
       )
       const keyspace = keyspaceName(request.keyspace)
-      for (const { start, owner, standbys } of assignments) {
-        const range = parts().globalView.ranges.find(keyspace, start)
-        // A standby whose nodes are gone may stay in the list.
-        const added = [owner, ...standbys].filter((each) => each !== range?.owner && !range?.standbys.includes(each))
-        if (range === undefined) continue
-        checkPoolIn(parts().nodesOf, range, owner === range.owner ? added : [owner, ...added])
-        checkPeers(parts().nodesOf, range, owner, added)
-      }
-      return mutate(call, request, { kind: 'assign', keyspace, assignments, ...expectedOf(request.expected) })
+      const command = { kind: 'assign', keyspace, assignments, ...expectedOf(request.expected) } as const
+      return mutate(call, request, command, () => {
+        for (const { start, owner, standbys } of assignments) {
+          const range = parts().globalView.ranges.find(keyspace, start)
+          // A standby whose nodes are gone may stay in the list.
+          const added = [owner, ...standbys].filter((each) => each !== range?.owner && !range?.standbys.includes(each))
+          if (range === undefined) continue
+          checkPoolIn(parts().nodesOf, range, owner === range.owner ? added : [owner, ...added])
+          checkPeers(parts().nodesOf, range, owner, added)
+        }
+      })
     },
 
     openRanges: async (request, call) => {
@@ -194,11 +201,6 @@ export function ownershipHandlers(
       const { replicas, leaderZones, spares, spread } = request
       const load = fromWireLoadPolicy(request.load)
       for (const region of load.demandRegions ?? []) knownRegion(parts(), region)
-      for (const range of starts.flatMap((start) => parts().globalView.ranges.get(keyspace, start) ?? [])) {
-        if (replicas > 1) checkRangeCan(parts().nodesOf, range, 'replicas', 'replicas')
-        if (load.splitBytes || load.splitRequests) checkRangeCan(parts().nodesOf, range, 'split', 'load')
-        if (load.mergeBytes) checkRangeCan(parts().nodesOf, range, 'merge', 'load')
-      }
       const policy = {
         ...load,
         ...(replicas > 0 && { replicas }),
@@ -206,7 +208,13 @@ export function ownershipHandlers(
         ...(leaderZones !== undefined && { leaderZones: leaderZones.zones.map(zoneId) }),
         ...(spares !== undefined && { spares: spares.regions.map((region) => knownRegion(parts(), region)) }),
       }
-      return mutate(call, request, { kind: 'set-replication', keyspace, starts, policy })
+      return mutate(call, request, { kind: 'set-replication', keyspace, starts, policy }, () => {
+        for (const range of starts.flatMap((start) => parts().globalView.ranges.get(keyspace, start) ?? [])) {
+          if (replicas > 1) checkRangeCan(parts().nodesOf, range, 'replicas', 'replicas')
+          if (load.splitBytes || load.splitRequests) checkRangeCan(parts().nodesOf, range, 'split', 'load')
+          if (load.mergeBytes) checkRangeCan(parts().nodesOf, range, 'merge', 'load')
+        }
+      })
     },
 
     lookupRange: async (request, call) => {
@@ -255,6 +263,7 @@ export async function splitShard(
   signal: AbortSignal,
 ) {
   const { ownership, globalView, regionView } = server
+  await ownership.seeOwnChanges(signal)
   const find = () => shardToCut(server, globalView.clusterVersion, keyspace, key)
   // After the change a range starts there, and a repeated request must still succeed.
   const isDone = !dryRun && globalView.ranges.get(keyspace, key) !== undefined

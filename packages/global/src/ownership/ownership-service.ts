@@ -26,6 +26,7 @@ import type {
   OwnershipChange,
   OwnershipCommand,
   OwnershipContext,
+  OwnershipDecision,
   RangeDescriptor,
   Revision,
 } from '@meridian/topology'
@@ -76,6 +77,8 @@ export interface Company {
   readonly refusal: (key: string) => MeridianError
   /** Sends the transaction in place of the store. */
   readonly via?: Pick<Store, 'txn'>
+  /** Refuses by throwing. It runs before each decision, so it sees the ranges that the commit compares. */
+  readonly check?: () => void
 }
 
 export type RevisionGuard = Extract<Guard, { kind: 'mod-revision' | 'create-revision' }>
@@ -87,10 +90,20 @@ export const asApplied = (view: Pick<GlobalView, 'record'>, key: string): Revisi
   equals: view.record(key)?.modRevision ?? NONE,
 })
 
-const ALONE: Company = {
+export const ALONE: Company = {
   guards: [],
   operations: () => [],
   refusal: (key) => new MeridianError('INTERNAL', `assertion: an unexpected comparison of ${key}`),
+}
+
+function objectionOf({ check }: Company): OwnershipDecision | undefined {
+  try {
+    check?.()
+    return undefined
+  } catch (error) {
+    if (isMeridianError(error)) return { ok: false, error }
+    throw error
+  }
 }
 
 /** Names of operations in measurements, where they differ from the kind of the command. */
@@ -163,6 +176,7 @@ export class OwnershipService {
     } catch (error) {
       throw unanswered.verdict(error)
     }
+    this.#need(outcome.revision)
     const deleted = view.deleted.get(command.keyspace)
     if (deleted?.finished === true && outcome.ranges.some((range) => isDeletedBy(deleted, range.generation))) {
       const message = `operation ${operation} changed a keyspace ${command.keyspace} that was deleted since: use a new operation id`
@@ -182,7 +196,7 @@ export class OwnershipService {
     const { view, clock, random, heirObjection, shardsOf } = this.#options
     const fingerprint = fingerprintOf(command)
     this.#ids.expect(command)
-    await this.#applied(this.#appliedNeeded, signal)
+    await this.seeOwnChanges(signal)
     let caughtUp = false
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const stamp = this.#writer.stamp()
@@ -190,8 +204,11 @@ export class OwnershipService {
       const deleted = view.deleted.get(command.keyspace)
       if (deleted === undefined && view.record(tombstone) !== undefined)
         throw new MeridianError('VERSION_MISMATCH', `${tombstone} cannot be read: see meridian status`)
-      const { decided, claim } = this.#ids.decide(command, (nextRangeId) =>
-        decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId, shardsOf }),
+      const { decided, claim } = this.#ids.decide(
+        command,
+        (nextRangeId) =>
+          objectionOf(company) ??
+          decideOwnership(view.ranges, command, { operation, stamp, deleted, nextRangeId, shardsOf }),
       )
       const heirs = decided.ok ? heirsOf(command, decided) : []
       const unfinished = command.kind === 'begin-transfer' && unfinishedObstacle(view.subjects, command.keyspace)
@@ -257,6 +274,15 @@ export class OwnershipService {
     meter('lookup', clock.nowMs() - startedMs)
   }
 
+  /** Resolves when the view holds the mutations of this server, which are answered before it does. Costs no round trip. */
+  seeOwnChanges(signal: AbortSignal): Promise<void> {
+    return this.#applied(this.#appliedNeeded, signal)
+  }
+
+  #need(revision: Revision): void {
+    if (revision > this.#appliedNeeded) this.#appliedNeeded = revision
+  }
+
   /** Resolves when the view holds `revision`. @throws MeridianError UNAVAILABLE when that takes too long */
   async #applied(revision: Revision, signal: AbortSignal): Promise<void> {
     const { view, clock } = this.#options
@@ -307,7 +333,7 @@ export class OwnershipService {
       if (error.code === 'STORE_FULL') throw error
       return { kind: 'unanswered', error }
     }
-    this.#appliedNeeded = outcome.revision > this.#appliedNeeded ? outcome.revision : this.#appliedNeeded
+    this.#need(outcome.revision)
     this.#writer.learn(outcome)
     if (outcome.committed) {
       claim?.committed()

@@ -2,6 +2,7 @@ import { ZERO_TIMESTAMP } from '@meridian/hlc'
 import { decideOwnership, MeridianError, NEXT_RANGE_ID_KEY, operationId, rangeId } from '@meridian/topology'
 import type { OwnershipCommand } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
+import { ALONE } from './ownership-service.ts'
 import type { OwnershipOutcome, OwnershipService } from './ownership-service.ts'
 
 export interface PreviewParts {
@@ -9,15 +10,21 @@ export interface PreviewParts {
   readonly globalView: Pick<GlobalView, 'ranges' | 'deleted' | 'record' | 'revision'>
 }
 
-/** Commits the command. With `validateOnly`, returns the ranges as they would be: new ones may get other ids. */
+/**
+ * Commits the command. With `validateOnly`, returns the ranges as they would be: new ones may get other ids.
+ *
+ * @param check for what depends on the ranges: before this call, the view may lack them
+ */
 export async function mutateOrPreview(
   { ownership, globalView: view }: PreviewParts,
   { operation, validateOnly }: { readonly operation: string; readonly validateOnly?: boolean | undefined },
   command: OwnershipCommand,
   signal: AbortSignal,
+  check = (): void => {},
 ): Promise<OwnershipOutcome> {
-  if (validateOnly !== true) return ownership.mutate(operationId(operation), command, signal)
+  if (validateOnly !== true) return ownership.mutate(operationId(operation), command, signal, { ...ALONE, check })
   await ownership.catchUp(signal)
+  check()
   const next = view.record(NEXT_RANGE_ID_KEY)
   if (next === undefined) throw new MeridianError('UNAVAILABLE', 'the global tier is not bootstrapped yet')
   const decision = decideOwnership(view.ranges, command, {

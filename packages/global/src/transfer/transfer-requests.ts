@@ -69,10 +69,10 @@ export class Transfers {
     const { operation, keyspace, key, target, reason, returnTo, evacuation } = request
     const known = storedTransfer(view, operation)
     if (known !== undefined) return known.entry
+    await this.#catchUps.add(signal)
     if (!view.regions.has(target)) throw new MeridianError('REGION_UNKNOWN', `no region ${target} is known`)
     const suspect = suspicionOf(view.journal.values(), target, wallMs())
     if (suspect !== undefined && request.evenSuspect !== true) throw new MeridianError('RANGE_BUSY', suspect)
-    await this.#catchUps.add(signal)
     const found = ownership.lookupLocal(keyspace, key)
     if (nodesOf !== undefined) {
       checkPoolIn(nodesOf, found, [target])

@@ -25,10 +25,15 @@ async function startWorld() {
     await registerRegion(by, of, signal, { server: name, release })
     await seen()
   }
-  const finalize = async (by: Pick<Store, 'txn'> = store) => {
-    const version = await finalizeUpgrade({ store: by, view, nodesOf: () => [] }, false, signal)
-    await seen()
-    return version
+  const finalize = (by: Pick<Store, 'txn'> = store) =>
+    finalizeUpgrade({ store: by, view, nodesOf: () => [] }, false, signal)
+  /** The watch brings a transaction of this store only after its answer. */
+  const early: Pick<Store, 'txn'> = {
+    txn: (txn) => {
+      store.faults.isolate()
+      setImmediate(() => store.faults.heal())
+      return Promise.resolve(cluster.apply(txn))
+    },
   }
   /** A store on which `first` runs once, just before the transaction of its user. */
   const overtaken = (first: () => Promise<unknown>): Pick<Store, 'get' | 'txn'> => {
@@ -44,7 +49,7 @@ async function startWorld() {
       },
     }
   }
-  return { view, register, finalize, overtaken, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
+  return { view, register, finalize, early, overtaken, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }
 
 it('the cluster version rises once every server runs the new version; then an old server cannot start', async () => {
@@ -54,7 +59,7 @@ it('the cluster version rises once every server runs the new version; then an ol
   await world.register('b:1', OLD)
   await expect(world.finalize()).rejects.toThrow('server b:1 of us-east (1.1.0)')
   await world.register('b:1', NEW)
-  expect(await world.finalize()).toBe(2)
+  expect(await world.finalize(world.early)).toBe(2)
   expect(world.view.clusterVersion).toBe(2)
   await expect(world.register('a:1', OLD)).rejects.toMatchObject({ code: 'VERSION_MISMATCH' })
 })

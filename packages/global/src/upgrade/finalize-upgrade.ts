@@ -59,6 +59,8 @@ export async function finalizeUpgrade(
     },
     signal,
   )
-  if (outcome.committed) return next
-  throw new MeridianError('RANGE_BUSY', 'A server started or a setting changed just now; look again and repeat it.')
+  if (!outcome.committed)
+    throw new MeridianError('RANGE_BUSY', 'A server started or a setting changed just now; look again and repeat it.')
+  await view.mirror.waitFor(outcome.revision, signal)
+  return next
 }

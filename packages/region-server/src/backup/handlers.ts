@@ -37,7 +37,7 @@ const CHUNK_BYTES = 512 * 1024
 
 export interface BackupParts {
   readonly globalStore: Store
-  readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion'>
+  readonly globalView: Pick<GlobalView, 'regions' | 'clusterVersion' | 'mirror'>
   readonly region: RegionId
   readonly rollouts: Pick<Rollouts, 'texts'>
   readonly regionStore: Store
@@ -118,7 +118,9 @@ export function backupHandlers(parts: () => BackupParts): HandlersOf<typeof Back
 
     restoreAccess: async ({ record }, { signal }) => {
       const access = given(() => decodeAccess(record))
-      await restoreAccess(parts().globalStore, access, signal)
+      const { globalStore, globalView } = parts()
+      // The next call must be judged by these roles.
+      await globalView.mirror.waitFor(await restoreAccess(globalStore, access, signal), signal)
       return {}
     },
   }

@@ -1,4 +1,4 @@
-import type { GlobalView } from '@meridian/global'
+import type { GlobalView, OwnershipService } from '@meridian/global'
 import type { ClusterServiceDefinition } from '@meridian/protocol'
 import type { RegionController, RegionView } from '@meridian/region'
 import type { HandlersOf } from '@meridian/rpc'
@@ -11,6 +11,7 @@ import type { Inventory } from './inventory.ts'
 export interface ClusterParts {
   readonly region: RegionId
   readonly globalView: Pick<GlobalView, 'ranges' | 'regions' | 'clusterVersion'>
+  readonly ownership: Pick<OwnershipService, 'catchUp' | 'seeOwnChanges'>
   readonly regionView: Pick<RegionView, 'moves' | 'pages' | 'expected' | 'waitFor'>
   readonly regionWriter: Pick<StampedWriter, 'commit'>
   readonly controller: Pick<RegionController, 'acting'>

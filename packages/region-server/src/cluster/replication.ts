@@ -55,6 +55,8 @@ export function replicationHandlers(
       if (replicas < 1 || replicas > REPLICAS_MAX)
         throw badField('replication_factor', `${replicas} is not 1 to ${REPLICAS_MAX}`)
       const label = optionalField('strategy', strategy, labelOf)
+      // A range that the view lacks, or shows with an old factor, would be left out in silence.
+      await server.ownership.catchUp(call.signal)
       const ranges = rangesOf(server, request.keyspace)
       if (ranges.length === 0)
         throw new MeridianError(
@@ -81,6 +83,8 @@ export function replicationHandlers(
           await setReplication({ ...change, leaderZones: undefined, spares: undefined, load: undefined }, call)
         }
       }
+      // For the caller's next read. The change is made even if the wait fails.
+      await server.ownership.seeOwnChanges(call.signal).catch(() => {})
       return { ...succeeded(`Replication factor updated to ${replicas}`), ...facts }
     },
   }

@@ -32,6 +32,7 @@ async function check(
     const staying = () => ranges.list(keyspace).filter((range) => range !== first && after(range) === undefined)
     await checkHomeCopies(server, first, { home: after(first), changes, staying }, signal)
   }
+  await server.ownership.seeOwnChanges(signal)
   // Only a refusal pays for a round trip: this server may lack the caller's last change.
   await attempt().catch(() => server.ownership.catchUp(signal).then(attempt))
 }

@@ -7,7 +7,7 @@ import type { ServerParts } from '../server-parts.ts'
 import { clusterComplaints } from './cluster-complaints.ts'
 import { readRecorded, staleTopology, TOPOLOGY_VERSION, writeRecorded } from './topology-record.ts'
 
-type Parts = Pick<ServerParts, 'globalStore' | 'globalView' | 'nodesOf' | 'removal' | 'region'>
+type Parts = Pick<ServerParts, 'globalStore' | 'globalView' | 'ownership' | 'nodesOf' | 'removal' | 'region'>
 
 export function topologyHandlers(parts: () => Parts, hasTls: boolean): HandlersOf<typeof TopologyServiceDefinition> {
   return {
@@ -20,8 +20,9 @@ export function topologyHandlers(parts: () => Parts, hasTls: boolean): HandlersO
     },
 
     changeTopology: async ({ text, expectedRevision, dryRun }, { signal, caller }) => {
-      const { globalStore, globalView, nodesOf } = parts()
+      const { globalStore, globalView, ownership, nodesOf } = parts()
       const after = parsed(text)
+      await ownership.catchUp(signal)
       if (globalView.clusterVersion < TOPOLOGY_VERSION) {
         const advice = 'upgrade all processes, and run "meridian upgrade finalize"'
         throw new MeridianError(
@@ -59,9 +60,11 @@ type RemoveRegion = HandlersOf<typeof RegionServiceDefinition>['removeRegion']
 export const leavingRecord =
   (parts: () => Parts, remove: RemoveRegion): RemoveRegion =>
   async (request, call) => {
-    const { globalStore, globalView, removal, region: own } = parts()
+    const { globalStore, globalView, ownership, removal, region: own } = parts()
     const region = regionId(request.region)
-    if (region === own || globalView.record(TOPOLOGY_KEY) === undefined) return remove(request, call)
+    if (region === own) return remove(request, call)
+    await ownership.catchUp(call.signal)
+    if (globalView.record(TOPOLOGY_KEY) === undefined) return remove(request, call)
     const recorded = await readRecorded(globalStore, call.signal)
     const next = withoutRegion(recorded.text, region)
     if (next === recorded.text) return remove(request, call)
