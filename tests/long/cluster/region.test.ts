@@ -16,6 +16,7 @@ import {
   keyOfText,
   keyspaceName,
   nodeId,
+  nodeKey,
   operationId,
   regionId,
   zoneId,
@@ -419,8 +420,10 @@ describe('one region', () => {
     const leader = world.nodes.get(before?.leader ?? '')
     if (before === undefined || leader === undefined) throw new Error('no leader')
     await leader[Symbol.asyncDispose]()
-    const { nodes } = await world.status()
-    expect(nodes.find(({ nodeId: id }) => id === before.leader)).toMatchObject({ shardsLed: 0 })
+    // The node has ended its life in the store. The controller reacts to that, and elects others.
+    expect(await world.regionEtcd.etcdctl(['get', nodeKey(before.leader)])).toContain('"status":"down"')
+    const stopped = async () => (await world.status()).nodes.find(({ nodeId: id }) => id === before.leader)
+    await expect.poll(stopped, { timeout: 30_000 }).toMatchObject({ shardsLed: 0 })
     await put('a', '5a')
     const after = route('a')
     expect(after?.leader).not.toBe(before.leader)
