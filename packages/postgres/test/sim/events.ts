@@ -12,6 +12,7 @@ import { replicate } from './replication.ts'
 import { reached } from './steps/streams.ts'
 import { abort } from './transfer.ts'
 import { STALE_TICKS } from './world.ts'
+import type { Range } from './ranges.ts'
 import type { World } from './world.ts'
 
 const LAG_MS = 10_000
@@ -93,6 +94,13 @@ function needsHome({ agents, ranges }: World, node: NodeId): boolean {
 }
 
 /** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
+/** While a restore keeps the home closed, a transfer of other keys waits for the global rows. So the home comes first. */
+function awaitsHome(world: World, range: Range): boolean {
+  const home = world.ranges.of(GLOBAL)
+  if (range === home || !world.database(home.owner).observe().hasGlobalRows) return false
+  return world.position(home.owner, home)?.obstacle?.includes('--accept-loss') === true
+}
+
 const EVENTS = {
   wait: (world, _, ticks) => world.run(Number(ticks)),
   write: (world, _, tenant) => world.applications.write(tenant),
@@ -236,7 +244,7 @@ const EVENTS = {
       if (kept) play(world, `drop ${node} ${kept}`)
       else if (obstacle.includes('postgres recopy')) play(world, `recopy ${node} ${range.shard}`)
       else if (needsHome(world, node)) play(world, `standby ${node} ${GLOBAL}`)
-      else if (world.transfers.size > 0) continue
+      else if (world.transfers.size > 0 || (ahead && awaitsHome(world, range))) continue
       else if (awaited && !range.standbys.some((each) => each === awaited))
         play(world, `standby ${awaited} ${range.start || 'a'}`)
       else if (ahead) play(world, `transfer ${ahead} ${range.start || 'a'}`)
