@@ -380,6 +380,20 @@ describe('a move', () => {
     }
   })
 
+  it('does not wait for a COPY that has failed while a part of its data was on the way', async () => {
+    const peer = await rawSession(running.port)
+    const late = copyData('1\n')
+    peer.socket.write(Buffer.concat([query('copy scratch from stdin'), copyData('x\n'), late.subarray(0, -1)]))
+    expect(await answers(peer, isReady)).toContain('E 22P02')
+    peer.socket.write(Buffer.concat([late.subarray(-1), message(CLIENT.copyDone)]))
+    regions.announceFreeze()
+    await regions.drained()
+    await regions.moveTo()
+    peer.socket.write(query('select here()'))
+    expect(await answers(peer, isReady)).toContain(`D ${regions.owner}`)
+    peer.end()
+  })
+
   it('answers random pipelines as a database does, while the tenant moves', async () => {
     const seed = seedOf('pipelines')
     const random = seededRandom(seed)

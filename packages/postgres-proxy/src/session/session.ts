@@ -42,6 +42,8 @@ export class Session {
   #oids = TypeOids.NONE
   /** The next answer waits for a read lease. */
   #isWithheld = false
+  /** A COPY has failed while data was passing. Nothing answers that data, so its end must finish the transaction. */
+  #isEndDue = false
 
   constructor(client: Peer, destinations: Destinations, upstream: Upstream, events: SessionEvents) {
     this.#events = events
@@ -187,7 +189,11 @@ export class Session {
     const { reader } = line.client
     line.isBlocked = false
     try {
-      while (!line.hasEnded && reader.advance(line.toServer) && takeRequest(line));
+      while (!line.hasEnded) {
+        const hasNext = reader.advance(line.toServer)
+        if (this.#isEndDue && !reader.isInMessage) this.#tellAnswers()
+        if (!hasNext || !takeRequest(line)) break
+      }
     } catch (error) {
       this.end(error)
     }
@@ -232,6 +238,7 @@ export class Session {
   #tellAnswers(): void {
     const line = this.#line
     const { toClient, meter } = line
+    this.#isEndDue = line.exchange.isIdle && line.client.reader.isInMessage
     if (line.phase.name === 'passing' && line.hasSent && line.isQuiet) holdCommit(line)
     this.#noteWait()
     if (!keepsAnswers(line.phase) && !toClient.isEmpty) {
