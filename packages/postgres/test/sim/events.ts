@@ -93,7 +93,6 @@ function needsHome({ agents, ranges }: World, node: NodeId): boolean {
   return facts !== undefined && whyNoStandbyOfHome(facts) !== undefined && !ranges.of(GLOBAL).standbys.includes(node)
 }
 
-/** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
 /** While a restore keeps the home closed, a transfer of other keys waits for the global rows. So the home comes first. */
 function awaitsHome(world: World, range: Range): boolean {
   const home = world.ranges.of(GLOBAL)
@@ -101,6 +100,7 @@ function awaitsHome(world: World, range: Range): boolean {
   return world.position(home.owner, home)?.obstacle?.includes('--accept-loss') === true
 }
 
+/** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
 const EVENTS = {
   wait: (world, _, ticks) => world.run(Number(ticks)),
   write: (world, _, tenant) => world.applications.write(tenant),
