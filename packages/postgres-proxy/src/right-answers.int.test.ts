@@ -163,8 +163,14 @@ describe('a global write is replayed', () => {
     expect(await play(await rawSession(proxy.port, 'shop'), sent)).toBe('D west, Z T')
   })
 
+  /** Until a proxy has looked at the copy, it sends no transaction behind a write. This statement waits for that look. */
+  async function lookAtCopy(proxy: RunningProxy): Promise<void> {
+    await one(await proxy.connect({ database: 'shop/100' }), 'select pg_advisory_xact_lock(1)')
+  }
+
   it('at the latest in the second attempt, if the next transaction follows at once', async () => {
     await using proxy = await regions.startProxy()
+    await lookAtCopy(proxy)
     const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
     await attempt()
     expect([await attempt(), await written()]).toEqual(['D west, Z I', [1, 0]])
@@ -172,11 +178,38 @@ describe('a global write is replayed', () => {
 
   it('but not with the next transaction, once the client knows that it has failed', async () => {
     await using proxy = await regions.startProxy()
+    await lookAtCopy(proxy)
     const [second, first] = [write(), write()]
     const peer = await rawSession(proxy.port, 'shop/100')
     onTestFinished(() => peer.end())
     const heard = await play(peer, ['begin', first, 'commit', 'begin', 'set local work_mem = 200'].map(query), second)
     expect([heard, await written()]).toEqual(['E 40001, E 40001, Z E', [0, 0]])
+  })
+})
+
+describe('a prepared statement whose replacement the database has skipped', () => {
+  const stale = (believed: string): Step[] => [
+    [parseStatement('s', 'select 1'), SYNC],
+    [bind('missing'), closeStatement('s'), parseStatement('s', believed), SYNC],
+  ]
+  const insert = (): string => `insert into scratch values (${-1000 - ++ids})`
+  const stored = () => one(regions.east.agent, `select count(*)::int from public.scratch where n = ${-1000 - ids}`)
+
+  it('commits nothing in the middle of its batch', async () => {
+    const sent = [...run(insert()), bind('s'), execute(), ...batch('select 1/0')]
+    expect([await session('shop/1', ...stale('commit'), sent), await stored()]).toEqual([
+      'E 26000, D 1, E 22012, Z I',
+      0,
+    ])
+  })
+
+  it.each(['commit', 'commit and chain'])('does not end a block as %s would', async (believed) => {
+    const heard = await session('shop/1', ...stale(believed), 'begin', insert(), [
+      bind('s'),
+      execute(),
+      ...batch('commit'),
+    ])
+    expect([heard, await stored()]).toEqual(['E 26000, D 1, Z I', 1])
   })
 })
 
@@ -386,10 +419,10 @@ describe('a session that changes its database', () => {
 
   it('is not idle while the proxy holds its statement', async () => {
     const client = await running.connect({ application_name: 'patient' })
-    await client.query('begin; set idle_session_timeout = 500')
+    await client.query('begin; set idle_session_timeout = 3000')
     regions.announceFreeze()
     const [, answer] = [await client.query('commit'), one(client, 'select here()')]
-    await regions.activity('east', 'patient', `state = 'idle' and state_change < now() - interval '700ms'`)
+    await regions.activity('east', 'patient', `state = 'idle' and state_change < now() - interval '3200ms'`)
     await regions.moveTo('east')
     expect(await answer).toBe('east')
     await client.end()

@@ -42,6 +42,8 @@ export function holdCommit(line: Line): void {
 function hasEndedAtSeam(line: Line): boolean {
   const { exchange, seams, isBlocked } = line
   if ((seams.due !== 'end' && seams.due !== 'chain') || hasFailed(line) || exchange.isLost) return false
+  // The database has kept an older text under that name if it has skipped the Close or the Parse.
+  if (exchange.hasGoneOn) return false
   // In a batch, the client's own Sync may be next.
   return exchange.isInBatch ? isBlocked : seams.due === 'chain' && exchange.status === IN_TRANSACTION
 }

@@ -5,6 +5,7 @@ import { CLIENT, errorOf, FAILED, Fields, IDLE, IN_TRANSACTION, SERVER } from '.
 const OPEN_MAX = 16_384
 
 const DETAIL_BYTES_MAX = 64 * 1024
+const ENDING_TAGS = new Set(['COMMIT', 'ROLLBACK', 'PREPARE TRANSACTION'])
 
 /**
  * Of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the code of an error or notice.
@@ -36,6 +37,8 @@ export class Exchange {
   status = IDLE
   /** The last answer is that of a COMMIT, in a batch that is still open. */
   hasJustCommitted = false
+  /** The last Execute has not ended a transaction, and no Query has run since. */
+  hasGoneOn = false
   /** Types of messages, oldest first. CopyDone stands for CopyFail too. */
   #open: number[] = []
   #isInBatch = false
@@ -133,6 +136,7 @@ export class Exchange {
       case SERVER.emptyQuery:
       case SERVER.portalSuspended:
         if (this.status === FAILED && detail === 'ROLLBACK') this.status = IN_TRANSACTION
+        this.hasGoneOn = oldest === CLIENT.execute && !ENDING_TAGS.has(detail)
         if (oldest === CLIENT.query) this.#hasResult = true
         else this.#answer(oldest === CLIENT.execute)
         return
