@@ -7,6 +7,7 @@
  *
  * `meridian test PATH...`, `--changed` and `--watch` run only some of the tests, during development.
  */
+import { randomInt } from 'node:crypto'
 import { constants } from 'node:os'
 import { join, relative } from 'node:path'
 import { performance } from 'node:perf_hooks'
@@ -17,7 +18,7 @@ import { runProgram } from './program.ts'
 import { runScheduled } from './schedule.ts'
 import { selectedStages, STAGES, titleOf } from './stages.ts'
 import type { Stage, StageOutcome } from './stages.ts'
-import { slowest, sum, totalsLine } from './tally.ts'
+import { failureLines, slowest, sum, totalsLine } from './tally.ts'
 import { isLeftOut } from './vitest-report.ts'
 
 const SLOWEST_SHOWN_COUNT = 5
@@ -119,17 +120,19 @@ async function runStages(
   const overlap = stages.length > 1 && stages.some(({ lane }) => lane !== undefined)
   // Otherwise two runs of vitest would draw over each other in a terminal.
   if (overlap) process.env['CI'] = '1'
+  // One seed for all processes, so that the end of the run can name it.
+  const seed = (process.env['MERIDIAN_SEED'] ||= String(randomInt(2 ** 32)))
   const ended = await runScheduled(stages, (stage) => runStage(stage, root, signal))
   const outcomes = ended.filter((outcome) => outcome !== undefined)
   if (signal.aborted) return 1
-  const timed = slowest(
-    outcomes.flatMap((outcome) => outcome.tests),
-    SLOWEST_SHOWN_COUNT,
-  )
+  const tests = outcomes.flatMap((outcome) => outcome.tests)
+  const timed = slowest(tests, SLOWEST_SHOWN_COUNT)
   if (timed.length > 0) print('\nslowest tests')
   for (const { name, file, durationMs } of timed) {
     print(`  ${(durationMs / 1000).toFixed(2).padStart(7)} s  ${relative(root, file)}: ${name}`)
   }
+  const failures = failureLines(tests, root)
+  if (failures.length > 0) print([`\nfailed tests, with MERIDIAN_SEED=${seed}`, ...failures].join('\n'))
   const total = sum(outcomes)
   print('')
   if (overlap) for (const { summary } of outcomes) print(summary)

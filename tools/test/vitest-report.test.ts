@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 
-import { slowest, sum, totalsLine } from './tally.ts'
+import { failureLines, slowest, sum, totalsLine } from './tally.ts'
 import { countReport } from './vitest-report.ts'
 
 const passing = { fullName: 'a', status: 'passed', duration: 3 }
@@ -41,4 +41,24 @@ test('totals are sums, and the slowest tests come first', () => {
   const outcome = countReport({ testResults: [file('failed', passing, failing)] }, 1)
   expect(totalsLine(sum([outcome, { passed: 1, failed: 0, skipped: 0 }]))).toBe('2 passed, 1 failed')
   expect(slowest(outcome.tests, 1).map((timed) => timed.name)).toEqual(['b'])
+})
+
+test('the end of a run names each failure, its reason and its line', () => {
+  const stack = 'Error: late\n    at wait (file:///repo/wait.ts:1:1)\n    at file:///repo/x.test.ts:7:3'
+  const testResults = [
+    { ...file('failed', passing, { ...failing, failureMessages: [stack] }), name: '/repo/x.test.ts' },
+    { ...file('failed'), name: '/repo/y.test.ts', message: 'no server' },
+  ]
+  expect(failureLines(countReport({ testResults }, 1).tests, '/repo')).toEqual([
+    '  FAIL x.test.ts: b',
+    '    Error: late',
+    '    at x.test.ts:7:3',
+    '  FAIL y.test.ts: as a whole',
+    '    no server',
+  ])
+})
+
+test('of many failures, it names the first ten', () => {
+  const { tests } = countReport({ testResults: [file('failed', ...Array.from({ length: 13 }, () => failing))] }, 1)
+  expect(failureLines(tests, '/repo').slice(9)).toEqual(['  FAIL x.test.ts: b', '  and 3 more'])
 })

@@ -24,12 +24,16 @@ export function countReport(report: unknown, exitCode: number): VitestOutcome {
       if (status === 'passed') passed += 1
       else if (status === 'failed') failedInFile += 1
       else skipped += 1
-      const [suite] = Array.isArray(test['ancestorTitles']) ? (test['ancestorTitles'] as unknown[]) : []
-      if (typeof suite === 'string' && isLeftOut(suite)) leftOut.add(suite)
-      const durationMs = test['duration']
-      if (typeof durationMs === 'number') tests.push({ name: textOf(test, 'fullName'), file: name, durationMs })
+      const suite = firstTextOf(test, 'ancestorTitles')
+      if (isLeftOut(suite)) leftOut.add(suite)
+      const durationMs = typeof test['duration'] === 'number' ? test['duration'] : 0
+      const failure = status === 'failed' ? { failure: firstTextOf(test, 'failureMessages') } : {}
+      tests.push({ name: textOf(test, 'fullName'), file: name, durationMs, ...failure })
     }
-    if (textOf(file, 'status') === 'failed' && failedInFile === 0) complaints.push(`${name} failed as a whole`)
+    if (textOf(file, 'status') === 'failed' && failedInFile === 0) {
+      complaints.push(`${name} failed as a whole`)
+      tests.push({ name: 'as a whole', file: name, durationMs: 0, failure: textOf(file, 'message') })
+    }
     failed += failedInFile
   }
   if (report === undefined) complaints.push('vitest left no report')
@@ -57,4 +61,9 @@ function recordsOf(holder: unknown, field: string): readonly JsonRecord[] {
 function textOf(holder: JsonRecord, field: string): string {
   const value = holder[field]
   return typeof value === 'string' ? value : ''
+}
+
+function firstTextOf(holder: JsonRecord, field: string): string {
+  const [first] = Array.isArray(holder[field]) ? (holder[field] as unknown[]) : []
+  return typeof first === 'string' ? first : ''
 }
