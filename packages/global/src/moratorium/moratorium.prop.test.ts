@@ -207,13 +207,17 @@ async function run(number: number, naughty: Naughty = {}, outages = true) {
     const side = random.pick(sides)
     const away = (each: Side) => each.g.store.faults.isolate('unavailable')
     const back = (each: Side) => each.g.store.faults.heal()
-    if (dice < 0.35)
-      forAWhile(
-        random.next() * 40_000,
-        () => sides.forEach(away),
-        () => sides.forEach(back),
-      )
-    else if (dice < 0.6)
+    if (dice < 0.35) {
+      // G often returns last to the owner, which goes on by promises while the others can take its range.
+      const allMs = random.next() * 40_000
+      const lateMs = Math.max(0, random.next() * 40_000 - 10_000)
+      for (const each of sides)
+        forAWhile(
+          allMs + (each.region === owner ? lateMs : 0),
+          () => away(each),
+          () => back(each),
+        )
+    } else if (dice < 0.6)
       forAWhile(
         random.next() * 30_000,
         () => away(side),
@@ -243,7 +247,7 @@ async function run(number: number, naughty: Naughty = {}, outages = true) {
 test('G11: no range is taken over while its region continues by promises, whichever servers fail or restart', async () => {
   let takes = 0
   let stoodMs = 0
-  // Takes are rare: with one seed in seven, the first ten worlds have none.
+  // Most worlds have no take, so the first ten may have none.
   for (let number = 0; number < 10 || (takes === 0 && number < 60); number += 1) {
     const result = await run(number)
     expect(result.violations).toEqual([])
@@ -265,7 +269,6 @@ test.each<[string, Naughty]>([
     for (let number = 0; number < 120 && found.length === 0; number += 1)
       found.push(...(await run(number, naughty)).violations)
     expect(found.length).toBeGreaterThan(0)
-    // With some seeds, the first violation comes only in the hundredth world.
   },
   300_000,
 )
