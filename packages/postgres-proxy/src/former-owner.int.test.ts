@@ -289,16 +289,17 @@ it('without a map, serves just the tenants that the fence of its own region has 
   const ownMembers = [regions.address('west')]
   const keyspace = { name: keyspaceName('shop'), database: 'store', keyType: 'bigint', ownMembers } as const
   await using unmapped = await regions.startProxy({ routes, keyspace, limits: { holdMs: 2000 } })
-  const own = await unmapped.connect({ database: 'shop/100' })
+  const connected = (database: string) => waitFor('a login in time', () => unmapped.connect({ database }))
+  const own = await connected('shop/100')
   await own.query('begin; insert into notes values (100)')
-  expect(await here(await unmapped.connect({ database: 'shop' }))).toBe('west')
+  expect(await here(await connected('shop'))).toBe('west')
   await expect(unmapped.connect()).rejects.toMatchObject({
     code: '57P03',
     message: expect.stringContaining('the proxy has no map'),
   })
   hasMap = true
   await regions.moveTo('east')
-  expect(await here(await unmapped.connect())).toBe('east')
+  expect(await here(await connected('shop/1'))).toBe('east')
   expect((await own.query('commit')).command).toBe('COMMIT')
 })
 

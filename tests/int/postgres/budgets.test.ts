@@ -18,7 +18,7 @@ const BUDGETS = {
   takeover: { 'seal-copy': 15, 'begin-ownership': 20, 'open-fence': 14, commits: 1 },
 }
 
-const servers = sharedServers(2, { settings: { log_line_prefix: '%a ' } })
+const servers = sharedServers(2, { settings: { log_line_prefix: '%a ', autovacuum: 'off' } })
 const stack = new AsyncDisposableStack()
 let regions, connect
 beforeAll(async () => void ({ regions, connect } = await startReading(stack, servers)), 400_000)

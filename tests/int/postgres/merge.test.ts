@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { startBank } from '../../support/postgres-bank.ts'
+import { ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(2)
@@ -37,7 +37,7 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   await command('range standbys shop/ --set us')
   await regions.settled()
   expect(lost.length).toBeGreaterThan(0)
-  expect(lost).toHaveLength((await bank.missing()).length)
+  expect(ledgerIds(await regions.lost()).filter((id) => !bank.unknown.has(id))).toEqual(await bank.missing())
   await until('the merge with stored lists', () => command('shard merge shop/20'))
   await regions.settled()
   expect(await listed()).toEqual(lost)

@@ -51,6 +51,8 @@ describe('a session without a tenant', () => {
       const [{ look }] = await regions.us.sql('select meridian.watch_copy(false, 0) as look')
       return look.state === 'complete'
     })
+    const closed = `select from meridian.shard where state = 'closed'`
+    await regions.until('the agent has removed its own', async () => (await regions.us.sql(closed)).length === 0)
     const db = await regions.us.database.connect('postgres')
     onTestFinished(() => db.end())
     await db.query(`begin; set local session_replication_role = replica;

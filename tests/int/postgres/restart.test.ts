@@ -68,6 +68,7 @@ it('lets a waiting agent take over from one that goes silent, and from one that 
     const regionServers = [lost.address, regions.serverOf('us')]
     await using third = await PostgresAgent.start({ ...us.config, regionServers })
     await waits(third)
+    await renewed()
     way.dropResponses(true)
     await serves(third)
   }))

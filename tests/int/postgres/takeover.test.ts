@@ -41,6 +41,9 @@ describe('a takeover', () => {
     await regions.settled()
     await bank.wrote(us)
     await bank.stop()
+    // Without that stream, the old owner would have to copy.
+    const steady = `select from meridian.stream where document ->> 'kind' = 'steady'`
+    await regions.until('us reads from eu', async () => (await us.sql(steady)).length === 1)
     regions.cutOff('us', true)
     // The control plane refuses such a standby once it knows. Here it learns it too late.
     let stopped: Promise<void> | undefined

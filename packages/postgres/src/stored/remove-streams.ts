@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
@@ -65,7 +66,7 @@ export async function stopSubscription(db: Database, name: string): Promise<numb
   // A worker that is just starting has no role yet, and only a superuser may end it.
   const workers = `select count(case when usesysid is null then false else pg_terminate_backend(pid) end)::int
     from pg_stat_get_subscription(null) left join pg_stat_activity using (pid) where subid = $1`
-  while ((await value<number>(db, workers, [oid])) !== 0) await db.query('select pg_sleep(0.002)')
+  while ((await value<number>(db, workers, [oid])) !== 0) await delay(2)
   return oid
 }
 

@@ -91,22 +91,22 @@ it('lets the stream pass short transactions that overlap, and ends none', async 
   let [current, next] = [await standby.session(), await standby.session()]
   await current.query(refer)
   await logIn()
-  const arrived = arrives()
+  let [hasArrived, hasWaited] = [false, false]
+  const arrived = arrives().finally(() => (hasArrived = true))
   const isHeldBack = `select true from pg_locks where mode = 'RowShareLock' and not granted`
-  // Each begins before the other ends, until one has to wait.
-  for (let hasWaited = false; !hasWaited; [current, next] = [next, current]) {
+  // Each begins before the other ends, unless it has to wait. A slow worker can miss such a gap, so they go on.
+  do {
     let hasBegun = false
     const begun = next.query(refer).then(() => (hasBegun = true))
-    await waitFor(
-      'it begins or waits',
-      async () => hasBegun || (hasWaited = (await value(agent, isHeldBack)) === true),
-      WAITS,
-    )
+    await waitFor('it begins or waits', async () => hasBegun || (await value(agent, isHeldBack)), WAITS)
+    hasWaited ||= !hasBegun
     await current.query('commit')
     await begun
-  }
+    ;[current, next] = [next, current]
+  } while (!hasArrived)
   await arrived
   await current.query('commit')
+  expect(hasWaited).toBe(true)
 })
 
 it('does not wait for a foreign key that is deferred, as the manual advises', async () => {

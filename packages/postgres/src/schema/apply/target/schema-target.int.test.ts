@@ -197,7 +197,7 @@ describe('a database', () => {
     await shop.app.query('insert into tags values (1)')
   })
 
-  it('builds an index again that was interrupted, and lets writes pass a step that waits for a lock', async () => {
+  it('builds an index again that was interrupted', async () => {
     using shop = await start()
     await shop.finish(BASELINE)
     const holder = await shop.database.session()
@@ -209,17 +209,29 @@ describe('a database', () => {
     await waitFor('it names the wait', () => /runs V2.sql:1, and waits for process \d+/.test(shop.target.note ?? ''))
     stop.abort()
     expect(await stopped).toBe('stopped')
-    await holder.query('rollback; begin; lock notes in access share mode')
+    // Its process has not noticed, and would finish the index.
+    const superuser = await shop.database.connect('postgres')
+    await superuser.query(`select pg_terminate_backend(pid, 60000) from pg_stat_progress_create_index`)
+    await holder.query('rollback')
+    expect(await shop.index()).toBe(false)
+    await shop.expand(next)
+    expect([await shop.index(), (await shop.observe()).has]).toEqual([true, next])
+  })
 
-    await (
-      await shop.database.connect('postgres')
-    ).query(`alter database ${shop.database.name} set meridian.lock_wait_ms = 500`)
+  it('lets writes pass a step that waits for a lock', async () => {
+    using shop = await start()
+    await shop.finish(BASELINE)
+    const [holder, superuser] = [await shop.database.session(), await shop.database.connect('postgres')]
+    await holder.query('begin; lock notes in access share mode')
+    await superuser.query(`alter database ${shop.database.name} set meridian.lock_wait_ms = 500`)
+    const next = versionOf(BASELINE, [ADD_COLUMN])
     const failed = shop.expand(next).catch((error: Error) => error.message)
     await shop.app.query('insert into notes values (1, 3)')
     expect(await failed).toMatch(/process \d+ holds a lock on notes/)
     await holder.query('rollback')
+    await superuser.query(`alter database ${shop.database.name} reset meridian.lock_wait_ms`)
     await shop.expand(next)
-    expect([await shop.index(), (await shop.observe()).has]).toEqual([true, next])
+    expect((await shop.observe()).has).toEqual(next)
   })
 
   it('finds drift, and a later baseline accepts it', async () => {
