@@ -78,11 +78,6 @@ export function ownershipHandlers(
     check?: () => void,
   ) => {
     const { ranges, revision } = await mutateOrPreview(parts(), request, command, call.signal, check)
-    // Calls that only read the view would say that there is no such keyspace. It exists even if the wait fails.
-    if (command.kind === 'create-keyspace')
-      await parts()
-        .ownership.seeOwnChanges(call.signal)
-        .catch(() => {})
     return { ranges: ranges.map(toWireRange), revision }
   }
   return {
@@ -90,14 +85,20 @@ export function ownershipHandlers(
       const owner = knownRegion(parts(), request.owner)
       const standbys = request.standbys.map((standby) => knownRegion(parts(), standby))
       const command = { kind: 'create-keyspace', keyspace: keyspaceName(request.keyspace), owner, standbys } as const
-      const { globalView, nodesOf } = parts()
+      const { globalView, nodesOf, ownership } = parts()
+      const create = async (placed: OwnershipCommand) => {
+        const created = await mutate(call, request, placed)
+        // Calls that only read the view would say that there is no such keyspace. It exists even if the wait fails.
+        await ownership.seeOwnChanges(call.signal).catch(() => {})
+        return created
+      }
       const rule = request.residency && {
         keyspaceResidency: checkedRule(parts(), request.residency.regions, 'residency.regions'),
       }
       const named = request.pool ?? poolNamedLike(command.keyspace, nodesOf?.(owner) ?? [])
       if (named === undefined) {
         checkPoolIn(nodesOf, {}, [owner, ...standbys])
-        return mutate(call, request, { ...command, ...(rule && { placement: rule }) })
+        return create({ ...command, ...(rule && { placement: rule }) })
       }
       const pool = poolName(named)
       checkClusterVersion(globalView.clusterVersion, POOLS_VERSION, 'for pools')
@@ -110,7 +111,7 @@ export function ownershipHandlers(
         ...(!rangeCan(nodesOf, placed, 'replicas') && { replicas: 1 }),
         ...(rangeCan(nodesOf, placed, 'integer-keys') && { integerKeys: true }),
       }
-      return mutate(call, request, { ...command, placement })
+      return create({ ...command, placement })
     },
 
     splitRange: async (request, call) => {
