@@ -98,7 +98,7 @@ describe('the checker finds a follower that', () => {
           if (finds.test(seen)) found = seen
           return !finds.test(seen)
         }),
-        { numRuns: 500, endOnFailure: true },
+        { numRuns: 5000, endOnFailure: true },
       )
       expect({ failed: details.failed, found }).toEqual({ failed: true, found: expect.stringMatching(finds) })
     })

@@ -261,7 +261,7 @@ describe('the store of a node', () => {
         }
         await storage[Symbol.asyncDispose]()
       }),
-      { numRuns: 10 },
+      { numRuns: 30 },
     )
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(0)
   }, 90_000)

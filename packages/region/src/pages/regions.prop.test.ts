@@ -144,7 +144,7 @@ describe('regions that own, follow and transfer ranges, each with its own view o
         story(world, happenings)
         return world.violations.every((each) => !violation.test(each))
       }),
-      { numRuns: 2000 },
+      { numRuns: 10_000, endOnFailure: true },
     )
     expect(found.failed).toBe(true)
   })
