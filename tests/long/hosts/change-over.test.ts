@@ -123,7 +123,10 @@ describe.skipIf(skipped !== '')(`a cluster of the previous release${skipped}`, {
     await site.database('ap').restart()
     await done('ap', line)
     await done('ap', 'meridian tenant move shop/42 --to ap-south')
-    await site.database('ap').query(`insert into orders (organization_id, entry) values (42, 'moved')`)
+    await waitFor('the new owner has opened its fence', async () => {
+      await site.database('ap').query(`insert into orders (organization_id, entry) values (42, 'moved')`)
+      return true
+    })
     await eventually('meridian status')
     expect(await processes()).toEqual(before)
     expect(await writer.settled()).toEqual([])

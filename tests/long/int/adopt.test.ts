@@ -138,6 +138,7 @@ it('opens the keyspace under writes when the agents have come, with the region o
   expect(JSON.parse(await regions.command(line))).toMatchObject({ state: 'done' })
   expect(await writer.stop()).toBeGreaterThan(0)
   await regions.command('tenant move shop/2 --to us')
+  await regions.settled()
   await (await regions.us.database.session()).query(STUDIO_WRITE)
   expect(await regions.differences()).toEqual([])
 }, 600_000)
