@@ -49,7 +49,7 @@ const FAILURE = { shownMax: 10, linesMax: 4, widthMax: 200 }
 export function failureLines(tests: readonly TimedTest[], root: string): readonly string[] {
   const failed = tests.filter(({ failure }) => failure !== undefined)
   const lines = failed.slice(0, FAILURE.shownMax).flatMap(({ file, name, failure = '' }) => {
-    const all = failure.split('\n').map((line) => line.trim())
+    const all = failure.split('\n').map((line) => line.trim().replace(/\?vitest=\d+/, ''))
     const reason = all.filter((line) => line !== '' && !line.startsWith('at ')).slice(0, FAILURE.linesMax)
     const place = all.filter((line) => line.startsWith('at ') && line.includes(file)).slice(0, 1)
     return [`  FAIL ${file}: ${name}`, ...[...reason, ...place].map((line) => `    ${line}`)]

@@ -44,7 +44,7 @@ test('totals are sums, and the slowest tests come first', () => {
 })
 
 test('the end of a run names each failure, its reason and its line', () => {
-  const stack = 'Error: late\n    at wait (file:///repo/wait.ts:1:1)\n    at file:///repo/x.test.ts:7:3'
+  const stack = 'Error: late\n    at wait (file:///repo/wait.ts:1:1)\n    at file:///repo/x.test.ts?vitest=12:7:3'
   const testResults = [
     { ...file('failed', passing, { ...failing, failureMessages: [stack] }), name: '/repo/x.test.ts' },
     { ...file('failed'), name: '/repo/y.test.ts', message: 'no server' },
