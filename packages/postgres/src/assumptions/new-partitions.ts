@@ -39,9 +39,8 @@ export async function watchPartitions(session: Session, clock: Clock, log: Logge
   const mend = async (db: Database): Promise<void> => {
     for (const part of await rows<QualifiedName & { identity: string }>(db, LACKING)) {
       const table = formatTable(part)
-      await briefly(db, [part], () =>
-        db.query(`alter table ${quoteTable(part)} replica identity ${part.identity}`),
-      ).then(
+      const alter = `alter table ${quoteTable(part)} replica identity ${part.identity}`
+      await briefly(db, [part], () => db.query(alter), 'access exclusive').then(
         () => log.info({ table }, 'a new partition has got its replica identity'),
         (error: unknown) => failed(error, table),
       )

@@ -100,13 +100,16 @@ export async function mendTriggers(
   table: ShardedTable,
   mayCreate: boolean,
 ): Promise<boolean> {
-  if ((await repairsOf(db, installation, table, mayCreate)).length === 0) return false
-  await briefly(db, [table], async () => {
+  const repairs = await repairsOf(db, installation, table, mayCreate)
+  if (repairs.length === 0) return false
+  const mend = async (): Promise<void> => {
     // A migration may have come before the lock.
     const [now, tables] = (await fencedTables(db)) ?? []
     const same = tables?.find((each) => isSame(each, table))
     if (now && same) await db.query((await repairsOf(db, now, same, mayCreate)).join(';\n'))
-  })
+  }
+  const drops = repairs.some((sql) => sql.startsWith('drop trigger'))
+  await briefly(db, [table], mend, drops ? 'access exclusive' : 'share row exclusive')
   return true
 }
 

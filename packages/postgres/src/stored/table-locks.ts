@@ -48,10 +48,25 @@ export const stillLocked = (who: string, waitedMs: number): MeridianError =>
   )
 
 /**
- * A durable transaction that waits only a moment for a lock that stops others. It first takes the lock of VACUUM on those
- * tables that exist: reads and writes do not queue behind that one.
+ * SQL that waits until autovacuum has left these tables. Reads and writes do not queue behind it.
+ *
+ * It keeps no lock. If we held one while we wait for a stronger one, PostgreSQL would end a transaction of the application that
+ * does the same as a deadlock: at once, before any timeout.
  */
-export function briefly<T>(db: Database, tables: readonly QualifiedName[], work: () => Promise<T>): Promise<T> {
+export const awaitVacuumSql = (quotedTables: string): string =>
+  `savepoint vacuumed; lock table ${quotedTables} in share update exclusive mode; rollback to vacuumed; release vacuumed;`
+
+/**
+ * A durable transaction that waits only a moment for a lock that stops others. It first locks those tables that exist.
+ *
+ * @param mode the strongest that `work` needs, where that is known: see {@link awaitVacuumSql}
+ */
+export function briefly<T>(
+  db: Database,
+  tables: readonly QualifiedName[],
+  work: () => Promise<T>,
+  mode: 'share update exclusive' | 'share row exclusive' | 'access exclusive' = 'share update exclusive',
+): Promise<T> {
   const locked = async (): Promise<T> => {
     await lockPublications(db)
     const found = await rows<{ name: string }>(
@@ -60,10 +75,9 @@ export function briefly<T>(db: Database, tables: readonly QualifiedName[], work:
        where oid in (select to_regclass(unnest($1::text[]))) and relkind in ('r', 'p') order by oid`,
       [tables.map(quoteTable)],
     )
-    const lock = `lock table ${found.map(({ name }) => name).join(', ')} in share update exclusive mode;`
-    await db.query(
-      `${found.length > 0 ? lock : ''} set local lock_timeout = '${LOCK_TIMEOUT}'; select meridian.durable()`,
-    )
+    const names = found.map(({ name }) => name).join(', ')
+    const brief = `set local lock_timeout = '${LOCK_TIMEOUT}'; select meridian.durable()`
+    await db.query(names === '' ? brief : `${awaitVacuumSql(names)} ${brief}; lock table ${names} in ${mode} mode`)
     return work()
   }
   return transaction(db, locked, { lock_timeout: VACUUM_TIMEOUT })

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { MeridianError } from '@meridian/topology'
 import { isLockTimeout, rows, transaction } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { awaitVacuumSql } from '../../stored/table-locks.ts'
 
 /** One transaction of `install` or `uninstall`, unless it says otherwise. */
 export interface Step {
@@ -46,7 +47,7 @@ async function runBriefly(db: Database, step: Step, timeoutMs: number): Promise<
   const run = async (): Promise<void> => {
     if (step.locks !== undefined) {
       await db.query(`set local lock_timeout = ${Math.min(VACUUM_WAIT_MS, timeoutMs)};
-        lock table ${step.locks} in share update exclusive mode; set local lock_timeout = '${LOCK_TIMEOUT}'`)
+        ${awaitVacuumSql(step.locks)} set local lock_timeout = '${LOCK_TIMEOUT}'`)
     }
     await db.query(step.sql)
   }
