@@ -107,7 +107,7 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
     'refresh materialized view totals',
     'create index concurrently on orders (cents)',
     'drop index concurrently by_note',
-    'create statistics on cents, note from orders',
+    'create statistics both_columns on cents, note from orders',
     'create policy own on orders using (true)',
     `comment on table orders is 'x'`,
     'begin; lock table orders; commit',
