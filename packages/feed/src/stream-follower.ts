@@ -35,8 +35,8 @@ export interface StreamFollowerOptions {
   readonly onRecord?: (key: string, value: Uint8Array) => void
   /** The view has just moved to `position`. `changes` is empty if only the position changed. */
   readonly onApplied?: (changes: readonly RecordChange[], position: Position) => void
-  /** The view was replaced: read all of it again. */
-  readonly onResync?: (position: Position) => void
+  /** The view was replaced: read all of it again, or what differs from its records `before`. */
+  readonly onResync?: (position: Position, before: Snapshot['records']) => void
   /** The view was wrong. It is empty until the next `onResync`, and data derived from it is doubtful. */
   readonly onDiscard?: () => void
 }
@@ -270,12 +270,14 @@ export class StreamFollower implements AsyncDisposable {
         this.#view.apply(effect.position, [])
         onApplied?.([], effect.position)
         return
-      case 'reset':
+      case 'reset': {
+        const before = this.#view.records
         this.#view.reset(effect.snapshot)
         this.#nowSynced()
         this.#log.debug({ revision: effect.snapshot.position.revision }, 'feed resynced')
-        onResync?.(effect.snapshot.position)
+        onResync?.(effect.snapshot.position, before)
         return
+      }
       case 'confirm':
         this.#nowSynced()
         return
@@ -325,7 +327,9 @@ export class StreamFollower implements AsyncDisposable {
       this.#take({ kind: 'snapshot-failed' })
       return
     }
-    const intact = snapshot.stream === stream && (snapshot.isChecked === true || (await isIntact(snapshot, onRecord)))
+    const intact =
+      snapshot.stream === stream &&
+      (snapshot.isChecked === true || (await isIntact(snapshot, onRecord, this.#view.snapshot())))
     if (signal.aborted) return
     if (!intact)
       this.#log.warn({ revision: snapshot.position.revision }, 'feed snapshot discarded: its digest is wrong')

@@ -1,4 +1,4 @@
-import { StreamFollower } from '@meridian/feed'
+import { changesBetween, hasRecord, StreamFollower } from '@meridian/feed'
 import type { FeedBus, Snapshot, SnapshotSource } from '@meridian/feed'
 import type { MessageClock } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
@@ -57,14 +57,18 @@ export class Router implements AsyncDisposable {
     const follower: StreamFollower = new StreamFollower({
       ...options,
       stream: GLOBAL_STREAM,
-      onRecord: (key, value) => this.#map.global.prepare(key, value),
+      onRecord: (key, value) => {
+        if (!hasRecord(follower.view.records, key, value)) this.#map.global.prepare(key, value)
+      },
       onApplied: (changes) => {
         this.#map.global.apply(changes)
         this.#changed()
       },
-      onResync: () => {
+      onResync: (_position, before) => {
         this.#hasGlobal = true
-        this.#map.global.reset(follower.view.records)
+        // Beside an empty view, the map may have preloaded or discarded records.
+        if (before.size === 0) this.#map.global.reset(follower.view.records)
+        else this.#map.global.apply(changesBetween(before, follower.view.records))
         this.#changed()
       },
     })
