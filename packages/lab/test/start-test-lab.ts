@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url'
 
-import { findBinary, freePorts, onFreePorts } from '@meridian/testkit'
+import { findBinary, freePort, freePortRange, onFreePorts } from '@meridian/testkit'
 
 import { startLab } from '../src/lab.ts'
 import type { Lab } from '../src/lab.ts'
@@ -16,18 +16,15 @@ export function pairMatrix(rttMs: number): WanMatrix {
   return new WanMatrix('pair', [region('a'), region('b')], new Map([['a b', rttMs]]))
 }
 
-/**
- * Ports for `count` regions that were free a moment ago. The plan needs consecutive ports, but the test kit returns
- * single ones. So the next ports above a free one are tried, and the lab refuses if one of them is in use.
- */
+/** Free ports for a lab of `count` regions. */
 export async function testPorts(count: number, forwards: readonly Forward[] = []): Promise<LabPorts> {
-  const [toxiproxyApi = 0, pairBase = 0, egressBase = 0, ingressBase = 0] = await freePorts(4)
-  const close = [pairBase, egressBase, ingressBase].some((base) =>
-    [toxiproxyApi, pairBase, egressBase, ingressBase].some(
-      (other) => other !== base && Math.abs(other - base) < count * count,
-    ),
-  )
-  return close ? testPorts(count, forwards) : { toxiproxyApi, pairBase, egressBase, ingressBase, forwards }
+  return {
+    toxiproxyApi: await freePort(),
+    pairBase: await freePortRange(count * (count - 1)),
+    egressBase: await freePortRange(count),
+    ingressBase: await freePortRange(count),
+    forwards,
+  }
 }
 
 /** A lab with all regions of the matrix, on ports that were free. */

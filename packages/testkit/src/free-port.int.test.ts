@@ -1,7 +1,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, it } from 'vitest'
-import { freeBasePort, freePorts } from './free-port.ts'
+import { freeBasePort, freePortRange, freePorts } from './free-port.ts'
+
+it('gives no port of a range a second time', async () => {
+  const firsts = await Promise.all(Array.from({ length: 60 }, () => freePortRange(4)))
+  const ranges = firsts.flatMap((first) => [first, first + 1, first + 2, first + 3])
+  expect(new Set(ranges).size).toBe(240)
+})
 
 it('gives two processes different ports, and clusters that do not overlap', async () => {
   const script = `const { freeBasePort, freePorts } = await import(${JSON.stringify(import.meta.resolve('./free-port.ts'))})

@@ -16,6 +16,8 @@ const BLOCKS = { first: 15_000, size: 5_100, count: 3 }
 const SINGLE = { min: 7_100, max: 10_000 }
 /** The stored clusters of earlier releases cannot change theirs: from 9,000, and for their links from 11,000, where HTTP APIs would be. */
 const STORED = { min: 8_000, max: 9_300 }
+/** Between single ports there would soon be no room for a range. */
+const RANGES = { min: 13_000, max: BLOCKS.first }
 const ATTEMPTS_MAX = 500
 const BLOCK_WAIT_MS = 600_000
 const STARTS_MAX = 5
@@ -28,6 +30,11 @@ export function freePort(): Promise<number> {
 /** `count` different free ports. */
 export async function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, () => freePort()))
+}
+
+/** The first of `count` consecutive free ports. */
+export function freePortRange(count: number): Promise<number> {
+  return drawPort(RANGES.min, RANGES.max, count)
 }
 
 let block: Promise<number> | undefined
@@ -44,13 +51,19 @@ async function claimBlock(): Promise<number | undefined> {
   return undefined
 }
 
-async function drawPort(min: number, max: number): Promise<number> {
+async function drawPort(min: number, max: number, count = 1): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const port = randomInt(min, max)
-    if (port >= STORED.min && port < STORED.max) continue
-    if ((await claim(`port-${port}`)) && (await listens({ port, host: '127.0.0.1' }, 'close'))) return port
+    const first = randomInt(min, max - count + 1)
+    let taken = 0
+    while (taken < count && (await take(first + taken))) taken++
+    if (taken === count) return first
   }
   throw new Error(`no free port between ${min} and ${max} in ${ATTEMPTS_MAX} draws`)
+}
+
+async function take(port: number): Promise<boolean> {
+  if (port >= STORED.min && port < STORED.max) return false
+  return (await claim(`port-${port}`)) && listens({ port, host: '127.0.0.1' }, 'close')
 }
 
 /** Linux gives the name of an abstract socket to one process, and takes it back however that ends. */
