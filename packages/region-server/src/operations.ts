@@ -23,6 +23,7 @@ import type { Page, RangeId, RegionId } from '@meridian/topology'
 import type { Aside, Duties } from './duties.ts'
 import { noStorage } from './jobs/backup-storage.ts'
 import type { RunBackupTask } from './jobs/backup-storage.ts'
+import { leaseObjection } from './lease-objection.ts'
 import type { Feed } from './map/feed.ts'
 import { askLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
@@ -103,11 +104,8 @@ export function composeOperations(sources: OperationSources): Operations {
       ownerPage: (range) => ownerPage(range, sources),
     }),
   })
-  const objection = (target: RegionId): string | undefined => {
-    if (view.drained.has(target)) return 'is drained'
-    const verdict = authority.regions().find((each) => each.region === target)?.provenVerdict
-    return verdict === undefined || verdict === 'renewing' ? undefined : `has a lease that is ${verdict}`
-  }
+  const objection = (target: RegionId): string | undefined =>
+    view.drained.has(target) ? 'is drained' : leaseObjection(authority, target)
   const loads: RangeLoads = new RangeLoads({
     ranges: () => view.ranges.list(),
     lateRegions: () => authority.regions().flatMap((each) => (each.verdict === 'renewing' ? [] : each.region)),

@@ -82,6 +82,31 @@ test('a job of many tenants outlasts the kill of each server', async () => {
   expect(orders.filter(({ tenant, owner }) => regions(tenant)[0] !== owner || regions(tenant).length !== 2)).toEqual([])
 })
 
+test.each([
+  [4, /^done: 20 tenants placed/],
+  [5, /^failed: 20 of 20 tenants not placed; .* has a lease that is late/],
+])('a job whose target is late with its lease %i times ends as %s', async (times, outcome) => {
+  const { world, c, begin, end, stall } = await shop(11)
+  world.nodes[2].trouble = () => ({ obstacle: 'a row is in the way' })
+  const id = await begin(Array.from({ length: 20 }, (_, at) => ({ tenant: `t${at}`, owner: c })))
+  const machines = world.sim.plans[2].servers.map((name) => world.sim.process(name).machine)
+  const transfers = (phase) =>
+    world
+      .server(0)
+      .transfers.list(true)
+      .filter((each) => each.phase === phase).length
+  for (let time = 1; time <= times; time++) {
+    await world.until('the transfers', () => world.server(0).transfers.list(false).length === 20)
+    for (const machine of machines) machine.freeze('seen')
+    await world.until('their aborts', () => transfers('aborted') >= 20 * time)
+    for (const machine of machines) machine.thaw()
+    await world.pass(3000)
+  }
+  stall('nobody')
+  expect(await end(id)).toMatch(outcome)
+  expect(transfers('aborted')).toBe(20 * times)
+})
+
 test.each(['failed', 'aborted'])(
   'a job that has %s keeps its moves, and puts the other tenants back',
   async (phase) => {

@@ -7,12 +7,14 @@ import {
   formatTenant,
   getOrInsert,
   isMeridianError,
+  MeridianError,
   operationId,
   OWNERSHIP_BATCH_MAX,
   transferWords,
 } from '@meridian/topology'
 import type { KeyspaceName, OperationId, OwnershipCommand, RangeDescriptor, RegionId } from '@meridian/topology'
 import { REASON_CHARS_MAX } from '@meridian/protocol'
+import { LATE_LEASE, leaseObjection, wasAbortedByLateLease } from '../lease-objection.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { tenantBytes } from './tenant-bytes.ts'
 import { CopyWatch } from './copy-watch.ts'
@@ -23,6 +25,8 @@ import { Waves } from './waves.ts'
 
 /** After so many ranges have failed in a row, no more begin. */
 const FAILURES_MAX = 16
+/** Transfers of one range, if a late lease of the target aborts them. Each may have paused its writes. */
+const TRIES_MAX = 5
 /** Changes of rules at a time: each is a commit. */
 const RULES_MAX = 32
 /** Transfers that begin at a time. More would hold up the server's leases, and their stamps would be outdated when they are sent. */
@@ -173,16 +177,19 @@ export class Mover {
     await Promise.all(work)
   }
 
-  /** A transfer that was aborted is not tried again: it has waited already. */
   async #transfer({ range, goal, goals }: Task): Promise<void> {
-    const { keyspace, start: key, rangeId, generation } = range
+    const { keyspace, start: key, generation } = range
+    const target = goal.to.owner
+    if (leaseObjection(this.#server.authority, target) === LATE_LEASE)
+      throw new MeridianError('UNAVAILABLE', `${target} ${LATE_LEASE}`)
     const { reason, requester } = this.#job
+    const operation = this.#transferId(range)
     const { phase, note } = await this.#server.transfers.begin(
       {
-        operation: this.#idOf([rangeId, generation].join()),
+        operation,
         keyspace,
         key,
-        target: goal.to.owner,
+        target,
         reason: cutText(`for ${requester}${reason && `: ${reason}`}`, REASON_CHARS_MAX),
         expectedGeneration: generation,
         // Two tenants with a fault of their own must not stop all others.
@@ -190,7 +197,19 @@ export class Mover {
       },
       this.#signal,
     )
-    if (phase === 'aborted') this.#giveUp(goals, `its transfer was aborted: ${note}`)
+    if (phase === 'aborted' && operation === this.#transferId(range))
+      this.#giveUp(goals, `its transfer was aborted: ${note}`)
+  }
+
+  /** Only a late lease earns a new try. After any other abort, the transfer has waited already, or would be refused again. */
+  #transferId({ rangeId, generation }: RangeDescriptor): OperationId {
+    const idOf = (tries: number): OperationId => this.#idOf([rangeId, generation, ...(tries > 1 ? [tries] : [])].join())
+    // The journal forgets the oldest tries first.
+    for (let tries = TRIES_MAX; tries > 0; tries--) {
+      const entry = this.#server.globalView.journal.get(idOf(tries))
+      if (entry?.kind === 'transfer') return idOf(tries < TRIES_MAX && wasAbortedByLateLease(entry) ? tries + 1 : tries)
+    }
+    return idOf(1)
   }
 
   /** It is refused if a range has other bounds or another rule by now, so it reaches no neighbour and undoes no rule. */
