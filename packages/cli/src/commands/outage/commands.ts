@@ -100,7 +100,7 @@ async function showOutage(context: CommandContext, region: RegionId | undefined,
     () => ({ outages: reports, stale }),
     () =>
       reports.length === 0
-        ? [stale ? STALE : 'no such outage is known']
+        ? [stale ? STALE : 'no such outage is known; a new one shows in meridian status some seconds sooner']
         : reports.flatMap((report, at) => [...(at > 0 ? [''] : []), ...outageReportLines(report, terminal.layout)]),
   )
   if (reports.some(({ more }) => more))

@@ -34,12 +34,19 @@ const STATES: Readonly<Record<string, (owner: string) => string>> = {
   resumed: (owner) => `waited for ${owner}`,
 }
 
+/** A pause that lasts counts from the wait for the lease, which starts over when the global tier is in trouble. */
+function tenantPauseText({ state, mayWrite, pauseMs }: TenantOutcome): string {
+  const isOpen = state === 'stopped'
+  const bound = mayWrite === true ? 'up to ' : isOpen && pauseMs !== null ? 'at least ' : ''
+  return `${bound}${pauseText(pauseMs)}${isOpen ? ' so far' : ''}`
+}
+
 /** A row for the home and each tenant, as plain text. @internal */
 export function outcomeRows({ home, tenants }: OutageReport): string[][] {
   const row = (name: string, each: TenantOutcome): string[] => [
     name,
     each.mayWrite === true ? 'may still write' : (STATES[each.state]?.(printable(each.owner)) ?? printable(each.state)),
-    `${each.mayWrite === true ? 'up to ' : ''}${pauseText(each.pauseMs)}${each.state === 'stopped' ? ' so far' : ''}`,
+    tenantPauseText(each),
     String(each.lostTransactions ?? 'unknown'),
     printable([each.why, each.brokenRule].filter((text) => text !== '').join('; ')),
   ]

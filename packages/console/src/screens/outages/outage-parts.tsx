@@ -127,8 +127,11 @@ export function HitTable({
     {
       title: 'Pause',
       class: 'number optional',
-      cell: ({ pauseMs, state }) =>
-        pauseMs === undefined ? UNKNOWN : `${duration(pauseMs)}${state === 'stopped' ? ' so far' : ''}`,
+      cell: ({ pauseMs, state, mayWrite }) => {
+        if (pauseMs === undefined) return UNKNOWN
+        if (state !== 'stopped') return duration(pauseMs)
+        return `${mayWrite === true ? 'up to' : 'at least'} ${duration(pauseMs)} so far`
+      },
     },
     {
       title: 'Lost',
