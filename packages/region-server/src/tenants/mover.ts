@@ -261,7 +261,7 @@ export class Mover {
   #progress(all: number, tasks: readonly Task[]): string {
     const task = tasks.find(({ goal }) => this.#troubles.has(goal)) ?? tasks[0]
     const failed = this.failed.size > 0 ? `, ${this.failed.size} failed` : ''
-    const doing = task === undefined ? '' : `; ${formatTenant(task.goal.tenant)}: ${this.#doing(task)}`
+    const doing = task === undefined ? '' : `; tenant ${formatTenant(task.goal.tenant)}: ${this.#doing(task)}`
     return `${this.#waves.left} of ${counted(all, 'tenant')} left${failed}${doing}`
   }
 
