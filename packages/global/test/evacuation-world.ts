@@ -70,7 +70,7 @@ export async function evacuationWorld() {
       electForEvacuations(server.store, server.view, candidate, (...leading) => driver.run(...leading), ended),
     )
     stack.defer(() => scope[Symbol.asyncDispose]())
-    return { stop: () => scope[Symbol.asyncDispose]() }
+    return { hlc: server.hlc, stop: () => scope[Symbol.asyncDispose]() }
   }
 
   const transfers = (): readonly TransferEntry[] =>

@@ -64,6 +64,17 @@ describe('an evacuation', () => {
     expect(w.record()).toMatchObject({ phase: 'done', ...counts })
   })
 
+  it('leaves no range behind because its server issued no stamps for a while', async () => {
+    await using w = await evacuationWorld()
+    const { hlc } = await w.serve('a')
+    hlc.suspend('the clock jumped')
+    await w.begin('evacuate')
+    await w.pass(2000)
+    hlc.resume()
+    await w.pass(5000)
+    expect(w.record()).toMatchObject({ phase: 'done', moved: 6, left: 0 })
+  })
+
   it('ends with a list of the ranges that cannot move, each with the reason', async () => {
     await using w = await evacuationWorld()
     await w.serve('a')

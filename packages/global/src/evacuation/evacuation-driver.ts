@@ -43,6 +43,7 @@ const PASSING: readonly ErrorCode[] = [
   'OVERLOADED',
   'LEADERSHIP_LOST',
   'GENERATION_MISMATCH',
+  'CLOCK_OFFSET',
 ]
 
 /** What this process remembers of an evacuation. Another server can continue without it. */
