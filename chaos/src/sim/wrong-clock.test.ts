@@ -56,6 +56,22 @@ it.each([
 )
 
 it(
+  'the elected server keeps its role if its clock agrees with the others after a jump',
+  async () => {
+    const terms: bigint[] = []
+    const { servers, global } = await run(FAULT_AT_MS + 8000, (sim, _, names) => {
+      const look = () => terms.push(electionOf(sim).createRevision)
+      look()
+      for (const machine of new Set(names.map((name) => sim.process(name).machine))) machine.stepWall(2700)
+      sim.scheduler.after(12_000, 'look', look)
+    })
+    expect(terms).toEqual([terms[0], terms[0]])
+    expect(global).toEqual(new Set(servers))
+  },
+  TEST_MS_MAX,
+)
+
+it(
   'all servers commit again soon after stamps and a ceiling from a wrong clock were stored',
   async () => {
     const { servers, global, regional } = await run(FAULT_AT_MS + 8000, (sim, processes, [name = '']) => {
@@ -74,11 +90,16 @@ it(
   TEST_MS_MAX,
 )
 
-function authorityOf(sim: SimCluster, servers: readonly string[]): string {
+function electionOf(sim: SimCluster) {
   const { history } = sim.store(GLOBAL_TIER).cluster
   const candidates = history.list(electionPrefix(AUTHORITY_ROLE), history.revision)
   const [first] = candidates.toSorted((a, b) => Number(a.createRevision - b.createRevision))
-  const elected = servers.find((name) => addressOf(name) === Buffer.from(first?.value ?? []).toString())
+  if (first === undefined) throw new Error('assertion: no server campaigns')
+  return first
+}
+
+function authorityOf(sim: SimCluster, servers: readonly string[]): string {
+  const elected = servers.find((name) => addressOf(name) === Buffer.from(electionOf(sim).value).toString())
   if (elected === undefined) throw new Error('assertion: no server is elected')
   return elected
 }

@@ -34,6 +34,8 @@ export type HybridClockOptions = {
   readonly tap?: ClockTap
   /** Asked before each stamp: why the physical clock may be wrong. While it names a reason, the clock is suspended. */
   readonly doubt?: () => string | undefined
+  /** Right after a jump: resolves when stamps are issued again, or it is no use to wait longer. Otherwise undefined. */
+  readonly recovery?: (signal: AbortSignal) => Promise<void> | undefined
 }
 
 /** Called at each step of a clock, so that a checker can verify it. Must not throw. */
@@ -65,6 +67,7 @@ export type MessageClock = Pick<HybridClock, 'last' | 'receive'>
  */
 export class HybridClock {
   readonly origin: string
+  readonly recovery: HybridClockOptions['recovery']
   readonly #physical: PhysicalClock
   readonly #store: CeilingStore | undefined
   readonly #tap: ClockTap | undefined
@@ -106,6 +109,7 @@ export class HybridClock {
     this.#store = ceiling
     this.#tap = tap
     this.#doubt = options.doubt
+    this.recovery = options.recovery
     this.#startCeilingMs = ceiling?.load() ?? 0
     if (!isWallMs(this.#startCeilingMs))
       throw new RangeError(`the stored ceiling is not a valid time: ${this.#startCeilingMs}`)

@@ -80,7 +80,7 @@ export async function startRegionServer(given: RegionServerOptions): Promise<Asy
   const gate = new FaultGate({ clock, log, crash })
   const ports = { ...given.ports, transport: gated(transport, gate, clock) }
   const options = { ...given, ports }
-  const clocks = await openClocks(ports, place.id, config.timing.maxClockOffsetMs, log)
+  const clocks = await openClocks(ports, place.id, config.timing, log)
   // Disposed in reverse order: the notice of a stop, the elections, so that others lead at once, the nodes, the API, the loops, then what they use.
   await using started = new AsyncDisposableStack()
   started.use(gate)

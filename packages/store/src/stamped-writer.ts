@@ -1,5 +1,6 @@
 import { StampRefusedError } from '@meridian/hlc'
 import type { HybridClock, Timestamp } from '@meridian/hlc'
+import { callOrigin } from '@meridian/loop'
 import { decodeStamp, encodeStamp, MeridianError, STAMP_KEY } from '@meridian/topology'
 import type { Leadership } from './election.ts'
 import { guardedTxn } from './guarded-txn.ts'
@@ -44,6 +45,7 @@ export class StampedWriter {
    */
   async commit(txn: Txn, leadership: Leadership | undefined, signal: AbortSignal): Promise<TxnOutcome> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      await this.ready(signal)
       const stamp = this.stamp()
       const stamped = this.stamped(txn, stamp)
       const outcome =
@@ -59,6 +61,14 @@ export class StampedWriter {
       }
     }
     throw new MeridianError('UNAVAILABLE', `Other writers committed a higher stamp first, ${ATTEMPTS_MAX} times.`)
+  }
+
+  /**
+   * Await it before `stamp`. Right after a jump of the clock, a call waits to see whether the new time is right. Loops do not
+   * wait: they try again by themselves, and may have leases to renew.
+   */
+  async ready(signal: AbortSignal): Promise<void> {
+    if (callOrigin() !== undefined) await this.#hlc.recovery?.(signal)
   }
 
   /** For callers that need the stamp before they send `stamped` themselves, and `learn` its outcome. @throws MeridianError CLOCK_OFFSET */

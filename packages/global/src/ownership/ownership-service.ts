@@ -199,6 +199,7 @@ export class OwnershipService {
     await this.seeOwnChanges(signal)
     let caughtUp = false
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      await this.#writer.ready(signal)
       const stamp = this.#writer.stamp()
       const tombstone = deletedKey(command.keyspace)
       const deleted = view.deleted.get(command.keyspace)

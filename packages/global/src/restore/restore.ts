@@ -169,6 +169,7 @@ export async function restoreRanges(
   }
   const writer = new StampedWriter(store, hlc, 'global')
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    await writer.ready(signal)
     const stamp = writer.stamp()
     const operations = ranges.flatMap(({ range, shardBounds }) => [
       put(rangeKey(range.keyspace, range.start), encodeRange({ ...range, stamp })),

@@ -49,11 +49,12 @@ export class ClockKeeper {
     const { clock } = this.#options
     let comparedMs = -Infinity
     while (!signal.aborted) {
-      this.#heed()
       if (clock.nowMs() - comparedMs >= COMPARE_EVERY_MS || !this.#isSettled()) {
         comparedMs = clock.nowMs()
         await this.#look(signal)
       }
+      // After a suspend of the machine, the old readings would cost a right clock its roles.
+      this.#heed()
       await clock.sleep(LOOK_EVERY_MS, signal).catch(() => {})
     }
   }

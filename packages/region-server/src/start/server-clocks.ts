@@ -1,9 +1,12 @@
-import { ClockBehindError, ClockGuardLoop, formatTimestamp, HybridClock } from '@meridian/hlc'
+import type { Timing } from '@meridian/deploy'
+import { CLOCK_SAMPLE_MS, ClockBehindError, ClockGuardLoop, formatTimestamp, HybridClock } from '@meridian/hlc'
 import type { ClockTap } from '@meridian/hlc'
 import type { Clock, Logger } from '@meridian/loop'
 import type { RegionServerPorts } from '../ports.ts'
 
 const WARN_EVERY_MS = 10_000
+/** After a jump, a right clock needs the next renewal of the region lease. This is for its commit, and for the vote, ms. */
+const RECOVERY_SLACK_MS = 3000
 
 export interface ServerClocks {
   readonly guard: ClockGuardLoop
@@ -22,19 +25,24 @@ export interface ServerClocks {
 export async function openClocks(
   { clock, physical, boot, ceiling, clockTap }: RegionServerPorts,
   origin: string,
-  maxOffsetMs: number,
+  { maxClockOffsetMs: maxOffsetMs, regionRenewMs }: Pick<Timing, 'maxClockOffsetMs' | 'regionRenewMs'>,
   log: Logger,
 ): Promise<ServerClocks> {
   const clocks = { onSuspect: (_why: string): void => {}, doubt: (): string | undefined => undefined }
+  let recoversByMs = -Infinity
   const guard = new ClockGuardLoop({
     clock,
     physical,
     ...(boot === undefined ? {} : { boot }),
     onSuspect: ({ pair, byMs }) => {
+      recoversByMs = clock.nowMs() + regionRenewMs + RECOVERY_SLACK_MS
       log.warn({ pair, byMs }, 'clocks disagree')
       clocks.onSuspect(`${pair.join(' and ')} differ by ${Math.round(byMs)} ms`)
     },
   })
+  const recover = async (byMs: number, signal: AbortSignal): Promise<void> => {
+    while (clock.nowMs() < byMs && hlc.refusal() !== undefined) await clock.sleep(CLOCK_SAMPLE_MS, signal)
+  }
   const options = {
     origin,
     physical: guard.physical,
@@ -42,6 +50,10 @@ export async function openClocks(
     ceiling,
     tap: warnOfOffsets(clock, log, clockTap),
     doubt: () => clocks.doubt(),
+    recovery: (signal: AbortSignal): Promise<void> | undefined => {
+      guard.look()
+      return clock.nowMs() < recoversByMs ? recover(recoversByMs, signal) : undefined
+    },
   }
   const hlc = await HybridClock.open({ ...options, sleep: (ms) => clock.sleep(ms) }).catch((error: unknown) => {
     if (!(error instanceof ClockBehindError)) throw error
