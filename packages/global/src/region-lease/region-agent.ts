@@ -67,7 +67,7 @@ export interface ClockProof {
   /** Number of jumps so far. */
   readonly jumps: number
   /**
-   * Call it after the commit of a renewal that was sent at this count of `jumps`. Returns false if the clocks have
+   * Call it when consensus has answered a request sent at this count of `jumps`. Returns false if the clocks have
    * jumped since.
    */
   cleared(jumps: number): boolean
@@ -270,15 +270,11 @@ export class RegionAgent {
   async #renew(signal: AbortSignal, change?: StopChange): Promise<Revision | undefined> {
     const { store, clock, log, region, guard, moratorium, meter = unmetered, serving } = this.#options
     const key = regionLeaseKey(region)
-    if (this.#known === undefined) {
-      this.#adopt(await store.get(key, { signal }))
-      this.#answeredMs = clock.nowMs()
-    }
+    if (this.#known === undefined) await this.#read(signal)
     if (serving?.() === false && !this.#mayStart()) {
       log.info({}, 'region lease not renewed until this server serves')
       // It shows that G answers, and whether the authority was taken.
-      this.#adopt(await store.get(key, { signal }))
-      this.#answeredMs = clock.nowMs()
+      await this.#read(signal)
       return undefined
     }
     for (let attempt = 0; attempt < SIBLING_ATTEMPTS_MAX; attempt += 1) {
@@ -322,6 +318,18 @@ export class RegionAgent {
       else this.#learnSettings(settings)
     }
     return undefined
+  }
+
+  /**
+   * Reads the lease through consensus. That grants none, but ends the suspicion after a jump of the clocks: a region that may
+   * not renew still needs stamps, to register its nodes and to become a standby.
+   */
+  async #read(signal: AbortSignal): Promise<void> {
+    const { store, clock, region, guard } = this.#options
+    const { jumps } = guard
+    this.#adopt(await store.get(regionLeaseKey(region), { signal }))
+    this.#answeredMs = clock.nowMs()
+    guard.cleared(jumps)
   }
 
   /**

@@ -3,7 +3,7 @@ import { ManualClock } from '@meridian/loop/testing'
 import { MemoryCluster } from '@meridian/store/memory'
 import { generation, keyOfText, regionLeaseKey, waitMsOf } from '@meridian/topology'
 import type { Revision } from '@meridian/topology'
-import { describe, expect, it, test } from 'vitest'
+import { describe, expect, it, test, vi } from 'vitest'
 import { RegionAgent } from './region-agent.ts'
 import { decodeRegionLease, encodeRegionLease, passedOn, RegionLease, renewed } from './region-lease.ts'
 import type { RegionLeaseRecord } from './region-lease.ts'
@@ -305,6 +305,25 @@ describe('RegionAgent', () => {
     await w.clock.advance(1)
     await second.renew(w.s.signal)
     expect(second.record?.leaseMs).toBe(5000)
+  })
+
+  it.each<[string, Partial<RegionLeaseRecord>]>([
+    ['is fenced', { status: 'barred', bar: { reason: 'fire', poweredOff: true } }],
+    ['cannot write', { starting: true }],
+  ])('ends the suspicion after a jump without a lease, if its region %s', async (_, state) => {
+    await using w = await world()
+    await w.putLease({ term: 2n, counter: 1n, status: 'live', leaseMs: 9000, ...state })
+    const agent = w.agent(() => state.starting !== true)
+    const renew = () => agent.renew(w.s.signal).catch(() => {})
+    await renew()
+    const cleared = vi.spyOn(w.guard, 'cleared')
+    const sentBefore = renew()
+    w.guard.jumps += 1
+    await sentBefore
+    expect(cleared).not.toHaveReturnedWith(true)
+    await renew()
+    expect(cleared).toHaveReturnedWith(true)
+    expect(agent.remainingMs()).toBe(0)
   })
 
   it('gets no lease from a renewal that was sent before a clock jumped', async () => {

@@ -220,7 +220,7 @@ function leaseAgent(
     },
   })
   // If the clocks disagree, the region lease and the right to stamp end, because both rely on the clocks. The next
-  // committed renewal of the lease restores them.
+  // committed renewal of the lease restores them. Where none is allowed, a read of the lease restores the right to stamp.
   clocks.onSuspect = (why) => {
     hlc.suspend(why)
     agent.clockJumped()
