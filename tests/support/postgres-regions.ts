@@ -24,6 +24,7 @@ import { systemPorts } from '../../packages/server/src/region-server.ts'
 import { BANK, connectDirectly, lostIn, reconnecting } from './postgres-bank.ts'
 import type { Branch, Lost } from './postgres-bank.ts'
 import { run } from './run-command.ts'
+import { steadyWallClock } from './steady-clock.ts'
 
 // Regions with real PostgreSQL servers. Their region servers and agents run in this process, with stores in memory.
 
@@ -155,6 +156,7 @@ async function fencedDatabases(options: RegionsOptions): Promise<readonly TestDa
 }
 
 export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
+  steadyWallClock()
   const made = await fencedDatabases(options)
   return onFreePorts(() => startAround(made, options))
 }

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import { stepWallClock } from '../../support/steady-clock.ts'
 
 const servers = sharedServers(2)
 
@@ -30,6 +31,8 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   await until('the merge while a list is owed', () => command('shard merge shop/10'))
   await command('quarantine list', [6])
 
+  // A region that was powered off sets its clock while it is fenced.
+  stepWallClock(1000)
   regions.cutOff('us', false)
   const listed = async () =>
     (await regions.lost()).flatMap(({ document }) => document.changes.filter(({ table }) => table.includes('ledger')))

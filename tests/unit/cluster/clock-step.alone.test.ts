@@ -1,14 +1,12 @@
-import { systemPhysicalClock } from '@meridian/hlc'
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { startMemoryRegion } from '../../support/memory-region.ts'
 import { run } from '../../support/run-command.ts'
+import { stepWallClock } from '../../support/steady-clock.ts'
 
 it('commands succeed right after the wall clock has stepped, as it does when a paused machine resumes', async () => {
-  let stepMs = 0
-  using _ = vi.spyOn(systemPhysicalClock, 'nowMs').mockImplementation(() => Date.now() + stepMs)
   await using region = await startMemoryRegion()
   for (const line of ['keyspace create shop --owner eu --standbys none', 'takeovers pause --for 1h --reason test']) {
-    stepMs += 2700
+    stepWallClock(2700)
     const { exit, stderr } = await run(region.server.address, line)
     expect({ exit, stderr }).toEqual({ exit: 0, stderr: expect.not.stringContaining('error') })
   }
