@@ -41,9 +41,14 @@ export function checkAtomicMoves(history: readonly HistoryEvent[]): Verdict {
 
 type Activation = EventOf<'move.activate'>
 
-function barrierOf(move: Move, shard: string): bigint | undefined {
+/**
+ * Each new leader of a frozen shard adds an entry, and reports a higher barrier. The one that counts is the highest that the
+ * activated log reaches, so a write that this log lacks is always beyond it.
+ */
+function barrierOf(move: Move, shard: string, activated: string): bigint | undefined {
   const own = move.barriers.filter((barrier) => barrier.shard === shard).map(({ idx }) => BigInt(idx))
-  return own.length === 0 ? undefined : own.reduce((a, b) => (a > b ? a : b))
+  const falling = own.toSorted((a, b) => Number(b - a))
+  return falling.find((each) => each <= BigInt(activated)) ?? falling[0]
 }
 
 function checkActivation(
@@ -59,7 +64,7 @@ function checkActivation(
   else if (exact && t < commit.t) findings.violation(`${what} at ${t}, before the commit at ${commit.t}`)
   else if (generation !== BigInt(commit.gen))
     findings.violation(`${what}, but the move was committed with generation ${commit.gen}`)
-  const barrier = barrierOf(move, shard)
+  const barrier = barrierOf(move, shard, idx)
   if (barrier === undefined) findings.violation(`${what} without a barrier`)
   else if (BigInt(idx) < barrier)
     findings.violation(`${what} with a log up to ${idx}, but the barrier is at ${barrier}`)
@@ -68,12 +73,12 @@ function checkActivation(
 /** Returns the number of writes acknowledged under older tokens. */
 function checkServed(
   { op, ...move }: Move,
-  { shard, node, token }: Activation,
+  { shard, node, token, idx }: Activation,
   writes: readonly EventOf<'node.serve'>[],
   exact: boolean,
   findings: Findings,
 ): number {
-  const barrier = barrierOf({ op, ...move }, shard)
+  const barrier = barrierOf({ op, ...move }, shard, idx)
   const order = (write: EventOf<'node.serve'>): number => compareTokens(parseToken(write.own), parseToken(token))
   const older = writes.filter((write) => order(write) < 0)
   const first = writes.find((write) => order(write) >= 0)
