@@ -1,36 +1,24 @@
-import { LinkedAbort } from '@meridian/loop'
-import type { Clock, Logger } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
-import type { NodeId } from '@meridian/topology'
 import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { connectUntil } from '../db/connections.ts'
 import { SEQUENCE_ASSUMPTIONS, shownName } from '../stored/assumptions.ts'
 import { durably } from '../stored/durably.ts'
-import type { Peer } from '../stored/peers.ts'
 import { SEQUENCE_FEEDS, SEQUENCE_STEP } from '../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import { IdFollower } from '../streams/ids/follow-ids.ts'
 import type { Session } from '../streams/session.ts'
 import { paced } from './pace.ts'
+import { PeerOffsets } from './peer-offsets.ts'
+import type { Course, PeerOffsetsOptions } from './peer-offsets.ts'
 
-/** How often the offsets of another database are read, ms. */
-const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
-const ANSWER_MS_MAX = 5_000
-
-/** See `meridian.course`. Numbers are texts. */
-interface Sequence {
-  readonly name: string
+interface Sequence extends Course {
   readonly shown: string
   /** It feeds a tenant table or a global one. */
   readonly isCopied: boolean
   readonly isInterleaved: boolean
   /** Of its next value, modulo the step of all databases. */
   readonly offset: number
-  /** Null until a course is recorded. */
-  readonly ownOffset: number | null
   readonly isOnCourse: boolean
-  readonly strayed: string | null
 }
 
 const modulo = (value: string, step: string | bigint): string => `((${value} % ${step} + ${step}) % ${step})`
@@ -79,25 +67,12 @@ function mend(db: Database, name: string): Promise<void> {
   return durably(db, work, { lock_timeout: LOCK_TIMEOUT })
 }
 
-/** Makes another database go on above what has strayed here. It returns the offsets there. */
-const EXCHANGE = `
-with passed as (
-  update meridian.course set reached = value + 1 from unnest($1::text[], $2::numeric[]) strayed (name, value)
-  where sequence::text = name and reached <= value)
-select sequence::text as name, (remainder % ${SEQUENCE_STEP})::int as offset from meridian.course`
+/** Makes the present values of a sequence its course, if it still has the offset that was judged. */
+const ACCEPT = `update meridian.course set (remainder, reached) = (${modulo('next', 'step')}, next)
+  from meridian.next_of($1::regclass) next where sequence = $1::regclass and ${modulo('next', SEQUENCE_STEP)} = $2`
 
-export interface SequenceWatchOptions {
+export interface SequenceWatchOptions extends PeerOffsetsOptions {
   readonly session: Pick<Session, 'forSteps'>
-  readonly peers: ReadonlyMap<NodeId, Pick<Peer, 'address' | 'state'>>
-  readonly clock: Clock
-  readonly log: Logger
-}
-
-interface Exchange {
-  /** What was told. */
-  readonly own: string
-  readonly atMs: number
-  readonly offsets: ReadonlyMap<string, number>
 }
 
 /** Keeps each sequence at the offset of this database, and above what it has drawn, whatever `setval` or `ALTER SEQUENCE` do. */
@@ -105,12 +80,12 @@ export class SequenceWatch {
   /** What does not hold, with the remedy. */
   notes: readonly string[] = []
   readonly #options: SequenceWatchOptions
-  readonly #exchanges = new Map<NodeId, Exchange>()
-  readonly #asking = new Set<NodeId>()
+  readonly #offsets: PeerOffsets
   readonly #follower: IdFollower
 
   constructor(options: SequenceWatchOptions) {
     this.#options = options
+    this.#offsets = new PeerOffsets(options)
     this.#follower = new IdFollower(options.clock)
   }
 
@@ -128,17 +103,19 @@ export class SequenceWatch {
     const { rows: sequences } = await session.forSteps.use((db) =>
       transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: LOOK }), { lock_timeout: '1s' }),
     )
+    // Since it was last asked, another database may have taken the offset that seems free.
+    if (sequences.some((each) => this.#isFixed(each))) await this.#offsets.refresh(sequences, signal)
     const notes: string[] = []
-    for (const { name, shown, isCopied, isInterleaved, offset, ownOffset, isOnCourse } of sequences) {
+    for (const sequence of sequences) {
+      const { name, shown, isCopied, isInterleaved, offset, ownOffset, isOnCourse } = sequence
       const note = (text: string): void => void notes.push(`the sequence ${shown} ${text}`)
-      const twin = this.#peerAt(name, ownOffset)
+      const twin = this.#offsets.peerAt(name, ownOffset)
       if (isOnCourse) {
         if (twin !== undefined) note(SEQUENCE_ASSUMPTIONS.ownOffset(twin))
         else if (!isInterleaved && isCopied && peers.size > 0) note(SEQUENCE_ASSUMPTIONS.interleaved)
-      } else if (twin !== undefined && isInterleaved && this.#peerAt(name, offset) === undefined) {
-        // Somebody has run the fix.
+      } else if (this.#isFixed(sequence)) {
         await session.forSteps.use((db) =>
-          db.query('delete from meridian.course where sequence = $1::regclass', [name]),
+          transaction(db, () => db.query(ACCEPT, [name, offset]), { lock_timeout: LOCK_TIMEOUT }),
         )
       } else {
         await session.forSteps
@@ -149,53 +126,15 @@ export class SequenceWatch {
           )
       }
     }
-    for (const [node, peer] of peers) void this.#exchange(node, peer, sequences, signal)
+    this.#offsets.ask(sequences, signal)
     if (sequences.length > 0 && peers.size > 0)
       notes.push(...(await session.forSteps.use((db) => this.#follower.look(db))))
     this.notes = notes
   }
 
-  #peerAt(name: string, offset: number | null): NodeId | undefined {
-    return [...this.#exchanges].find(
-      ([node, { offsets }]) => this.#options.peers.has(node) && offsets.get(name) === offset,
-    )?.[0]
-  }
-
-  /** The looks go on meanwhile. After a failure, the next one tries again. */
-  async #exchange(
-    node: NodeId,
-    peer: Pick<Peer, 'address' | 'state'>,
-    sequences: readonly Sequence[],
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { clock, log } = this.#options
-    const known = sequences.filter(({ ownOffset }) => ownOffset !== null)
-    const own = JSON.stringify(known.map(({ name, ownOffset, strayed }) => [name, ownOffset, strayed]))
-    const last = this.#exchanges.get(node)
-    const isCalm = known.every(({ name, ownOffset }) => (last?.offsets.get(name) ?? ownOffset) !== ownOffset)
-    const isFresh = last?.own === own && clock.nowMs() < last.atMs + ASK_EVERY_MS[isCalm ? 'calm' : 'troubled']
-    if (known.length === 0 || isFresh || typeof peer.state !== 'object' || this.#asking.has(node)) return
-    this.#asking.add(node)
-    using stop = new LinkedAbort(signal)
-    let offsets = last?.offsets ?? new Map<string, number>()
-    let told = own
-    try {
-      const limits = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
-      const db = await connectUntil(peer.address, { applicationName: 'meridian peer', ...limits }, stop.signal)
-      const strayed = known.filter((each) => each.strayed !== null)
-      const theirs = await rows<{ name: string; offset: number }>(db, EXCHANGE, [
-        strayed.map(({ name }) => name),
-        strayed.map((each) => each.strayed),
-      ])
-      offsets = new Map(theirs.map(({ name, offset }) => [name, offset]))
-      await db.end()
-    } catch (error) {
-      told = ''
-      log.debug({ peer: node, reason: messageOf(error) }, 'sequences not compared')
-      await clock.sleep(ASK_EVERY_MS.troubled, signal).catch(() => {})
-    }
-    stop.abort(new Error('the exchange has ended'))
-    this.#exchanges.set(node, { own: told, atMs: clock.nowMs(), offsets })
-    this.#asking.delete(node)
+  /** It has left an offset that another database has too, for a free one. */
+  #isFixed({ name, isOnCourse, isInterleaved, offset, ownOffset }: Sequence): boolean {
+    const isTaken = (each: number | null): boolean => this.#offsets.peerAt(name, each) !== undefined
+    return !isOnCourse && isInterleaved && isTaken(ownOffset) && !isTaken(offset)
   }
 }
