@@ -55,12 +55,20 @@ export function outcomeRows({ home, tenants }: OutageReport): string[][] {
   return [...(home ? [row('(global tables)', home)] : []), ...tenants.map((each) => row(nameOf(each), each))]
 }
 
+/** While a range waits, that wait is the longest pause, and it has not ended. */
+function longestPauseText({ home, tenants, rangesStopped, longestPauseMs }: OutageReport): string {
+  const stopped = [...(home ? [home] : []), ...tenants].filter(({ state }) => state === 'stopped')
+  const worst = stopped.find(({ mayWrite }) => mayWrite !== true) ?? stopped[0]
+  if (worst !== undefined) return tenantPauseText({ ...worst, pauseMs: longestPauseMs })
+  return `${pauseText(longestPauseMs)}${rangesStopped > 0 ? ' so far' : ''}`
+}
+
 /** What is true of all tenants. @internal */
 export function outageSummary(report: OutageReport): string[] {
   const { keyspace, cause, ongoing, rangesTaken, rangesStayed, lostTransactions, lostUnknown } = report
   return [
     `${keyspace}: ${cause}, ${ongoing ? 'since' : 'at'} ${timeText(report.sinceWallMs)}${ongoing ? '' : '. It is back'}`,
-    `${counted(rangesTaken, 'range')} taken over, ${rangesStayed} not. Longest pause: ${pauseText(report.longestPauseMs)}`,
+    `${counted(rangesTaken, 'range')} taken over, ${rangesStayed} not. Longest pause: ${longestPauseText(report)}`,
     `Lost transactions: ${lostTransactions ?? `unknown. ${lostUnknown}`}`,
     ...report.gaps.map((gap) => `Tenants may be missing: ${gap}`),
   ].map((line) => printable(line))
