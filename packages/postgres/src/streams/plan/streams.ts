@@ -91,7 +91,10 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
     planned.push({ ...end(stream, 'the two databases share no range'), afterMs: limits.idleMs })
   else if (source !== undefined && isStuck(local, mark, subscription, source, isEmpty))
     planned.push({
-      ...end(stream, 'it has a row that the present schema refuses'),
+      ...end(
+        stream,
+        `it has failed and stands still, ${isEmpty ? 'and no copy needs it' : 'before a change of the schema'}`,
+      ),
       afterMs: limits.idleMs,
       progress: mark?.n ?? 0,
     })
@@ -136,7 +139,10 @@ function hasMissedFreeze(local: DatabaseState, stream: Stream, source: DatabaseS
   return freezesOf(local, stream) < freezes - 1 || !barrier || barrier !== ownMark(source)?.frozenAt
 }
 
-/** Whether the stream fails at a row that no copy needs, or that the source wrote under an earlier version. */
+/**
+ * Whether the stream may fail at a row that no copy needs, or that the source wrote under an earlier version.
+ * The count of errors does not tell their cause.
+ */
 function isStuck(
   local: DatabaseState,
   mark: Mark | undefined,
