@@ -1,13 +1,12 @@
-import { LinkedAbort } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { isMeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { connectUntil } from '../db/connections.ts'
 import type { Peer } from '../stored/peers.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
+import { askPeer } from './ask-peer.ts'
 import { DEFINITIONS_SQL, differences } from './definitions.ts'
 import type { Definitions } from './definitions.ts'
 
@@ -67,7 +66,7 @@ export class DriftWatch {
       let last: string[] | undefined
       try {
         own ??= await session.forSteps.use(read)
-        const theirs = await this.#readAt(peer, signal)
+        const theirs = await askPeer(peer.address, read, ANSWER_MS_MAX, signal)
         last = own && theirs && differences(own, theirs)
       } catch (error) {
         signal.throwIfAborted()
@@ -77,19 +76,6 @@ export class DriftWatch {
       if (last === undefined) continue
       const before = new Set(this.#found.get(node)?.last)
       this.#found.set(node, { last, confirmed: last.filter((each) => before.has(each)) })
-    }
-  }
-
-  async #readAt({ address }: Pick<Peer, 'address'>, signal: AbortSignal): Promise<Definitions | undefined> {
-    using stop = new LinkedAbort(signal)
-    const limits = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
-    try {
-      const db = await connectUntil(address, { applicationName: 'meridian peer', ...limits }, stop.signal)
-      const theirs = await read(db)
-      await db.end()
-      return theirs
-    } finally {
-      stop.abort(new Error('the comparison has ended'))
     }
   }
 }

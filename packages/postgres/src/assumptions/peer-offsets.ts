@@ -1,11 +1,11 @@
-import { LinkedAbort } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
-import { connectUntil } from '../db/connections.ts'
+import type { Database } from '../db/connection.ts'
 import type { Peer } from '../stored/peers.ts'
 import { SEQUENCE_STEP } from '../stored/sql/sequence-sql.ts'
+import { askPeer } from './ask-peer.ts'
 
 /** How often the offsets of another database are read, ms. */
 const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
@@ -89,23 +89,16 @@ export class PeerOffsets {
     signal: AbortSignal,
   ): Promise<Exchange['offsets'] | undefined> {
     const { clock, log } = this.#options
-    using stop = new LinkedAbort(signal)
+    const strayed = courses.filter((each) => each.strayed !== null)
+    const exchange = (db: Database): Promise<{ name: string; offset: number }[]> =>
+      rows(db, EXCHANGE, [strayed.map(({ name }) => name), strayed.map((each) => each.strayed)])
     try {
-      const limits = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
-      const db = await connectUntil(address, { applicationName: 'meridian peer', ...limits }, stop.signal)
-      const strayed = courses.filter((each) => each.strayed !== null)
-      const theirs = await rows<{ name: string; offset: number }>(db, EXCHANGE, [
-        strayed.map(({ name }) => name),
-        strayed.map((each) => each.strayed),
-      ])
-      await db.end()
+      const theirs = await askPeer(address, exchange, ANSWER_MS_MAX, signal)
       return new Map(theirs.map(({ name, offset }) => [name, offset]))
     } catch (error) {
       log.debug({ peer: node, reason: messageOf(error) }, 'sequences not compared')
       await clock.sleep(ASK_EVERY_MS.troubled, signal).catch(() => {})
       return undefined
-    } finally {
-      stop.abort(new Error('the exchange has ended'))
     }
   }
 }

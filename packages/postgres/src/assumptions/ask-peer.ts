@@ -1,0 +1,27 @@
+import { LinkedAbort } from '@meridian/loop'
+import type { DatabaseAddress } from '../db/address.ts'
+import type { Database } from '../db/connection.ts'
+import { connectUntil } from '../db/connections.ts'
+
+/**
+ * Runs `work` in another database, on a connection that ends with it.
+ *
+ * @param answerMsMax for the login, and for each statement
+ */
+export async function askPeer<T>(
+  address: DatabaseAddress,
+  work: (db: Database) => Promise<T>,
+  answerMsMax: number,
+  signal: AbortSignal,
+): Promise<T> {
+  using stop = new LinkedAbort(signal)
+  const limits = { connectTimeoutMs: answerMsMax, statementTimeoutMs: answerMsMax }
+  try {
+    const db = await connectUntil(address, { applicationName: 'meridian peer', ...limits }, stop.signal)
+    const answer = await work(db)
+    await db.end()
+    return answer
+  } finally {
+    stop.abort(new Error('the work has ended'))
+  }
+}
