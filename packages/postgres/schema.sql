@@ -1322,7 +1322,7 @@ declare
   s record;
 begin
   if strpos(current_setting('meridian.holds_all', true), entry) > 0 then return true; end if;
-  perform pg_advisory_xact_lock_shared(1296388676, version) from meridian.fence;
+  perform pg_advisory_xact_lock_shared(1296388671, version) from meridian.fence;
   select bool_and(start_key = below) and bool_or(end_key = '') as is_whole, bool_and(opening is null or state = 'open') as is_open,
       (select version from meridian.fence) as seen into s
     from (select *, lag(end_key, 1, '') over (order by start_key) as below from meridian.shard) shards;
@@ -1626,7 +1626,7 @@ begin
       perform pg_advisory_xact_lock_shared(1296388672, s.opening::integer);
     else
       entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
-      perform pg_advisory_xact_lock_shared(1296388676, s.seen);
+      perform pg_advisory_xact_lock_shared(1296388671, s.seen);
     end if;
     exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true
       and ((pg_sequence_last_value('meridian.regrouped') > s.seen) is not true or meridian.lease_end(0) > date_part('epoch', clock_timestamp()) * 1000);

@@ -1,7 +1,7 @@
 import type { KeyType } from '../../db/keys.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
 import { EARLIEST } from './lease-groups.ts'
-import { BASE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
+import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
@@ -111,7 +111,7 @@ begin
       perform pg_advisory_xact_lock_shared(${SHARD_LOCKS}, s.opening::integer);
     else
       entry := concat(' 0/', s.lease, '/', s.seen, '/*;');
-      perform pg_advisory_xact_lock_shared(${BASE_LOCKS}, s.seen);
+      perform pg_advisory_xact_lock_shared(${FENCE_LOCKS}, s.seen);
     end if;
     exit when refusal is not null or (pg_sequence_last_value('meridian.narrowed') > s.seen) is not true
       and ((${REGROUPED} > s.seen) is not true or meridian.lease_end(${EARLIEST}) > ${NOW_MS});

@@ -304,6 +304,34 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     expect(await value(app, 'select count(*)::int from notes')).toBe(11)
   })
 
+  it.each(LEVELS)('spares a writer of many shards when one leaves that was frozen before, in %s', async (level) => {
+    const { database, agent, app } = await fenced()
+    const leaving = placed('bigint', 0)
+    await openShards(
+      agent,
+      Array.from({ length: 61 }, (_, n) => placed('bigint', n)),
+      HOUR,
+    )
+    const writeTheRest = `begin isolation level ${level}; insert into notes select generate_series(1, 60)`
+
+    // After a thaw, it may have written that shard under the lock that it had already.
+    await freezeShard(agent, leaving.id)
+    await app.query(writeTheRest)
+    await openShard(agent, leaving, HOUR)
+    const frozen = freezeShard(agent, leaving.id, { graceMs: 60_000 })
+    await waits(database, frozen)
+    expect([await outcome(app, 'commit'), await frozen]).toEqual(['ok', 0])
+
+    await app.query(`${writeTheRest}; savepoint s`)
+    expect(await write(app, 0)).toBe('RANGE_FROZEN')
+    await app.query('rollback to s')
+    await closeShard(agent, leaving.id)
+    expect(await outcome(app, 'commit')).toBe('ok')
+    await app.query(writeTheRest)
+    await removeShard(agent, leaving.id, { graceMs: 0 })
+    expect(await outcome(app, 'commit')).toBe('ok')
+  })
+
   it.each(LEVELS)(
     'parts the leases of shards under running transactions, and still ends each, in %s',
     async (level) => {

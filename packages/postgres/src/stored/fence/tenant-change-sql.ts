@@ -5,7 +5,7 @@ import type { ShardedTable } from '../../db/tables-file.ts'
 import { recordedColumn } from '../sql/child-sql.ts'
 import { tagSql } from './admit-sql.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
-import { BASE_LOCKS } from './locks.ts'
+import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 
 const AS_AGENT = 'security definer set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off'
@@ -52,7 +52,7 @@ declare
   s record;
 begin
   if strpos(current_setting('meridian.holds_all', true), entry) > 0 then return true; end if;
-  perform pg_advisory_xact_lock_shared(${BASE_LOCKS}, version) from meridian.fence;
+  perform pg_advisory_xact_lock_shared(${FENCE_LOCKS}, version) from meridian.fence;
   select bool_and(start_key = below) and bool_or(end_key = '') as is_whole, bool_and(opening is null or state = 'open') as is_open,
       (select version from meridian.fence) as seen into s
     from (select *, lag(end_key, 1, '') over (order by start_key) as below from meridian.shard) shards;
