@@ -272,7 +272,7 @@ test.each(['process.exit(0)', 'throw new Error("uncaught")', 'process.kill(proce
     })
     let output = ''
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
-    await once(child, 'exit')
+    await once(child, 'close')
     const pid = Number(/^(\d+);/.exec(output)?.[1])
     expect(pid).toBeGreaterThan(0)
     await waitFor(`process ${pid} to be gone`, () => !isAlive(pid))

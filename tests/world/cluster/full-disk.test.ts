@@ -51,7 +51,10 @@ it('a log on a full disk loses lines, but does not end or block the process', as
   let said = ''
   child.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()))
   try {
-    await waitFor('it to end', () => child.exitCode !== null, { timeoutMs: 60_000, diagnose: () => said })
+    await waitFor('it to end', () => child.exitCode !== null && child.stderr?.closed, {
+      timeoutMs: 60_000,
+      diagnose: () => said,
+    })
     expect([child.exitCode, said]).toEqual([0, 'alive'])
   } finally {
     child.kill('SIGKILL')

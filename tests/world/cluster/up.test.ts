@@ -67,7 +67,7 @@ describe('meridian up', () => {
     })
     world.stdout?.on('data', (chunk: Buffer) => (said += chunk.toString()))
     world.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()))
-    await waitFor('the world to be up', () => said.includes('regions are running'), {
+    await waitFor('the world to be up', () => said.includes('Press Ctrl-C'), {
       timeoutMs: 110_000,
       giveUp: () => (world.exitCode === null ? undefined : `ended with ${world.exitCode}`),
       diagnose: () => said,
@@ -420,7 +420,7 @@ describe('meridian up', () => {
 
   async function stop(): Promise<void> {
     world.kill('SIGINT')
-    await waitFor('the world to end', () => world.exitCode !== null || world.signalCode !== null, {
+    await waitFor('the world to end', () => (world.exitCode ?? world.signalCode) !== null && world.stdout?.closed, {
       timeoutMs: 60_000,
       diagnose: () => said,
     })
