@@ -262,7 +262,7 @@ describe('meridian up', () => {
     await waitFor(
       'a split with a floor',
       async () => {
-        expect((await meridian(data, 'range', 'split', 'far', `c${(splits += 1)}`)).code).toBe(0)
+        expect((await meridian(data, 'range', 'split', 'far', `cut${(splits += 1)}`)).code).toBe(0)
         rows = JSON.parse((await meridian(data, 'tax', '--json')).out).rows
         return rows.some((row) => row.operation === 'split' && row.clientRegion === 'us-east' && row.ratioP50 !== null)
       },
