@@ -3,6 +3,7 @@ import {
   flag,
   generation,
   integer,
+  JOURNAL_PREFIX,
   journalKey,
   keyspaceName,
   oneOf,
@@ -132,6 +133,7 @@ export function hasEnded(entry: JournalEntry): boolean {
 export const takeoverOperation = (region: RegionId, term: bigint): OperationId =>
   operationId(`takeover:${region}:${term}`)
 
+export const TAKEOVER_PREFIX = `${JOURNAL_PREFIX}takeover:`
 export const takeoverKey = (region: RegionId, term: bigint): string => journalKey(takeoverOperation(region, term))
 
 const transfers = new RecordCodec<TransferEntry>('transfer', {

@@ -309,4 +309,52 @@ describe('the failover controller', () => {
     expect(lost).toBeGreaterThan(2)
     expect(w.owners()).toEqual({ [WEST]: 5 })
   })
+
+  it.each([
+    { fate: 'commits but ends in an error', commits: true, by: 'a:1' },
+    { fate: 'fails', commits: false, by: 'a:1' },
+    { fate: 'fails, and another server goes on', commits: false, by: 'b:1' },
+  ])('counts each range once if a batch $fate', async ({ commits, by }) => {
+    await using w = await world(400)
+    await w.seconds(6)
+    await w.serve('b')
+    const { service } = w.first
+    const mutate = service.mutate.bind(service)
+    let failing: string | undefined
+    service.mutate = async (...call) => {
+      if (call[0] !== (failing ??= call[0])) return mutate(...call)
+      if (commits) await mutate(...call)
+      await w.clock.sleep(100)
+      if (by === 'a:1') service.mutate = mutate
+      else void w.first.stop()
+      throw new MeridianError('OUTCOME_UNKNOWN', 'no answer')
+    }
+    w.alive.delete(EAST)
+    await w.seconds(20)
+    expect(w.first.view.journal.get(taking(2n))).toMatchObject({ phase: 'done', ranges: 400, left: 0, authority: by })
+  })
+
+  it.each(['started later', 'missed the commits'])('goes on from the stored count if it has %s', async (how) => {
+    await using w = await world(400)
+    await w.seconds(6)
+    const cut = how === 'missed the commits' ? await w.serve('b') : undefined
+    cut?.store.faults.isolate()
+    const { service } = w.first
+    const mutate = service.mutate.bind(service)
+    let batches = 0
+    service.mutate = async (...call) => {
+      if ((batches += 1) === 1) return mutate(...call)
+      await w.clock.sleep(100, call[2])
+      throw new MeridianError('UNAVAILABLE', 'no answer')
+    }
+    w.alive.delete(EAST)
+    await w.seconds(14)
+    expect(Object.keys(w.owners())).toHaveLength(2)
+    await w.first.stop()
+    w.cluster.compact(w.cluster.revision)
+    if (cut === undefined) await w.serve('b')
+    else cut.store.faults.heal()
+    await w.seconds(20)
+    expect(w.first.view.journal.get(taking(2n))).toMatchObject({ phase: 'done', ranges: 400, authority: 'b:1' })
+  })
 })

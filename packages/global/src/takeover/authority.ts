@@ -18,6 +18,7 @@ import type { LeaseLook, LeaseWatch, RegionVerdict } from './lease-watch.ts'
 import { secondRegion } from './second-region.ts'
 import type { AskAboutSilence } from './second-region.ts'
 import { takeBatches } from './take-batches.ts'
+import { TakenRanges } from './taken-ranges.ts'
 import { forecastLoss, initialTakeover, step } from './takeover-core.ts'
 import type {
   LossForecast,
@@ -101,13 +102,14 @@ export class Authority {
   #lookedMs = 0
   #nextLook = Promise.withResolvers<void>()
   readonly #forcedTerms = new Set<string>()
-  readonly #moved = new Map<string, number>()
+  readonly #taken: TakenRanges
   /** What another region has said of a silence shortly before the end of its wait, and when it was asked. */
   readonly #early = new WeakMap<LeaseWatch, { readonly atMs: number; readonly evidence: Promise<string | undefined> }>()
 
   constructor(options: AuthorityOptions) {
     this.#options = options
     this.#state = initialTakeover(options.timing)
+    this.#taken = new TakenRanges(options.view)
     this.#pause = new InterruptibleSleep(options.clock)
   }
 
@@ -156,6 +158,7 @@ export class Authority {
   async watch(signal: AbortSignal): Promise<void> {
     const { store, clock, wallMs, log, gate } = this.#options
     const { lookEveryMs } = this.#state.timing
+    using _counting = this.#taken.follow()
     while (!signal.aborted) {
       const askedMs = clock.nowMs()
       try {
@@ -329,7 +332,7 @@ export class Authority {
         // For a silent region, `declare` was the takeover. For a barred one, it is the first change of a range.
         if (effect.forced && !this.#forcedTerms.has(`${region} ${term}`)) this.#committed(effect)
         this.#forcedTerms.add(`${region} ${term}`)
-        const before = this.#movedOf(region, term)
+        const before = this.#taken.of(region, term)
         const { revision, moved } = await takeBatches(effect, {
           ...this.#options,
           leadership,
@@ -338,14 +341,14 @@ export class Authority {
           journal: (done, left) =>
             this.#journal(effect, leadership, { phase: 'taking', ranges: before + done, left: effect.left + left }),
         })
-        this.#moved.set(takeoverKey(region, term), before + moved)
         log.warn({ region, term, moved, left: effect.left, plan: effect.plan }, 'ranges of a silent region taken')
         this.#pause.interrupt()
         return revision
       }
       case 'tell': {
         const { phase, left } = effect
-        const ranges = this.#movedOf(region, term)
+        await this.#options.ownership.seeOwnChanges(signal)
+        const ranges = this.#taken.of(region, term)
         const operations = [this.#journal(effect, leadership, { phase, ranges, left })]
         const outcome = await guardedTxn(store, leadership, { guards: [], operations }, signal)
         log.info({ region, term, phase, left, note, plan: effect.plan }, 'takeover')
@@ -361,11 +364,6 @@ export class Authority {
   #entry(region: RegionId, term: bigint): TakeoverEntry | undefined {
     const entry = this.#options.view.journal.get(takeoverOperation(region, term))
     return entry?.kind === 'takeover' ? entry : undefined
-  }
-
-  /** Several batches run at once, so the count that one of them stored may be too high or too low. */
-  #movedOf(region: RegionId, term: bigint): number {
-    return this.#moved.get(takeoverKey(region, term)) ?? this.#entry(region, term)?.ranges ?? 0
   }
 
   #committed(effect: RegionEffect): void {
