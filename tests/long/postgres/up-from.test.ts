@@ -1,5 +1,4 @@
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { startPostgres } from '@meridian/postgres/testing'
@@ -7,7 +6,7 @@ import { freeBasePort, tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { meridianProcess } from '../../support/meridian-process.ts'
 import { STUDIO, STUDIO_WRITE } from '../../support/postgres-studio.ts'
-import { MAIN } from '../../support/program.ts'
+import { up } from '../../support/running-lab.ts'
 
 it('runs the lab on a copy of a database that it only reads, and starts again without it', async () => {
   await using folder = await tempDir()
@@ -20,29 +19,14 @@ it('runs the lab on a copy of a database that it only reads, and starts again wi
      alter database my_studio set default_transaction_read_only = on`,
   )
   const data = join(folder.path, 'world')
-  const args = ['up', '--postgres', '--base-port', String(await freeBasePort())]
-  const up = async (...more: string[]): Promise<AsyncDisposable & { said: string }> => {
-    const child = spawn(process.execPath, [MAIN, '--data', data, ...args, ...more])
-    const ended = once(child, 'exit')
-    const lab = { said: '', [Symbol.asyncDispose]: async (): Promise<void> => void (child.kill(), await ended) }
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (lab.said += chunk))
-    await waitFor('the lab', () => lab.said.includes('Press Ctrl-C'), {
-      timeoutMs: 300_000,
-      giveUp: () => (child.exitCode === null ? undefined : `ended with ${child.exitCode}`),
-      diagnose: () => lab.said,
-    }).catch(async (error: unknown) => {
-      await lab[Symbol.asyncDispose]()
-      throw error
-    })
-    return lab
-  }
+  const flags = ['--postgres', '--base-port', String(await freeBasePort())]
   const asTeam = async (said: string, sql: string): Promise<string> => {
     const script = `${/export DATABASE_URL=.*/.exec(said)?.[0]}; "$0" -XqAt "$DATABASE_URL" -c "set meridian.key = '2'" -c "$1"`
     return (await promisify(execFile)('sh', ['-c', script, join(server.programs.bin, 'psql'), sql])).stdout.trim()
   }
   const cards = `${STUDIO_WRITE} returning (select count(*) from cards where board_id = 2)`
   {
-    await using lab = await up('--from', source.url('app'))
+    await using lab = await up(data, [...flags, '--from', source.url('app')])
     expect(lab.said).toMatch(/the tenants are teams.*tenant move my-studio\/[12] --to eu-west/s)
     await server.stop()
     expect(await asTeam(lab.said, cards)).toBe('2')
@@ -52,9 +36,9 @@ it('runs the lab on a copy of a database that it only reads, and starts again wi
       (await meridianProcess(data, 'postgres', 'verify', 'my-studio')).code === 0
     await waitFor('all standbys have the same rows', agrees, { timeoutMs: 120_000, everyMs: 1_000 })
   }
-  const other = await meridianProcess(data, ...args, '--from', 'postgres://me@localhost/other')
+  const other = await meridianProcess(data, 'up', ...flags, '--from', 'postgres://me@localhost/other')
   expect(other.err).toMatch(/has a copy of .*my_studio; use --fresh/)
-  await using lab = await up()
+  await using lab = await up(data, flags)
   expect(
     await waitFor('the tenant is served', () => asTeam(lab.said, 'select count(*) from cards where board_id = 2'), {
       timeoutMs: 120_000,

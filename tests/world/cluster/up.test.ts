@@ -1,5 +1,4 @@
 import { execFileSync, spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -17,6 +16,8 @@ import { pinnedNode } from '../../../tools/released/pinned-node.ts'
 import { NODE_SERVICES, sendGarbage, SERVER_SERVICES } from '../../support/garbage-calls.ts'
 import { meridianProcess as meridian } from '../../support/meridian-process.ts'
 import { MAIN } from '../../support/program.ts'
+import { up } from '../../support/running-lab.ts'
+import type { RunningLab } from '../../support/running-lab.ts'
 import { openSecure, secureGet } from '../../support/secure-get.ts'
 import { pathTo, startTraceCollector, traceText } from '../../support/trace-collector.ts'
 import type { TraceCollector } from '../../support/trace-collector.ts'
@@ -43,34 +44,20 @@ function running(data: string): string[] {
 }
 
 describe('meridian up', () => {
-  let world: ChildProcess
+  let lab: RunningLab
   let data: string
   let folder: Awaited<ReturnType<typeof tempDir>>
-  let said = ''
   let collector: TraceCollector
   /** The certificate that commands use. */
   let certificate: string
 
   async function start(): Promise<void> {
-    said = ''
     // Proxies in the environment are meant for the web.
     const proxy = 'http://127.0.0.1:9'
     const env = { ...process.env, http_proxy: proxy, https_proxy: proxy, HTTP_PROXY: proxy, HTTPS_PROXY: proxy }
-    world = spawn(process.execPath, [MAIN, '--data', data, 'up', '--base-port', String(BASE_PORT)], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: {
-        ...env,
-        grpc_proxy: proxy,
-        GRPC_PROXY: proxy,
-        OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
-      },
-    })
-    world.stdout?.on('data', (chunk: Buffer) => (said += chunk.toString()))
-    world.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()))
-    await waitFor('the world to be up', () => said.includes('Press Ctrl-C'), {
+    lab = await up(data, ['--base-port', String(BASE_PORT)], {
+      env: { ...env, grpc_proxy: proxy, GRPC_PROXY: proxy, OTEL_EXPORTER_OTLP_ENDPOINT: collector.url },
       timeoutMs: 110_000,
-      giveUp: () => (world.exitCode === null ? undefined : `ended with ${world.exitCode}`),
-      diagnose: () => said,
     })
   }
 
@@ -83,20 +70,20 @@ describe('meridian up', () => {
   })
 
   afterAll(async () => {
-    if (world.exitCode === null && world.signalCode === null) world.kill('SIGKILL')
+    lab?.child.kill('SIGKILL')
     await folder[Symbol.asyncDispose]()
     await collector[Symbol.asyncDispose]()
   })
 
   it('shows the measured round trips, and writes a world file that the commands read', async () => {
-    expect(said).toMatch(/us-east -> ap-southeast +236\.0 +\d{3,}\.\d/)
-    expect(said).toMatch(/nothing crossed 3 cut pairs/)
+    expect(lab.said).toMatch(/us-east -> ap-southeast +236\.0 +\d{3,}\.\d/)
+    expect(lab.said).toMatch(/nothing crossed 3 cut pairs/)
     const file = await readWorldFile(data)
     expect(file.regions.map((region) => region.id)).toEqual(['us-east', 'eu-west', 'ap-southeast'])
   })
 
   it('prints a line that calls the admin API', () => {
-    const [, line = ''] = /^Call the admin API: (.*)$/m.exec(said) ?? []
+    const [, line = ''] = /^Call the admin API: (.*)$/m.exec(lab.said) ?? []
     const answer = JSON.parse(execFileSync('sh', ['-c', line], { stdio: 'pipe' }).toString())
     expect(answer.nodes).toContainEqual(expect.objectContaining({ node_id: 'us-east-n1', status: 'HEALTHY' }))
   })
@@ -419,12 +406,16 @@ describe('meridian up', () => {
   })
 
   async function stop(): Promise<void> {
-    world.kill('SIGINT')
-    await waitFor('the world to end', () => (world.exitCode ?? world.signalCode) !== null && world.stdout?.closed, {
-      timeoutMs: 60_000,
-      diagnose: () => said,
-    })
-    expect(world.exitCode).toBe(0)
+    lab.child.kill('SIGINT')
+    await waitFor(
+      'the world to end',
+      () => (lab.child.exitCode ?? lab.child.signalCode) !== null && lab.child.stdout?.closed,
+      {
+        timeoutMs: 60_000,
+        diagnose: () => lab.said,
+      },
+    )
+    expect(lab.child.exitCode).toBe(0)
   }
 
   it('stops all processes on SIGINT, and keeps the data', async () => {
@@ -432,7 +423,7 @@ describe('meridian up', () => {
     // The next start has to do without a role.
     expect((await meridian(data, 'access', 'grant', 'client:eve', 'security-officer')).code).toBe(0)
     await stop()
-    expect(said).toMatch(/stopped; the data is kept/)
+    expect(lab.said).toMatch(/stopped; the data is kept/)
     expect(existsSync(join(data, 'world.json'))).toBe(false)
     expect(running(data)).toEqual([])
     expect((await meridian(data, 'status')).err).toContain(`start one with: meridian --data ${data} up`)
@@ -452,11 +443,11 @@ describe('meridian up', () => {
     rmSync(join(data, 'state/ap-southeast/ap-southeast-n2'), { recursive: true })
 
     await start()
-    expect(said).toContain('serving without us-east/us-east-n3, ap-southeast/ap-southeast-n2 ')
-    expect(said).toContain(`./meridian --data ${data} status`)
+    expect(lab.said).toContain('serving without us-east/us-east-n3, ap-southeast/ap-southeast-n2 ')
+    expect(lab.said).toContain(`./meridian --data ${data} status`)
     // If the lost node led a shard, the shard gets a new leader once the node has been silent for long enough.
     const apple = async (...args: string[]) => (await meridian(data, ...args)).code === 0
-    await waitFor('a write', () => apple('put', 'places/apple', 'red'), { timeoutMs: 60_000, diagnose: () => said })
+    await waitFor('a write', () => apple('put', 'places/apple', 'red'), { timeoutMs: 60_000, diagnose: () => lab.said })
     expect((await meridian(data, 'get', 'places/apple')).out).toBe('red\n')
 
     // Last, because nobody knows what a call without a meaning may change.
