@@ -2,6 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { eventsOf } from '@meridian/history'
 import { MAP_CHECKERS } from '@meridian/history/checkers'
+import { waitFor } from '@meridian/testkit'
 import { ZERO_TOKEN } from '@meridian/topology'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { FaultStep } from './faults/fault-step.ts'
@@ -221,9 +222,9 @@ it('the memory of a cluster is freed after its run, so thousands can run in one 
   })()
   expect(sim).toBeDefined()
   // An object that `deref` has returned cannot be collected before the end of that turn.
-  await vi.waitFor(() => {
+  await waitFor('the cluster to be collected', () => {
     collect()
-    expect(sim?.deref() === undefined).toBe(true)
+    return sim?.deref() === undefined
   })
 })
 

@@ -1,5 +1,6 @@
 import { ManualClock } from '@meridian/loop/testing'
-import { expect, it, vi } from 'vitest'
+import { waitFor } from '@meridian/testkit'
+import { expect, it } from 'vitest'
 import { backupHolders } from './backup-holders.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 
@@ -16,7 +17,7 @@ function region(...places) {
     clock: new ManualClock(),
   }
   const ask = () => findCopies('us', backupHolders(sources, 4000), [spanOf(ALL)])
-  const task = (at) => vi.waitUntil(() => tasks[at], { interval: 1 })
+  const task = (at) => waitFor('the task', () => tasks[at], { everyMs: 1 })
   return { clock: sources.clock, tasks, task, ask }
 }
 
