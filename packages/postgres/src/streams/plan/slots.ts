@@ -93,6 +93,7 @@ function planSpare(facts: Facts): Step[] {
   if (confirmed === null) return []
   const lsn = [...facts.peers.keys()]
     .flatMap((node) => neededBy(facts, node, confirmed))
+    .concat(fetchable(ownOwnerships(local.copies), facts.assignments))
     .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
@@ -101,6 +102,13 @@ function planSpare(facts: Facts): Step[] {
   const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
   return [{ kind: 'advance-spare', on: SPARE, lsn, afterMs }]
 }
+
+/** An heir without rows fetches a retired ownership. If that goes on here and is lost again, its list begins where it was retired. */
+const fetchable = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
+  ownerships
+    .filter((each) => each.state === 'retired' && overlapping(assignments, each).length > 0)
+    .flatMap(({ position }) => position.lsn ?? []),
+)
 
 /** The LSNs at which a list would begin if this node took over. @param oldest what the spare slot has */
 function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
