@@ -9,7 +9,7 @@ import { TOMBSTONES } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
-export const SCHEMA_VERSION = 4
+export const SCHEMA_VERSION = 5
 /** The first with local tables, the setting of the tenant, and streams that ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
 
