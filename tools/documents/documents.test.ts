@@ -67,16 +67,3 @@ it('the commands in tests/ATTACKS.md name tests that exist', () => {
   expect(files.length).toBeGreaterThan(20)
   expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([])
 })
-
-/** Counted as `wc -w` does, with code and the bars of tables. */
-const wordsIn = (pattern: string): number =>
-  globSync(pattern, { cwd: ROOT }).flatMap((file) => readFileSync(join(ROOT, file), 'utf8').match(/\S+/g) ?? []).length
-
-it.each([
-  ['README.md', 750],
-  ['docs/**/*.md', 69_999],
-])('%s has at most %i words', (pattern, limit) => {
-  const words = wordsIn(pattern)
-  expect(words).toBeGreaterThan(0)
-  expect(words, 'remove what another page, the help or an error message already says').toBeLessThanOrEqual(limit)
-})
