@@ -55,6 +55,7 @@ export default defineConfig({
     // Node loads the sources itself, as it does for the program. Vite's module runner would transform each file first,
     // and make each use of an import a call. So `vi.mock` does not work.
     experimental: { viteModuleRunner: false, nodeLoader: false },
+    setupFiles: ['tools/test/file-setup.ts'],
     // As long as `waitFor` waits. A busy machine can pause a process for more than the default of 1 s.
     expect: { poll: { timeout: 25_000 } },
     projects: [

@@ -41,7 +41,7 @@ runs_stage() {
   local stage="$1"
   shift
   [ "$command" = test ] && [ "$(needs_of "$@")" = servers ] || return 1
-  case " $* " in *' --all '* | *[' =,']"$stage"[' ,']*) return 0 ;; esac
+  case " $* " in *' --all '* | *[' =,']"$stage"[' ,-']*) return 0 ;; esac
   return 1
 }
 

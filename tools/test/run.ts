@@ -15,8 +15,10 @@ import { parseArgs } from 'node:util'
 
 import { messageOf } from '../../packages/topology/src/errors.ts'
 import { runProgram } from './program.ts'
+import { sourceTreeOf } from './results.ts'
+import { pendingFiles, runRecorded } from './resume.ts'
 import { runScheduled } from './schedule.ts'
-import { selectedStages, STAGES, titleOf } from './stages.ts'
+import { selectedStages, STAGES, stagesNamed, titleOf } from './stages.ts'
 import type { Stage, StageOutcome } from './stages.ts'
 import { failureLines, slowest, sum, totalsLine } from './tally.ts'
 import { isLeftOut } from './vitest-report.ts'
@@ -24,11 +26,14 @@ import { isLeftOut } from './vitest-report.ts'
 const SLOWEST_SHOWN_COUNT = 5
 const LONG_PATH = /\.long\b|\btests\/long\b/
 
-const USAGE = `usage: meridian test [--full | --all | --only STAGE,...]
+const USAGE = `usage: meridian test [--full | --all | --only STAGE,...] [--resume]
        meridian test [PATH...] [--changed[=COMMIT]] [--unit | --all] [--watch]
 
 The first form runs these stages. Without a flag it takes at most ten minutes; --all includes --full:
-${STAGES.map((stage) => `  ${titleOf(stage).padEnd(14)} ${(stage.needs ?? '').padEnd(7)} ${stage.purpose}`).join('\n')}
+${STAGES.map((stage) => `  ${titleOf(stage).padEnd(15)} ${(stage.needs ?? '').padEnd(7)} ${stage.purpose}`).join('\n')}
+
+  --only      these stages, such as lint,long-unit; int and long stand for all their parts
+  --resume    skip the files that have passed on this source tree, and list those that have not passed at the end
 
 The second form checks the types and runs some tests:
   PATH        tests in these files or folders, such as packages/topology
@@ -45,7 +50,13 @@ function print(line: string): void {
 type Choice =
   | { readonly kind: 'help' }
   | { readonly kind: 'wrong'; readonly complaint: string }
-  | { readonly kind: 'stages'; readonly stages: readonly Stage[]; readonly leftOut?: readonly Stage[] }
+  | {
+      readonly kind: 'stages'
+      readonly stages: readonly Stage[]
+      readonly leftOut?: readonly Stage[]
+      /** Undefined for the second form of the command, whose results are not recorded. */
+      readonly resumes?: boolean
+    }
   | { readonly kind: 'watch'; readonly filters: readonly string[] }
 
 function choose(args: readonly string[]): Choice {
@@ -59,6 +70,7 @@ function choose(args: readonly string[]): Choice {
         changed: { type: 'string' },
         full: { type: 'boolean' },
         all: { type: 'boolean' },
+        resume: { type: 'boolean' },
         unit: { type: 'boolean' },
         watch: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },
@@ -72,19 +84,21 @@ function choose(args: readonly string[]): Choice {
     ]
     const wantsLong = values.all === true || positionals.some((path) => LONG_PATH.test(path))
     const isPartial = filters.length > 0 || values.watch === true
+    const resumes = values.resume === true
+    if (isPartial && resumes) return { kind: 'wrong', complaint: '--resume goes only with --full, --all or --only' }
     if (isPartial && values.unit !== true && !wantsLong) filters.push('--project', '!long-*')
     if (values.watch === true) return { kind: 'watch', filters }
     if (values.only === undefined && filters.length > 0) return { kind: 'stages', stages: selectedStages(filters) }
     if (values.only === undefined) {
       const runs = ({ needs }: Stage): boolean =>
         needs === undefined || values.all === true || (needs === '--full' && values.full === true)
-      return { kind: 'stages', stages: STAGES.filter(runs), leftOut: STAGES.filter((stage) => !runs(stage)) }
+      return { kind: 'stages', stages: STAGES.filter(runs), leftOut: STAGES.filter((stage) => !runs(stage)), resumes }
     }
-    if (filters.length > 0) return { kind: 'wrong', complaint: '--only goes with nothing else' }
-    const wanted = new Set(values.only.flatMap((list) => list.split(',')).map((name) => name.trim()))
-    const unknown = [...wanted].find((name) => !STAGES.some((stage) => stage.name === name))
+    if (filters.length > 0) return { kind: 'wrong', complaint: '--only goes with nothing else but --resume' }
+    const wanted = values.only.flatMap((list) => list.split(',')).map((name) => name.trim())
+    const unknown = wanted.find((name) => stagesNamed(name).length === 0)
     if (unknown !== undefined) return { kind: 'wrong', complaint: `no stage is called "${unknown}"` }
-    return { kind: 'stages', stages: STAGES.filter((stage) => wanted.has(stage.name)) }
+    return { kind: 'stages', stages: STAGES.filter((stage) => wanted.flatMap(stagesNamed).includes(stage)), resumes }
   } catch (error) {
     return { kind: 'wrong', complaint: messageOf(error) }
   }
@@ -93,12 +107,16 @@ function choose(args: readonly string[]): Choice {
 type Summarized = StageOutcome & { readonly summary: string }
 
 /** Undefined if it was interrupted. */
-async function runStage(stage: Stage, root: string, signal: AbortSignal): Promise<Summarized | undefined> {
+async function runStage(
+  stage: Stage,
+  run: () => Promise<StageOutcome>,
+  signal: AbortSignal,
+): Promise<Summarized | undefined> {
   if (signal.aborted) return undefined
   const name = titleOf(stage)
   print(`\n== ${name}: ${stage.purpose}`)
   const beganMs = performance.now()
-  const outcome = await stage.run({ root, signal })
+  const outcome = await run()
   if (signal.aborted) {
     print(`== ${name}: interrupted`)
     return undefined
@@ -112,8 +130,16 @@ async function runStage(stage: Stage, root: string, signal: AbortSignal): Promis
   return { ...outcome, summary }
 }
 
+async function printPending(stages: readonly Stage[], root: string, tree: string): Promise<void> {
+  const lines: string[] = []
+  for (const stage of stages)
+    for (const file of await pendingFiles(stage, root, tree)) lines.push(`  ${titleOf(stage)}: ${file}`)
+  if (lines.length === 0) print('\nevery file of these stages has passed on this source tree')
+  else print(['\nnot passed on this source tree, because it failed, was skipped or has not run', ...lines].join('\n'))
+}
+
 async function runStages(
-  { stages, leftOut = [] }: Choice & { kind: 'stages' },
+  { stages, leftOut = [], resumes }: Choice & { kind: 'stages' },
   root: string,
   signal: AbortSignal,
 ): Promise<number> {
@@ -122,7 +148,14 @@ async function runStages(
   if (overlap) process.env['CI'] = '1'
   // One seed for all processes, so that the end of the run can name it.
   const seed = (process.env['MERIDIAN_SEED'] ||= String(randomInt(2 ** 32)))
-  const ended = await runScheduled(stages, (stage) => runStage(stage, root, signal))
+  const tree = resumes === undefined ? undefined : sourceTreeOf(root)
+  if (resumes === true && tree === undefined) print('--resume needs a git checkout, so every file runs')
+  const run = (stage: Stage): Promise<StageOutcome> =>
+    tree === undefined
+      ? stage.run({ root, signal })
+      : runRecorded(stage, { root, signal }, { tree, resumes: resumes === true })
+  const ended = await runScheduled(stages, (stage) => runStage(stage, () => run(stage), signal))
+  if (resumes === true && tree !== undefined) await printPending(stages, root, tree)
   const outcomes = ended.filter((outcome) => outcome !== undefined)
   if (signal.aborted) return 1
   const tests = outcomes.flatMap((outcome) => outcome.tests)

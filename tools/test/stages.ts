@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 
 import { findPostgres, MAJOR_MIN } from '../../packages/postgres/src/db/local/programs.ts'
 import { messageOf } from '../../packages/topology/src/errors.ts'
@@ -18,6 +18,8 @@ export interface StageContext {
   readonly signal: AbortSignal
   /** More variables for the tests. */
   readonly env?: Readonly<Record<string, string>>
+  /** Limits a resumed stage to these of its test files, relative to the checkout. */
+  readonly files?: readonly string[]
 }
 
 export interface StageOutcome extends Tally {
@@ -37,7 +39,11 @@ export interface Stage {
   /** Without it, the stage always runs. */
   readonly needs?: '--full' | '--all'
   readonly run: (context: StageContext) => Promise<StageOutcome>
+  /** Lists the stage's test files, relative to the checkout. A stage that is one program has none. */
+  readonly listFiles?: (root: string) => Promise<readonly string[]>
 }
+
+type Work = Pick<Stage, 'run' | 'listFiles'>
 
 export const titleOf = ({ name, part }: Pick<Stage, 'name' | 'part'>): string =>
   part === undefined ? name : `${name} ${part}`
@@ -60,15 +66,15 @@ export const STAGES: readonly Stage[] = [
     purpose: 'the protocol is well-formed, breaks no release, and its code is current',
     run: checkProto,
   },
-  { name: 'unit', purpose: 'tables and properties', run: projects('unit', 'unit-alone', 'unit-pure') },
+  { name: 'unit', purpose: 'tables and properties', ...projects('unit', 'unit-alone', 'unit-pure') },
   {
     name: 'main',
     purpose: 'a move, a takeover and a migration, through proxies',
     lane: 'clusters',
-    run: projects('main'),
+    ...projects('main'),
   },
-  full('audit', 'no package of the program has a severe known weakness', auditPackages),
-  full('model', 'the models hold, and each of their mutants is refuted', checkModels),
+  full('audit', 'no package of the program has a severe known weakness', { run: auditPackages }),
+  full('model', 'the models hold, and each of their mutants is refuted', { run: checkModels }),
   full('sim', 'clusters and agents in virtual time', projects('unit-sim')),
   full('int', 'against real PostgreSQL', projects('int'), { part: 'postgres', lane: 'servers' }),
   full('world', 'whole regions on real processes', projects('world'), { lane: 'clusters' }),
@@ -79,7 +85,17 @@ export const STAGES: readonly Stage[] = [
     lane: 'servers',
     after: FULL,
     needs: '--all',
-    run: onOldestPostgres,
+    ...onOldestPostgres(
+      vitest(
+        ['--project', 'int'],
+        [
+          'tests/int/postgres',
+          'packages/postgres/src/agent',
+          'packages/postgres/src/streams',
+          'packages/postgres/src/schema/apply/target',
+        ],
+      ),
+    ),
   },
   long('unit', 'thousands of seeds, mutants, many ranges', 'clusters', FULL),
   long('int', 'kills, drivers, migrations, restores', 'servers', FULL),
@@ -93,16 +109,21 @@ export const STAGES: readonly Stage[] = [
   long('kubernetes', 'the Helm chart on a real node', 'clusters', ['long quiet']),
 ]
 
-function full(name: string, purpose: string, run: Stage['run'], place: Pick<Stage, 'part' | 'lane'> = {}): Stage {
-  return { name, purpose, needs: '--full', run, ...place }
+/** The stages that a word of `--only` selects: `long` selects all its parts, and `long unit` or `long-unit` selects one. */
+export function stagesNamed(word: string): readonly Stage[] {
+  return STAGES.filter((stage) => stage.name === word || titleOf(stage) === word.replace('-', ' '))
+}
+
+function full(name: string, purpose: string, work: Work, place: Pick<Stage, 'part' | 'lane'> = {}): Stage {
+  return { name, purpose, needs: '--full', ...work, ...place }
 }
 
 function long(part: string, purpose: string, lane: NonNullable<Stage['lane']>, after: readonly string[] = []): Stage {
-  return { name: 'long', part, purpose, lane, after, needs: '--all', run: projects(`long-${part}`) }
+  return { name: 'long', part, purpose, lane, after, needs: '--all', ...projects(`long-${part}`) }
 }
 
-function projects(...names: readonly string[]): Stage['run'] {
-  return vitest(...names.flatMap((name) => ['--project', name]))
+function projects(...names: readonly string[]): Work {
+  return vitest(names.flatMap((name) => ['--project', name]))
 }
 
 /**
@@ -112,7 +133,7 @@ function projects(...names: readonly string[]): Stage['run'] {
  */
 export function selectedStages(filters: readonly string[]): readonly Stage[] {
   const types = STAGES.filter(({ name }) => name === 'types')
-  return [...types, { name: 'tests', purpose: filters.join(' '), run: vitest(...filters) }]
+  return [...types, { name: 'tests', purpose: filters.join(' '), ...vitest(filters) }]
 }
 
 /** A stage that is one program and counts as one test. */
@@ -141,23 +162,18 @@ async function checkModels({ root, signal }: StageContext): Promise<StageOutcome
 }
 
 /** The tests of the fence and of `check` run on each version by themselves. */
-async function onOldestPostgres(context: StageContext): Promise<StageOutcome> {
-  try {
-    const oldest = findPostgres().find(({ major }) => major === MAJOR_MIN)
-    if (oldest === undefined)
-      throw new Error(`add PostgreSQL ${MAJOR_MIN} to MERIDIAN_POSTGRES, or unset that and install micromamba`)
-    const run = vitest(
-      '--project',
-      'int',
-      'tests/int/postgres',
-      'packages/postgres/src/agent',
-      'packages/postgres/src/streams',
-      'packages/postgres/src/schema/apply/target',
-    )
-    return await run({ ...context, env: { MERIDIAN_POSTGRES: oldest.bin } })
-  } catch (error) {
-    return { ...one(false), complaints: [messageOf(error)] }
+function onOldestPostgres(work: Work): Work {
+  const run: Stage['run'] = async (context) => {
+    try {
+      const oldest = findPostgres().find(({ major }) => major === MAJOR_MIN)
+      if (oldest === undefined)
+        throw new Error(`add PostgreSQL ${MAJOR_MIN} to MERIDIAN_POSTGRES, or unset that and install micromamba`)
+      return await work.run({ ...context, env: { ...context.env, MERIDIAN_POSTGRES: oldest.bin } })
+    } catch (error) {
+      return { ...one(false), complaints: [messageOf(error)] }
+    }
   }
+  return { ...work, run }
 }
 
 const RELEASED_PROTO = 'tools/released/proto.binpb'
@@ -203,17 +219,30 @@ async function checkProto({ root, signal }: StageContext): Promise<StageOutcome>
 
 const NOTHING: StageOutcome = { passed: 0, failed: 0, skipped: 0, tests: [], complaints: [] }
 
-function vitest(...filters: readonly string[]): Stage['run'] {
-  return async ({ root, signal, env = {} }) =>
-    await withFolder(async (folder) => {
-      const report = join(folder, 'report.json')
-      const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`]
-      const args = ['run', ...filters, ...reporters]
-      const exitCode = await runProgram('vitest', args, { cwd: root, signal, env })
-      const counted = countReport(await readJson(report), exitCode)
-      const affectsNone = exitCode === 0 && counted.passed === 0 && filters.some((each) => each.startsWith('--changed'))
-      return affectsNone ? { ...NOTHING, complaints: ['no test depends on what changed'] } : counted
-    })
+const REPORTERS = ['default', 'json', './tools/test/file-reporter.ts'].map((name) => `--reporter=${name}`)
+
+function vitest(options: readonly string[], paths: readonly string[] = []): Work {
+  return {
+    run: ({ root, signal, env = {}, files }) =>
+      withFolder(async (folder) => {
+        const report = join(folder, 'report.json')
+        const args = ['run', ...(files ?? paths), ...options, ...REPORTERS, `--outputFile.json=${report}`]
+        const exitCode = await runProgram('vitest', args, { cwd: root, signal, env })
+        const counted = countReport(await readJson(report), exitCode, { maySkipAll: files !== undefined })
+        const affectsNone =
+          exitCode === 0 && counted.passed === 0 && options.some((each) => each.startsWith('--changed'))
+        return affectsNone ? { ...NOTHING, complaints: ['no test depends on what changed'] } : counted
+      }),
+    listFiles: (root) =>
+      withFolder(async (folder) => {
+        const list = join(folder, 'files.json')
+        const args = ['list', ...paths, ...options, '--filesOnly', `--json=${list}`]
+        await runProgram('vitest', args, { cwd: root, signal: new AbortController().signal })
+        const files = (await readJson(list)) as { readonly file: string }[] | undefined
+        if (files === undefined) throw new Error(`vitest could not list the files of ${options.join(' ')}`)
+        return files.map(({ file }) => relative(root, file))
+      }),
+  }
 }
 
 /** Undefined if the file does not exist or is not JSON. In both cases vitest did not finish. */

@@ -3,13 +3,17 @@ import type { TimedTest, VitestOutcome } from './tally.ts'
 /**
  * Counts the results in vitest's JSON report. Stricter than vitest:
  * - A file that failed as a whole counts as a failure, even if it has no test.
- * - A run that executed no test has failed.
+ * - A run that executed no test has failed, except with `maySkipAll`: a resumed stage may have only skipped files left.
  * - A run has also failed if it exits non-zero without naming a failed test (an unhandled rejection, a missing report).
  *
  * @param report the parsed report, or undefined if there is none
  * @param exitCode exit code of vitest
  */
-export function countReport(report: unknown, exitCode: number): VitestOutcome {
+export function countReport(
+  report: unknown,
+  exitCode: number,
+  { maySkipAll = false }: { readonly maySkipAll?: boolean } = {},
+): VitestOutcome {
   const tests: TimedTest[] = []
   const complaints: string[] = []
   const leftOut = new Set<string>()
@@ -37,7 +41,7 @@ export function countReport(report: unknown, exitCode: number): VitestOutcome {
     failed += failedInFile
   }
   if (report === undefined) complaints.push('vitest left no report')
-  else if (passed + failed === 0) complaints.push('no test was executed')
+  else if (passed + failed === 0 && !(maySkipAll && skipped > 0)) complaints.push('no test was executed')
   if (exitCode !== 0 && failed === 0 && complaints.length === 0) {
     complaints.push(`vitest ended with exit code ${exitCode} although no test failed`)
   }
