@@ -40,6 +40,8 @@ export interface Verdict {
   readonly setsTenant: boolean
   /** It is open because it may do more than its text shows. So it may also write and lock more than is said here. */
   readonly isOpaque: boolean
+  /** The parser could not read the statement. */
+  readonly isUnparsed?: true
   /** It names a table or a function that the catalog lacks. */
   readonly hasUnknownName: boolean
   /** Why it is open. It continues "This statement". */
@@ -59,6 +61,7 @@ export const unreadable = (shape: string, why: string): Verdict => ({
   perDatabase: [],
   setsTenant: false,
   isOpaque: true,
+  isUnparsed: true,
   hasUnknownName: false,
   why,
 })
