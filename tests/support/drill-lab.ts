@@ -2,7 +2,8 @@ import { join } from 'node:path'
 import type { DrillResult } from '../../packages/drill/src/result/drill-result.ts'
 import { parseAddress, rows, withDatabase } from '@meridian/postgres'
 import { readWorldFile } from '@meridian/cli'
-import { tempDir, waitFor } from '@meridian/testkit'
+import { tempDir } from '@meridian/testkit'
+import { CommandError, MOVE_ABORTED, untilWith } from './command-error.ts'
 import { meridianProcess } from './meridian-process.ts'
 import { meridian } from './meridian.ts'
 import { upPostgres } from './running-lab.ts'
@@ -19,7 +20,7 @@ export async function openDrillLab(stack: AsyncDisposableStack, ...more: readonl
   const { regions } = await readWorldFile(data)
   const run = async (line: string, program = meridian): Promise<string> => {
     const { code, out, err } = await program(data, ...line.split(' '))
-    if (code !== 0) throw new Error(`meridian ${line} ended with ${code}: ${out}${err}`)
+    if (code !== 0) throw new CommandError(line, code, out + err)
     return out || 'done'
   }
   return {
@@ -27,7 +28,7 @@ export async function openDrillLab(stack: AsyncDisposableStack, ...more: readonl
     data,
     /** Repeats each line until it succeeds. */
     async inTurn(...lines: readonly string[]): Promise<void> {
-      for (const line of lines) await waitFor(line, () => run(line), PATIENT)
+      for (const line of lines) await untilWith(PATIENT)(line, () => run(line), MOVE_ABORTED)
     },
     /** Only the program of a checkout has these commands. */
     lab: (line: string) => run(`lab ${line}`, meridianProcess),

@@ -1,5 +1,6 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { DataNode } from '@meridian/data-node'
 import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
 import type { ProcessConfig } from '@meridian/deploy'
@@ -21,6 +22,14 @@ export const REGION = regionId('eu')
 export const NODE = nodeId('eu-n1')
 /** `host:port` of the receivers that tests have started. The server calls no other webhook or issuer. */
 export const RECEIVERS = new Set<string>()
+
+/** Yields to the event loop before each commit, as a real store does. Otherwise a loop of writes keeps the server from answering pings. */
+class YieldingStore extends MemoryStore {
+  override async txn(...args: Parameters<MemoryStore['txn']>): ReturnType<MemoryStore['txn']> {
+    await nextTurn()
+    return super.txn(...args)
+  }
+}
 
 export interface MemoryRegion extends AsyncDisposable {
   readonly server: Channel
@@ -95,7 +104,7 @@ export async function startMemoryRegion(
     ...system,
     transport: transportOf(tls?.server),
     openUsers: undefined,
-    openStore: (tier) => Promise.resolve(bend(new MemoryStore(tiers[tier]))),
+    openStore: (tier) => Promise.resolve(bend(new YieldingStore(tiers[tier]))),
     openBus: () => Promise.resolve(new MemoryBus()),
     fetchIssuerKeys: (url, signal) =>
       RECEIVERS.has(URL.parse(url)?.host ?? '')

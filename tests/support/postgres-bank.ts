@@ -169,10 +169,12 @@ export interface Lost {
 
 /** Waits until the quarantine is complete. @returns the transactions of all shards */
 export async function lostIn({ until, command }: Pick<PostgresRegions, 'until' | 'command'>): Promise<Lost[]> {
-  const listed = await until('the quarantine is complete', () => command('quarantine list --json'))
+  const listed = await until('the quarantine is complete', () => command('quarantine list --json'), ['FINDINGS'])
   const lost: Lost[] = []
   for (const { shardId } of (JSON.parse(listed) as { shards: Lost[] }).shards) {
-    const page = await until('the list', () => command(`quarantine list --shard ${shardId} --limit 100000 --json`))
+    const page = await until('the list', () => command(`quarantine list --shard ${shardId} --limit 100000 --json`), [
+      'FINDINGS',
+    ])
     const { entries } = JSON.parse(page) as { entries: { transaction: Lost }[] }
     lost.push(...entries.map(({ transaction }) => ({ ...transaction, shardId })))
   }

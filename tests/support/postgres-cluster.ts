@@ -5,10 +5,11 @@ import { loadProcessConfig } from '@meridian/deploy'
 import { startWorld } from '@meridian/lab'
 import type { World, WorldPostgres, WorldRegion } from '@meridian/lab'
 import { findPostgres, parseAddress, tablesFile } from '@meridian/postgres'
-import { freeBasePort, onFreePorts, tempDir, waitFor } from '@meridian/testkit'
+import { freeBasePort, onFreePorts, tempDir } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client, ClientConfig } from 'pg'
 import { worldDefaults } from '../../packages/server/src/world.ts'
+import { CLUSTER_STARTING, CommandError, untilWith } from './command-error.ts'
 import { meridian } from './meridian.ts'
 import { BANK, connectDirectly, reconnecting } from './postgres-bank.ts'
 import type { Branch } from './postgres-bank.ts'
@@ -82,11 +83,10 @@ export async function startPostgresCluster(release: Release = THIS_RELEASE): Pro
   const sites = await Promise.all(world.regions.map((region) => siteOf(stack, world, region)))
   const diagnose = (): string =>
     sites.map((site) => `${site.id}:\n${site.log('agent').split('\n').slice(-12).join('\n')}`).join('\n')
-  const until: PostgresCluster['until'] = (what, probe) =>
-    waitFor(what, probe, { timeoutMs: WAIT_MS, everyMs: 200, diagnose })
+  const until = untilWith({ timeoutMs: WAIT_MS, everyMs: 200, diagnose })
   const command: PostgresCluster['command'] = async (line, exits = [0]) => {
     const { code, out, err } = await meridian(world.dataDir, ...line.split(' '))
-    if (!exits.includes(code ?? -1)) throw new Error(`meridian ${line} ended with ${code}: ${out}${err}`)
+    if (!exits.includes(code ?? -1)) throw new CommandError(line, code, out + err)
     return out || err || 'done'
   }
   for (const line of [
@@ -95,7 +95,7 @@ export async function startPostgresCluster(release: Release = THIS_RELEASE): Pro
     'range policy shop/ --failover manual',
     'range open shop/',
   ])
-    await until(line, () => command(line))
+    await until(line, () => command(line), CLUSTER_STARTING)
 
   const owned = stack.move()
   return {

@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
 import { expect } from 'vitest'
+import { MOVE_ABORTED } from './command-error.ts'
 import { at, BANK, startBank } from './postgres-bank.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { Name, RegionsOptions, Site } from './postgres-regions.ts'
@@ -34,7 +35,7 @@ export async function startLoginRegions(options: RegionsOptions, standbys?: read
   await regions.settled(standbys?.length)
   await regions.command(`shard split ${at(10)}`)
   await regions.settled(standbys?.length)
-  await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`))
+  await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`), MOVE_ABORTED)
   await regions.settled(standbys?.length)
 
   const databases = sites.map(({ database }) => `--database ${database.url()}`).join(' ')

@@ -1,4 +1,5 @@
 import type { PostgresServer } from '@meridian/postgres/testing'
+import { MOVE_ABORTED } from './command-error.ts'
 import { at } from './postgres-bank.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { PostgresRegions, Site } from './postgres-regions.ts'
@@ -55,7 +56,7 @@ export async function startPeople(servers: readonly PostgresServer[]): Promise<P
     insert into tickets select *, user_id from members;
     insert into tasks table tickets`)
   await regions.command(`shard split ${at(AWAY)}`)
-  await until('the transfer', () => regions.command(`range transfer ${at(AWAY)} --to ${eu.name}`))
+  await until('the transfer', () => regions.command(`range transfer ${at(AWAY)} --to ${eu.name}`), MOVE_ABORTED)
   await regions.settled()
   await swept(USERS)
   const owned = stack.move()

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DEFAULT_LEADER_SETTINGS, DEFAULT_TIMING } from '@meridian/deploy'
@@ -14,13 +15,17 @@ import { startRegionServer } from '@meridian/region-server'
 import type { RegionServerPorts } from '@meridian/region-server'
 import { grpcTransport } from '@meridian/rpc'
 import { MemoryCluster, MemoryStore } from '@meridian/store/memory'
-import { freePort, onFreePorts, startTcpCutter, tempDir, waitFor } from '@meridian/testkit'
-import type { NotYet, TcpCutter } from '@meridian/testkit'
+import { freePort, onFreePorts, startTcpCutter, tempDir } from '@meridian/testkit'
+import type { TcpCutter } from '@meridian/testkit'
 import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridian/topology'
 import type { NodeId, Release } from '@meridian/topology'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { dropSlot, removeStreams } from '../../packages/postgres/src/stored/remove-streams.ts'
+import { REGION_TIMING } from '../../packages/region/src/region-timing.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
+import { knownStep } from './agent-steps.ts'
+import { CLUSTER_STARTING, CommandError, untilWith } from './command-error.ts'
+import type { Until } from './command-error.ts'
 import { BANK, connectDirectly, lostIn, reconnecting } from './postgres-bank.ts'
 import type { Branch, Lost } from './postgres-bank.ts'
 import { run } from './run-command.ts'
@@ -31,6 +36,8 @@ import { steadyWallClock } from './steady-clock.ts'
 export type Name = 'us' | 'eu' | 'ap'
 const NAMES: readonly Name[] = ['us', 'eu', 'ap']
 const WAIT_MS = 100_000
+/** How soon a region gives up a copy that it no longer needs. The clusters of real processes keep the default of 30 s. */
+const UNFOLLOW_GRACE_MS = 2_000
 export const nodeOf = (name: Name): NodeId => nodeId(`${name}-pg`)
 
 export interface RegionsOptions {
@@ -54,6 +61,7 @@ export interface RegionsOptions {
   readonly firstAgent?: Pick<typeof PostgresAgent, 'start'>
   /** What the region servers call themselves. Its format is the cluster version. */
   readonly release?: Release
+  readonly unfollowGraceMs?: number
   readonly agent?: (name: Name) => Partial<PostgresAgentConfig>
 }
 
@@ -73,10 +81,12 @@ export interface Site {
   stopAgent(how?: 'planned'): Promise<void>
   /** The steps that its agents have done. */
   readonly steps: string[]
-  /** Called when a step begins. */
+  /** Called when any step begins. To act on one step, use `at`, which checks its name. */
   onStep: ((step: string) => void) | undefined
-  /** Called right after its last commit. */
-  onStepDone: ((step: string) => void) | undefined
+  /** Calls `action` once, when this step next begins. */
+  at(step: string, action: () => unknown): void
+  /** Calls `action` once, right after the last commit of this step. */
+  after(step: string, action: () => unknown): void
   positions(): readonly ShardPosition[]
   /** How often its agents have done this step. */
   count(step: string): number
@@ -95,7 +105,7 @@ export interface PostgresRegions extends AsyncDisposable {
   readonly command: (line: string, exits?: readonly number[]) => Promise<string>
   /** Creates and opens the keyspace `shop`, owned by `us`. Only a person takes it over. */
   open(standbys?: readonly Name[]): Promise<void>
-  readonly until: <T>(what: string, probe: () => T | NotYet | Promise<T | NotYet>) => Promise<T>
+  readonly until: Until
   /** Until every shard is served, and so many standbys of each follow its present term. */
   settled(standbys?: number): Promise<void>
   /** Cuts the connections between its database and agent and the other databases, or lets them through again. */
@@ -107,6 +117,8 @@ export interface PostgresRegions extends AsyncDisposable {
   /** As `Site.stopAgent`. The stores of the region stay. */
   stopServer(name: Name, how?: 'planned'): Promise<void>
   startServer(name: Name): Promise<void>
+  /** Waits until this database accepts direct writes of a tenant. A move ends a moment before that. */
+  fenceOpen(site: Site, tenant: number | string): Promise<void>
   /** Until a note of the agent's health matches. */
   noted(site: Site, note: RegExp): Promise<void>
   /** Until the quarantine is complete. @returns the transactions of all shards */
@@ -157,6 +169,7 @@ async function fencedDatabases(options: RegionsOptions): Promise<readonly TestDa
 
 export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
   steadyWallClock()
+  Object.assign(REGION_TIMING, { unfollowGraceMs: options.unfollowGraceMs ?? UNFOLLOW_GRACE_MS })
   const made = await fencedDatabases(options)
   return onFreePorts(() => startAround(made, options))
 }
@@ -204,6 +217,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     const peers = others.map(async (to) => [nodeOf(to.name), await addressOf(to.name, to.database, name)] as const)
     const own = await addressOf(name, database, name)
     let isStopPlanned = false
+    const stepEvents = new EventEmitter()
     const config: PostgresAgentConfig = {
       nodeId: nodeOf(name),
       zone: zoneId('a'),
@@ -216,7 +230,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       clock: systemClock,
       log: logger(nodeOf(name), (fields, event) => {
         if (event === 'step begun') site.onStep?.(stepOf(fields))
-        if (event === 'step done') site.onStepDone?.(stepOf(fields))
+        if (event.startsWith('step ')) stepEvents.emit(`${event}: ${stepOf(fields)}`)
         if (event === 'step done') site.steps.push(stepOf(fields))
       }),
       onBroken: (error) => void broken.push(messageOf(error)),
@@ -239,8 +253,13 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       },
       steps: [] as string[],
       onStep: undefined as Site['onStep'],
-      onStepDone: undefined as Site['onStepDone'],
-      count: (step: string): number => site.steps.filter((each) => each === step).length,
+      at: (step: string, action: () => unknown): void => void stepEvents.once(`step begun: ${knownStep(step)}`, action),
+      after: (step: string, action: () => unknown): void =>
+        void stepEvents.once(`step done: ${knownStep(step)}`, action),
+      count(step: string): number {
+        knownStep(step)
+        return site.steps.filter((each) => each === step).length
+      },
       positions: (): readonly ShardPosition[] => site.agent.status().positions,
     }
     stack.defer(() => sessions.end())
@@ -272,8 +291,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
           .join('\n'),
       ),
     ].join('\n')
-  const until: PostgresRegions['until'] = (what, probe) =>
-    waitFor(what, probe, { timeoutMs: WAIT_MS, everyMs: 100, diagnose, giveUp: () => broken[0] })
+  const until = untilWith({ timeoutMs: WAIT_MS, everyMs: 100, diagnose, giveUp: () => broken[0] })
   const command: PostgresRegions['command'] = async (line, exits = [0]) => {
     const { exit, stdout, stderr } = await run(
       control.addressOf(NAMES.findLast((name) => !cut.regions.has(name)) ?? 'ap'),
@@ -282,7 +300,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     // A busy machine may miss a deadline.
     const [, again] = /OUTCOME_UNKNOWN.*repeat the command with (--operation \S+)/.exec(exit === 0 ? '' : stderr) ?? []
     if (again !== undefined) return command(line.endsWith(again) ? line : `${line} ${again}`, exits)
-    if (!exits.includes(exit)) throw new Error(`meridian ${line} ended with ${exit}: ${stdout}${stderr}`)
+    if (!exits.includes(exit)) throw new CommandError(line, exit, stdout + stderr)
     return stdout || stderr || 'done'
   }
   const settled: PostgresRegions['settled'] = async (standbys = sites.length - 1) => {
@@ -332,7 +350,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     startServer: control.start,
     async open(standbys = sites.slice(1).map(({ name }) => name)) {
       const create = `keyspace create shop --owner us --standbys ${standbys.join(',') || 'none'} --pool shop`
-      await until('the keyspace is created', () => command(create))
+      await until('the keyspace is created', () => command(create), CLUSTER_STARTING)
       await command('range policy shop/ --failover manual')
       await command('range open shop/')
     },
@@ -340,6 +358,13 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       cutStreams(name, isCut)
       cut.regions[isCut ? 'add' : 'delete'](name)
       control.isolate(name, isCut)
+    },
+    async fenceOpen(site, tenant) {
+      const open = 'select where meridian.open_token($1) is not null'
+      await until(
+        `${site.name} accepts writes of ${tenant}`,
+        async () => (await site.sql(open, [String(tenant)])).length > 0,
+      )
     },
     async noted(site, note) {
       await until(`${site.name} notes ${note}`, () => site.agent.status().notes.some((each) => note.test(each)))
@@ -358,7 +383,11 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       return [...rows, ...orphans.map(({ table, key }) => `${table} ${key} orphan`), ...unchecked]
     },
     async failOver(name) {
-      await until(`${name} is failed over`, () => command(`region failover ${name} --powered-off --yes --reason test`))
+      await until(
+        `${name} is failed over`,
+        () => command(`region failover ${name} --powered-off --yes --reason test`),
+        ['REGION_BUSY', 'RANGE_BUSY', 'REGION_UNKNOWN'],
+      )
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   }

@@ -8,6 +8,7 @@ import { NO_VERSION } from '@meridian/topology'
 import { expect } from 'vitest'
 import { planVersion } from '../../packages/postgres/src/schema/apply/plan-version.ts'
 import { migrationOf } from '../../packages/postgres/src/testing/migrations.ts'
+import { MOVE_ABORTED } from './command-error.ts'
 import { at, startBank } from './postgres-bank.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { RegionsOptions, Site } from './postgres-regions.ts'
@@ -44,7 +45,7 @@ export async function startSchemaRegions(options: RegionsOptions) {
   await regions.settled()
   await regions.command(`shard split ${at(10)}`)
   await regions.settled()
-  await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`))
+  await until('the transfer', () => regions.command(`range transfer ${at(10)} --to eu`), MOVE_ABORTED)
   await regions.settled()
   for (const { database } of sites)
     await withDatabase(database.address('postgres'), (db) => db.query(`${DDL_LOG}; ${HOLD}`))

@@ -1,11 +1,14 @@
+import { MOVE_ABORTED } from './command-error.ts'
 import type { PostgresRegions } from './postgres-regions.ts'
 
 /** Keeps one tenant of `shop` in `us` and another in `eu`. Then no database holds every tenant. */
 export async function restrictTenants(regions: PostgresRegions, tenants: { us: number; eu: number }): Promise<void> {
   await Promise.all(
     Object.entries(tenants).map(([region, tenant]) =>
-      regions.until(`tenant ${tenant} is only in ${region}`, () =>
-        regions.command(`tenant restrict shop/${tenant} --to ${region}`),
+      regions.until(
+        `tenant ${tenant} is only in ${region}`,
+        () => regions.command(`tenant restrict shop/${tenant} --to ${region}`),
+        MOVE_ABORTED,
       ),
     ),
   )

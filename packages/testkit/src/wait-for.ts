@@ -13,6 +13,8 @@ export interface WaitOptions {
   diagnose?: () => string | Promise<string>
   /** Returns a reason to fail at once, for instance "the process has exited". Called before every probe. */
   giveUp?: () => string | undefined
+  /** Whether an error of the probe means "not yet". Any other error fails the wait at once. By default, every error does mean that. */
+  retries?: (error: unknown) => boolean
 }
 
 const DIAGNOSE_TIMEOUT_MS = 2_000
@@ -27,7 +29,7 @@ export async function waitFor<T>(
   probe: () => T | NotYet | Promise<T | NotYet>,
   options: WaitOptions = {},
 ): Promise<T> {
-  const { timeoutMs = 25_000, everyMs = 20, diagnose, giveUp } = options
+  const { timeoutMs = 25_000, everyMs = 20, diagnose, giveUp, retries } = options
   const begun = performance.now()
   let probes = 0
   let last = 'the first probe has not answered'
@@ -56,6 +58,7 @@ export async function waitFor<T>(
       case 'threw':
         last = String(outcome.error)
         cause = outcome.error
+        if (retries?.(cause) === false) return fail('got an error that this wait does not retry')
         break
       case 'hung':
         last += ' (and the last probe never settled)'

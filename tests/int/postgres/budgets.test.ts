@@ -3,6 +3,7 @@ import { MemoryCluster } from '@meridian/store/memory'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { Connections } from '../../../packages/postgres/src/db/connections.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -59,7 +60,7 @@ async function countsOf(work) {
 
 it('a move', async () => {
   const counts = await countsOf(async () => {
-    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'))
+    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
     await regions.settled()
   })
   expect(counts['freeze-fence']).toBeGreaterThan(0)
@@ -102,10 +103,7 @@ it('a takeover', async () => {
   const counts = await countsOf(async () => {
     regions.cutOff('eu', true)
     await regions.failOver('eu')
-    await regions.until(
-      'the fence',
-      async () => (await regions.us.sql(`select meridian.open_token('57') as token`))[0].token !== null,
-    )
+    await regions.fenceOpen(regions.us, 57)
     await regions.settled(0)
   })
   expect(counts['seal-copy']).toBeGreaterThan(0)

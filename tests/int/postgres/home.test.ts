@@ -1,6 +1,7 @@
 import { withDatabase } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
 import { uninstallObjections } from '../../../packages/postgres/src/setup/install/uninstall.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { arrived } from '../../support/postgres-stalls.ts'
@@ -16,7 +17,7 @@ describe('global rows', () => {
     await regions.open()
     await regions.settled()
     await regions.command(`shard split ${at(50)}`)
-    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`))
+    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`), MOVE_ABORTED)
     await until('a write', () => us.sql(`insert into users values (3, 'cy'); insert into tags values (3, null, 'c')`))
     await arrived(regions, eu, 'tags where id = 3')
     await until('a member', () => eu.sql('insert into members values (60, 3)'))

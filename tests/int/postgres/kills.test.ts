@@ -2,6 +2,7 @@ import { seededRandom, seedOf } from '@meridian/testkit'
 import pg from 'pg'
 import type { Client } from 'pg'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
@@ -73,9 +74,13 @@ it(
           drop subscription ${subname}`)
       },
       transfer: (_, { name }) =>
-        regions.until('the transfer begins', () => regions.command(`range transfer ${at(1)} --to ${name} --no-wait`)),
+        regions.until(
+          'the transfer begins',
+          () => regions.command(`range transfer ${at(1)} --to ${name} --no-wait`),
+          MOVE_ABORTED,
+        ),
       split: (_owner, _standby, key = at(splitAt--)) =>
-        regions.until('the split begins', () => regions.command(`shard split ${key}`)),
+        regions.until('the split begins', () => regions.command(`shard split ${key}`), RANGE_CHANGING),
       async takeover(owner, standby) {
         regions.cutStreams(owner.name, true)
         await bank.wrote(owner)
@@ -94,15 +99,13 @@ it(
         let left = random.int(statements)
         const what = `the ${victim} is killed in "${step}" of the ${role} in a ${operation}, after ${left} statements`
         let killed: Promise<void> | undefined
-        site.onStep = (begun) => {
-          if (begun !== step) return
-          site.onStep = undefined
+        site.at(step, () => {
           onStatement = (database) => {
             if (database !== site.database.name || left-- > 0) return
             onStatement = undefined
             killed = victim === 'agent' ? site.stopAgent() : server.kill()
           }
-        }
+        })
         const restart = async (): Promise<void> => {
           await regions.until(what, () => killed !== undefined)
           await killed
@@ -111,7 +114,7 @@ it(
         await Promise.all([begin[operation](owner, standby), restart()])
         // A region that a person has failed over takes no range until then.
         if (operation === 'takeover' && IS_WHOLE)
-          await regions.until('it returns', () => regions.command(`region return ${owner.name}`))
+          await regions.until('it returns', () => regions.command(`region return ${owner.name}`), MOVE_ABORTED)
         await regions.until(`all is at rest after ${what}`, async () => {
           const { ranges } = JSON.parse(await regions.command('range list shop --json')) as {
             ranges: { status: string }[]

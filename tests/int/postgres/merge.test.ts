@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { RANGE_CHANGING } from '../../support/command-error.ts'
 import { ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { stepWallClock } from '../../support/steady-clock.ts'
@@ -11,10 +12,13 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   const command = regions.command.bind(regions)
   await regions.open()
   await using bank = await startBank(regions, [1, 15, 25, 35])
-  for (const tenant of [10, 20, 30]) await until('the split', () => command(`shard split shop/${tenant}`))
+  for (const tenant of [10, 20, 30])
+    await until('the split', () => command(`shard split shop/${tenant}`), RANGE_CHANGING)
   await regions.settled()
   const copies = eu.count('copy-rows')
-  expect(await until('the merge', () => command('shard merge shop/30'))).toMatch(/^shards \S+ and \S+ -> /)
+  expect(await until('the merge', () => command('shard merge shop/30'), RANGE_CHANGING)).toMatch(
+    /^shards \S+ and \S+ -> /,
+  )
   await regions.settled()
   await bank.wrote(us)
   expect(eu.count('copy-rows')).toBe(copies)
@@ -27,8 +31,8 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   await regions.settled(0)
   expect(await command('shard merge shop/10 --timeout 60s', [1, 4])).toContain('us has not set up the shards yet')
   for (const start of ['', 10]) await command(`range standbys shop/${start} --set none`)
-  await until('the merge of ranges', () => command('range merge shop/10'))
-  await until('the merge while a list is owed', () => command('shard merge shop/10'))
+  await until('the merge of ranges', () => command('range merge shop/10'), RANGE_CHANGING)
+  await until('the merge while a list is owed', () => command('shard merge shop/10'), RANGE_CHANGING)
   await command('quarantine list', [6])
 
   // A region that was powered off sets its clock while it is fenced.
@@ -41,7 +45,7 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
   await regions.settled()
   expect(lost.length).toBeGreaterThan(0)
   expect(ledgerIds(await regions.lost()).filter((id) => !bank.unknown.has(id))).toEqual(await bank.missing())
-  await until('the merge with stored lists', () => command('shard merge shop/20'))
+  await until('the merge with stored lists', () => command('shard merge shop/20'), RANGE_CHANGING)
   await regions.settled()
   expect(await listed()).toEqual(lost)
   expect(await regions.differences()).toEqual([])

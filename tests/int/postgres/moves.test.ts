@@ -1,6 +1,6 @@
 import { uninstallObjections } from '@meridian/postgres'
-import { describe, expect, it, onTestFinished } from 'vitest'
-import { REGION_TIMING } from '../../../packages/region/src/region-timing.ts'
+import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
 import { at, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
@@ -19,11 +19,15 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     // The stream takes this standby through both splits without its agent.
     await eu.stopAgent()
     await regions.command(`shard split ${at(42)}`)
-    await regions.until('the second split', () => regions.command(`shard split ${at(43)}`))
+    await regions.until('the second split', () => regions.command(`shard split ${at(43)}`), RANGE_CHANGING)
     await eu.startAgent()
     await regions.settled()
     for (const site of [eu, us]) {
-      await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to ${site.name}`))
+      await regions.until(
+        'the transfer',
+        () => regions.command(`range transfer ${at(42)} --to ${site.name}`),
+        MOVE_ABORTED,
+      )
       await bank.wrote(site, 3, [42])
       await regions.settled()
     }
@@ -65,8 +69,8 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
       for (const tenant of [stays, moves]) await order(us, tenant)
       await regions.open()
       await regions.settled()
-      await regions.until('the split', () => regions.command(`shard split shop/${bound}`))
-      await regions.until('the transfer', () => regions.command(`range transfer shop/${bound} --to eu`))
+      await regions.until('the split', () => regions.command(`shard split shop/${bound}`), RANGE_CHANGING)
+      await regions.until('the transfer', () => regions.command(`range transfer shop/${bound} --to eu`), MOVE_ABORTED)
       await regions.until('the new owner takes writes', () => order(eu, moves))
       await regions.until('the old one keeps its part', () => order(us, stays))
       const refusal = await regions.until('the old one has heard of the commit', async () => {
@@ -91,13 +95,13 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     const { us } = regions
     await regions.open()
     await using bank = await startBank(regions, [1, 42])
-    await regions.until('the split', () => regions.command(`shard split ${at(42)}`))
+    await regions.until('the split', () => regions.command(`shard split ${at(42)}`), RANGE_CHANGING)
     await regions.until('both parts are open', () => served(us) === 2)
     await regions.settled()
     // It writes to another shard before the split, and commits after it.
     const old = await us.database.session()
     await old.query('begin; insert into accounts values (1, 3, 0)')
-    await regions.until('the second split', () => regions.command(`shard split ${at(43)}`))
+    await regions.until('the second split', () => regions.command(`shard split ${at(43)}`), RANGE_CHANGING)
     await regions.until('all parts are open', () => served(us) === 3)
     await bank.wrote(us)
     await old.query('delete from accounts where id = 3; commit')
@@ -106,11 +110,9 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
   })
 
   it('are deleted where they are not followed, with their slots, and no delete reaches another region', async () => {
-    const { unfollowGraceMs } = REGION_TIMING
-    Object.assign(REGION_TIMING, { unfollowGraceMs: 0 })
-    onTestFinished(() => void Object.assign(REGION_TIMING, { unfollowGraceMs }))
     await using regions = await startPostgresRegions({
       servers,
+      unfollowGraceMs: 0,
       agent: (name) => ({ limits: { idleMs: 2_000, ...(name === 'us' && { deleteAfterMs: 0 }) } }),
     })
     const {
@@ -125,7 +127,7 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
       Promise.all(regions.sites.map(async (site) => (await site.sql('select from accounts')).length))
     // So nobody drops its subscription to the old owner.
     await ap.stopAgent()
-    await regions.until('the transfer', () => regions.command('range transfer shop/ --to eu'))
+    await regions.until('the transfer', () => regions.command('range transfer shop/ --to eu'), MOVE_ABORTED)
     await regions.command('range standbys shop/ --set ap')
     await regions.until('the rows are deleted', () => us.count('delete-rows') === 1)
     await regions.until('the old owner has no streams', () => us.agent.status().streams === 0)

@@ -8,6 +8,7 @@ import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { TestDatabase } from '@meridian/postgres/testing'
 import { tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { meridian } from '../../support/meridian.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 
@@ -65,7 +66,7 @@ it("adopts pgbench's own tables by branch under its traffic, moves them, and ver
   await regions.settled()
   await more(us.database)
   traffic = Promise.all([traffic, load(eu.database)])
-  await regions.until('the transfer', () => regions.command('range transfer shop/1 --to eu'))
+  await regions.until('the transfer', () => regions.command('range transfer shop/1 --to eu'), MOVE_ABORTED)
   await more(eu.database)
   await regions.settled()
   expect(await postgres('verify', us.database.url(), eu.database.url())).toMatch(/: equal, 100\d\d\d rows in 4 tables/)

@@ -50,11 +50,10 @@ it.skipIf(findPostgres()[0].major < 17)(
       return (await run(standby, 'select from pg_replication_slots where synced and not temporary')).length === 1
     })
     let killed: Promise<void> | undefined
-    us.onStep = (step) => void (step === 'freeze-fence' && (killed = primary.kill()))
+    us.at('freeze-fence', () => (killed = primary.kill()))
     await regions.command('range transfer shop/ --to eu --no-wait')
     await regions.until('the source freezes', () => killed !== undefined)
     await killed
-    us.onStep = undefined
     await run(standby, 'select pg_promote()')
     // On a slow machine, the first one is aborted.
     await regions.until('the range has moved', async () => {

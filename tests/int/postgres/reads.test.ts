@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { answers, isReady, query, rawSession } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { uncheckedLines } from '../../../packages/postgres/src/stored/read-checks.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { CODE, SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -30,7 +31,7 @@ describe('a session without a tenant', () => {
     await early.query('deallocate plain')
     await early.query('prepare plain as table accounts')
     expect(await failure(early, 'select 1 / 0; deallocate held')).toMatch(/^22012/)
-    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'))
+    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
     await regions.settled()
     expect(await failure(app, 'select from accounts for update')).toMatch(/^0A000 .* locks rows that several regions/)
     expect(await failure(early, 'execute plain')).toBe('none')

@@ -1,5 +1,6 @@
 import { check, install, tablesFile } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
+import { RANGE_CHANGING } from '../../support/command-error.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 
 const tables = ['events', 'notes']
@@ -11,7 +12,12 @@ describe('rows that come by DDL', () => {
   const servers = sharedServers(2)
 
   it('hold transfers back, and are refused by check until the standby copies again', async () => {
-    await using regions = await startPostgresRegions({ servers, schema, tables })
+    await using regions = await startPostgresRegions({
+      servers,
+      schema,
+      tables,
+      agent: () => ({ limits: { idleMs: 2_000 } }),
+    })
     const { us, eu, sites } = regions
     const databases = await Promise.all(sites.map((site) => site.database.connect()))
     const refusals = async (): Promise<string[]> =>
@@ -44,7 +50,7 @@ describe('rows that come by DDL', () => {
     await us.sql('insert into notes values (1)')
     expect(await refusals()).toEqual(['loaded', 'notes'])
 
-    await regions.until('no standby', () => regions.command('range standbys shop/ --set none'))
+    await regions.until('no standby', () => regions.command('range standbys shop/ --set none'), RANGE_CHANGING)
     await regions.until('no stream', async () => (await refusals()).length === 0)
     await installAll()
     await regions.command('range transfer shop/ --to eu')

@@ -21,7 +21,7 @@ describe('a schema in three regions', () => {
   it('gets a column, a table and an index, also if an agent is killed right after a commit', async () => {
     const { us, eu, until } = shop.regions
     let killed: Promise<void> | undefined
-    eu.onStepDone = (step) => void (step === 'schema expand' && (killed ??= eu.stopAgent().then(() => eu.startAgent())))
+    eu.after('schema expand', () => (killed = eu.stopAgent().then(() => eu.startAgent())))
     await shop.migrate(`alter table accounts add note text not null default 'none';
       create table cards (tenant bigint, id bigserial, primary key (tenant, id));
       create index accounts_note on accounts (note);`)
@@ -91,7 +91,7 @@ describe('a schema in three regions', () => {
   it('drops, renames and converts columns in one freeze, also if an agent is killed right after that commit', async () => {
     const { us, eu, sites } = shop.regions
     let killed: Promise<void> | undefined
-    us.onStepDone = (step) => void (step === 'schema freeze' && (killed ??= us.stopAgent().then(() => us.startAgent())))
+    us.after('schema freeze', () => (killed = us.stopAgent().then(() => us.startAgent())))
     await shop.migrate(`alter table accounts drop rank; alter table accounts alter note drop default;
       alter table accounts alter note type int using note::int * 2; alter table accounts rename note to score;`)
     await shop.comesTo('done')

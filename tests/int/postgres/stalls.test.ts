@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { arrived, expectHealed, told } from '../../support/postgres-stalls.ts'
@@ -18,7 +19,7 @@ describe('the agent', () => {
     await regions.open()
     await regions.settled()
     await regions.command(`shard split ${at(50)}`)
-    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`))
+    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`), MOVE_ABORTED)
     await regions.settled()
     regions.cutStreams('eu', true)
     await until('a write in us', () => us.sql(`insert into people values (1, 1, 'bo'), (1, 2, 'Secret'), (2, 1, 'di')`))

@@ -3,6 +3,7 @@ import type { DatabaseAddress } from '@meridian/postgres'
 import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { NodeId } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { BANK, startBank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
@@ -68,7 +69,7 @@ describe('streams', () => {
     peers.set(nodeOf('eu'), eu.address)
     await us.startAgent()
     await until('status has no complaint', async () => !(await command('status', [0, 6])).includes('does not know'))
-    await until('the transfer', () => command('range transfer shop/ --to eu'))
+    await until('the transfer', () => command('range transfer shop/ --to eu'), MOVE_ABORTED)
     expect(await eu.sql('select balance from accounts')).toEqual([{ balance: 7 }])
   })
 

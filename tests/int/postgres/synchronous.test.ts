@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
@@ -47,9 +48,9 @@ describe('the synchronous mode', () => {
     await regions.command(`shard split ${at(42)}`)
     await awaited(regions, eu, 2)
     // Now each database waits for the other.
-    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to eu`))
+    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to eu`), MOVE_ABORTED)
     await bank.wrote(eu, 3, [42])
-    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to us`))
+    await regions.until('the transfer', () => regions.command(`range transfer ${at(42)} --to us`), MOVE_ABORTED)
     await bank.wrote(us, 1)
     regions.cutOff('us', true)
     const admin = await us.database.connect('postgres')

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { RANGE_CHANGING } from '../../support/command-error.ts'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 
@@ -47,11 +48,10 @@ describe('a takeover', () => {
     regions.cutOff('us', true)
     // The control plane refuses such a standby once it knows. Here it learns it too late.
     let stopped: Promise<void> | undefined
-    eu.onStep = (step) => void (step === 'seal-copy' && (stopped = eu.stopAgent()))
+    eu.at('seal-copy', () => (stopped = eu.stopAgent()))
     await regions.failOver('us')
     await regions.until('the standby seals', () => stopped !== undefined)
     await stopped
-    eu.onStep = undefined
     await eu.sql(`set local session_replication_role = replica; delete from ledger;
                   update meridian.copy set document = replace(document::text, '"following"', '"copying"')::json`)
     await eu.startAgent()
@@ -120,7 +120,7 @@ describe('the SQL of the lost transactions', () => {
       ),
     )
     // In English, B comes after a. Keys have the order of their bytes.
-    await regions.until('the split', () => regions.command('shard split shop/a'))
+    await regions.until('the split', () => regions.command('shard split shop/a'), RANGE_CHANGING)
     await regions.settled()
     regions.cutStreams('us', true)
     await us.sql(
@@ -154,7 +154,7 @@ describe('the SQL of the lost transactions', () => {
     const { us, eu } = regions
     await regions.open()
     await regions.until('the range takes writes', () => us.sql('insert into seats values (1, 1, 1), (42, 1, 2)'))
-    await regions.until('the split', () => regions.command(`shard split ${at(42)}`))
+    await regions.until('the split', () => regions.command(`shard split ${at(42)}`), RANGE_CHANGING)
     await regions.settled()
     regions.cutStreams('us', true)
     const seat = (tenant: number, n: number) => `update seats set seat = ${n} where tenant = ${tenant} and id = 1`

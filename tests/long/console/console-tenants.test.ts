@@ -7,6 +7,7 @@ import { findPostgres, tablesFile } from '@meridian/postgres'
 import { formatTenant, httpAddressOf } from '@meridian/topology'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { worldDefaults } from '../../../packages/server/src/world.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { describeInChromium, loaded, lookAt, openConsole, openPage, startBrowser } from '../../support/browser.ts'
 import { httpApi } from '../../support/http-api.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
@@ -70,7 +71,7 @@ describeInChromium('the console of a cluster on PostgreSQL', () => {
     const release = { worldDefaults, main: MAIN, startWorld: (options) => startWorld({ ...options, postgres }) }
     cluster = stack.use(await startPostgresCluster(release))
     ;[us, eu, ap] = cluster.sites
-    const run = (line) => cluster.until(line, () => cluster.command(line))
+    const run = (line) => cluster.until(line, () => cluster.command(line), MOVE_ABORTED)
     await run('range policy shop/ --failover auto')
     await run(`home move shop --to ${us.id}`)
     const admin = await us.connectAdmin()

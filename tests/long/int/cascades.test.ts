@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { AWAY, startPeople } from '../../support/postgres-people.ts'
 import { dropSlots, sharedServers } from '../../support/postgres-regions.ts'
@@ -64,10 +65,10 @@ describe('the cascade of a deleted global row', () => {
     expect(await regions.command(`postgres verify ${urls} --timeout 60s`, [6])).toMatch(
       /rows of public.members still refer to a deleted row of public.users .*not now/,
     )
-    await regions.until('the home moves', () => regions.command('range transfer shop/ --to eu'))
+    await regions.until('the home moves', () => regions.command('range transfer shop/ --to eu'), MOVE_ABORTED)
     await regions.settled()
     await expect(eu.sql('insert into users values (1)')).rejects.toThrow(REUSE)
-    await regions.until('the tenant moves', () => regions.command(`range transfer ${at(AWAY)} --to ap`))
+    await regions.until('the tenant moves', () => regions.command(`range transfer ${at(AWAY)} --to ap`), MOVE_ABORTED)
     await people.swept([2, 3, 4, 5])
     expect(await regions.differences()).toEqual([])
   })

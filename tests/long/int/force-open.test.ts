@@ -2,6 +2,7 @@ import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { startReading } from '../../support/postgres-reads.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
@@ -29,7 +30,7 @@ describe('the emergency exit', () => {
     await using stack = new AsyncDisposableStack()
     const { regions, connect } = await startReading(stack, servers)
     const { us, eu } = regions
-    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'))
+    await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
     await regions.settled()
     const { port } = await connect()
     await eu.stopAgent()

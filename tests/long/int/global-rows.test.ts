@@ -2,6 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { homeTenant, install, tablesFile, withDatabase } from '@meridian/postgres'
 import { codeOf, messageOf } from '@meridian/topology'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
+import { knownStep } from '../../support/agent-steps.ts'
 import { at, reconnecting } from '../../support/postgres-bank.ts'
 import { dropSlots, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Name, PostgresRegions, Site } from '../../support/postgres-regions.ts'
@@ -51,7 +53,7 @@ async function spread(regions: PostgresRegions, to: Name): Promise<void> {
 }
 
 const move = ({ until, command }: PostgresRegions, range: string, to: Name): Promise<string> =>
-  until(`${range} moves to ${to}`, () => command(`range transfer ${range} --to ${to}`))
+  until(`${range} moves to ${to}`, () => command(`range transfer ${range} --to ${to}`), MOVE_ABORTED)
 
 function third({ sites }: PostgresRegions): Site {
   if (sites[2] === undefined) throw new Error('three servers are needed')
@@ -145,8 +147,8 @@ describe('the home', () => {
     await until('a member', () => eu.sql('insert into members values (60, 2000)'))
     const moved = move(regions, at(50), 'ap')
     await until('the transfer has frozen and thawed', () => {
-      const frozenAt = eu.steps.indexOf('freeze-fence')
-      return frozenAt >= 0 && eu.steps.includes('open-fence', frozenAt)
+      const frozenAt = eu.steps.indexOf(knownStep('freeze-fence'))
+      return frozenAt >= 0 && eu.steps.includes(knownStep('open-fence'), frozenAt)
     })
     await expect(ap.sql('insert into members values (60, 1)')).rejects.toThrow('NOT_LEADER')
     for (const blocker of blockers) await blocker.query('rollback')
@@ -276,8 +278,8 @@ describe('the home', () => {
     ])
 
     regions.cutOff('eu', false)
-    await until('eu leaves the tenants', () => command(`range standbys ${at(50)} --set us`))
-    await until('eu leaves the home', () => command('range standbys shop/ --set ap'))
+    await until('eu leaves the tenants', () => command(`range standbys ${at(50)} --set us`), RANGE_CHANGING)
+    await until('eu leaves the home', () => command('range standbys shop/ --set ap'), RANGE_CHANGING)
     await until('its global rows are deleted', async () => (await eu.sql('select from users')).length === 0)
   })
 

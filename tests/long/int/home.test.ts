@@ -31,7 +31,7 @@ it.each([
   await commit(ap, 'insert into users values (2)')
   expect(await ap.sql('select from notes')).toEqual([])
   expect((await json('tenant list shop')).tenants).toMatchObject([{ tenant, owner: 'us' }])
-  await until('the home is well', () => command('home show shop'))
+  await until('the home is well', () => command('home show shop'), ['FINDINGS'])
 
   const moved = join(folder.path, 'moved.yaml')
   await writeFile(moved, await command('export'))

@@ -1,6 +1,7 @@
 import { check, install, tablesFile, uninstall } from '@meridian/postgres'
 import type { Finding } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { arrived } from '../../support/postgres-stalls.ts'
@@ -32,7 +33,7 @@ describe('tables that change their kind', () => {
     await regions.open()
     await regions.settled()
     await regions.command(`shard split ${at(50)}`)
-    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`))
+    await until('the transfer', () => regions.command(`range transfer ${at(50)} --to eu`), MOVE_ABORTED)
     for (const [site, n] of [
       [us, 1],
       [eu, 60],
@@ -70,7 +71,7 @@ describe('tables that change their kind', () => {
     const hand = await us.database.session('meridian')
     await expect(hand.query('alter table lines drop n')).rejects.toThrow('could stop its streams')
 
-    await until('the transfer back', () => regions.command(`range transfer ${at(50)} --to us`))
+    await until('the transfer back', () => regions.command(`range transfer ${at(50)} --to us`), MOVE_ABORTED)
     await until('a line', () => us.sql('insert into lines values (61, 60); update lines set n = 1'))
     await arrived(regions, eu, 'lines having sum(n) = 3')
     await regions.settled()

@@ -45,11 +45,7 @@ describe('a move', () => {
     // The freeze waits for this session as for a proxy, so the commit comes before the barrier.
     await large.query(`${READ_LEASE.joinSql}; begin; ${fill(OTHER, 1000, 30_000)}; delete from accounts where ${last}`)
     const froze = Promise.withResolvers<unknown>()
-    us.onStep = (step) => {
-      if (step !== 'freeze-fence') return
-      us.onStep = undefined
-      froze.resolve(large.query('commit; select pg_advisory_unlock_all()'))
-    }
+    us.at('freeze-fence', () => froze.resolve(large.query('commit; select pg_advisory_unlock_all()')))
     const moved = move('behind', eu)
     await froze.promise
     await noted('behind', /"follow"/)

@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { tempDir } from '@meridian/testkit'
 import { codeOf } from '@meridian/topology'
 import { expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { MIGRATION_TOOLS } from '../../support/applications/migration-tools.ts'
 import { startApplicationRegions, urlOf } from '../../support/applications/regions.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
@@ -56,7 +57,7 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
     await restrictTenants(regions, { us: 2, eu: 22 })
     await us.sql(OLD, [2])
   } else if (tool.hasRows) {
-    await until('tenant 22 is only in eu', () => regions.command('tenant restrict shop/22 --to eu'))
+    await until('tenant 22 is only in eu', () => regions.command('tenant restrict shop/22 --to eu'), MOVE_ABORTED)
     await regions.settled(0)
   }
   if (tool.isRestricted || tool.hasRows) await eu.sql(OLD, [22])

@@ -1,6 +1,7 @@
 import { install, tablesFile, withDatabase } from '@meridian/postgres'
 import { ODD_SCHEMA } from '@meridian/postgres/testing'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import { arrived, expectHealed, told } from '../../support/postgres-stalls.ts'
@@ -26,7 +27,7 @@ describe('regions with odd names and types', () => {
     await regions.open()
     await regions.settled()
     await regions.command(`shard split ${at(20)}`)
-    await until('the transfer', () => regions.command(`range transfer ${at(20)} --to eu`))
+    await until('the transfer', () => regions.command(`range transfer ${at(20)} --to eu`), MOVE_ABORTED)
     await regions.settled()
     await until('the delete', () =>
       us.sql(`update "P $$ %s" set n = 1; delete from "P $$ %s" where path::text = 'a.b'`),

@@ -3,6 +3,7 @@ import { rows, withDatabase } from '@meridian/postgres'
 import { startPostgres } from '@meridian/postgres/testing'
 import { freePort, startEtcd, tempDir, waitFor } from '@meridian/testkit'
 import { expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startPatroni } from '../../support/patroni.ts'
 import type { Patroni } from '../../support/patroni.ts'
 import { startBank } from '../../support/postgres-bank.ts'
@@ -52,7 +53,7 @@ it(
       })
     }
     const epoch = us.positions()[0]?.promised?.epoch ?? 0n
-    us.onStep = (step) => (step === 'freeze-fence' ? members[0]?.kill() : undefined)
+    us.at('freeze-fence', () => members[0]?.kill())
     await regions.command('range transfer shop/ --to eu --no-wait')
     await until('b is promoted', () => ask(b, 'select where not pg_is_in_recovery()'))
     // A promotion takes longer than a range stays frozen. So the transfer is aborted.
@@ -60,7 +61,7 @@ it(
     expect(us.positions()[0]?.promised?.epoch).toBeGreaterThan(epoch)
     await start(a)
     await until('a is back as a standby', () => ask(b, hasStandby))
-    await regions.until('the second transfer', () => regions.command('range transfer shop/ --to eu'))
+    await regions.until('the second transfer', () => regions.command('range transfer shop/ --to eu'), MOVE_ABORTED)
     await bank.wrote(eu)
     await regions.settled()
     expect(await bank.missing()).toEqual([])

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { CODE, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -8,7 +9,7 @@ const servers = sharedServers(2)
 it('a session without a tenant is refused what needs a restricted one, whose rows reach no forbidden log', async () => {
   await using stack = new AsyncDisposableStack()
   const { regions, connect } = await startReading(stack, servers)
-  await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'))
+  await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
   const app = await connect()
   await regions.settled()
   // It is sent under a copy lease, and would read after the purge.
@@ -17,7 +18,7 @@ it('a session without a tenant is refused what needs a restricted one, whose row
   await slow.query('begin')
   const late = failure(slow, 'select pg_advisory_xact_lock(7); select count(*) from members')
   await regions.until('it waits', () => one(admin, `select true from pg_locks where objid = 7 and not granted`))
-  await regions.until('the restriction', () => regions.command('tenant restrict shop/57 --to eu'))
+  await regions.until('the restriction', () => regions.command('tenant restrict shop/57 --to eu'), MOVE_ABORTED)
   await admin.query('select pg_advisory_unlock(7)')
   expect(await late).toMatch(/^40001 /)
 

@@ -11,11 +11,10 @@ describe('a change of the schema', () => {
     const { regions, bank } = shop
     const { us, eu } = regions
     let isLost = false
-    eu.onStepDone = (step) => {
-      if (step !== 'schema expand' || isLost) return
+    eu.after('schema expand', () => {
       isLost = true
       regions.cutOff('eu', true)
-    }
+    })
     await shop.migrate('alter table accounts add a int default 1; alter table accounts add b int default 2', '10s')
     await regions.until('the region is lost', () => isLost)
     await regions.failOver('eu')
@@ -69,7 +68,7 @@ describe('a change of the schema', () => {
     await shop.migrate('alter table accounts add a int')
     await shop.comesTo('done')
     let killed: Promise<void> | undefined
-    eu.onStepDone = (step) => void (step === 'pause-writes' && (killed ??= eu.stopAgent()))
+    eu.after('pause-writes', () => (killed = eu.stopAgent()))
     await shop.migrate('alter table accounts drop a')
     await regions.until('the agent is killed', () => killed !== undefined)
     await killed

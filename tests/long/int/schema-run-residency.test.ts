@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { restrictTenants } from '../../support/restricted-tenants.ts'
@@ -143,7 +144,7 @@ describe('schema run --rows, with tenant 12 restricted to eu', () => {
     const { us, eu, until, command } = shop.regions
     await shop.migrate(`create table notes (id serial primary key, tenant bigint not null, text text, copy text, size int);
       create table schema_migrations (version text primary key)`)
-    await until('tenant 12 is only in eu', () => command('tenant restrict shop/12 --to eu'))
+    await until('tenant 12 is only in eu', () => command('tenant restrict shop/12 --to eu'), MOVE_ABORTED)
     await shop.regions.settled(0)
     await us.sql(`insert into notes (tenant, text) values (1, 'one')`)
     await eu.sql(`insert into notes (tenant, text) values (11, 'eleven'), (12, $1)`, [SECRET])

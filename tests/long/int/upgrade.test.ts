@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { uninstall } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
 import { at, BANK, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
@@ -37,7 +38,7 @@ async function startOld(options: RegionsOptions, tenants = [1, 42], release = pr
   await regions.settled()
   for (const tenant of tenants.slice(1)) {
     await regions.command(`shard split ${at(tenant)}`)
-    await regions.until('the split', () => regions.command(`range split ${at(tenant)}`))
+    await regions.until('the split', () => regions.command(`range split ${at(tenant)}`), RANGE_CHANGING)
     await regions.settled()
   }
   const owned = stack.move()
@@ -109,7 +110,7 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
     regions.cutOff('us', false)
     await regions.settled()
     await command('region return us')
-    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`))
+    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`), MOVE_ABORTED)
     await regions.settled()
     const copies = sites.map((site) => site.count('copy-rows'))
     const replicates = async (): Promise<void> => {
@@ -131,7 +132,7 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
       await replicates()
     }
     await finished(regions)
-    await regions.until('the transfer', () => command(`range transfer ${at(1)} --to eu`))
+    await regions.until('the transfer', () => command(`range transfer ${at(1)} --to eu`), MOVE_ABORTED)
     await bank.wrote(eu)
     await expectExactList(regions)
     expect(sites.map((site) => site.count('copy-rows'))).toEqual(copies)
@@ -282,7 +283,7 @@ describe.skipIf(missing !== '')(`databases of the previous release${missing}`, (
       await restart(regions, site)
       await regions.settled()
     }
-    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`))
+    await regions.until('the transfer', () => command(`range transfer ${at(42)} --to eu`), MOVE_ABORTED)
     await bank.wrote(eu, 3, [42])
     await expectExactList(regions)
     expect(await regions.differences()).toEqual([])

@@ -6,12 +6,13 @@ import { promisify } from 'node:util'
 import { loadProcessConfig, splitHostPort } from '@meridian/deploy'
 import { parseAddress } from '@meridian/postgres'
 import { startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
-import { freeBasePort, freePort, serverProcess, tempDir, waitFor } from '@meridian/testkit'
+import { freeBasePort, freePort, serverProcess, tempDir } from '@meridian/testkit'
 import { messageOf } from '@meridian/topology'
 import pg from 'pg'
 import { expect, it } from 'vitest'
 import { obtainPython } from '../../support/applications/obtain.ts'
 import { Visitor } from '../../support/applications/visitor.ts'
+import { CommandError, untilWith } from '../../support/command-error.ts'
 import { meridian } from '../../support/meridian.ts'
 import { lostIn } from '../../support/postgres-bank.ts'
 import { MAIN, THIS_SOURCE } from '../../support/program.ts'
@@ -130,7 +131,7 @@ it('the help desk keeps its users and its writes through a move, a migration and
     ['us-east', 0],
   ] as const) {
     expect(await lab.ownerOf(tenant)).toBe(region)
-    await until(`${region} can be lost`, () => command(`region what-if ${region}`))
+    await until(`${region} can be lost`, () => command(`region what-if ${region}`), ['FINDINGS'])
     await sh(`meridian lab kill ${region}`)
     await until(`${region} is taken over`, async () => (await lab.ownerOf(tenant)) !== region)
     // Commands ask the first region by default, which is lost in the second round.
@@ -154,7 +155,7 @@ it('the help desk keeps its users and its writes through a move, a migration and
       return true
     })
   }
-  await until('the copies agree', () => command('postgres verify desk'))
+  await until('the copies agree', () => command('postgres verify desk'), ['FINDINGS'])
 }, 1_500_000)
 
 type Desk = Awaited<ReturnType<typeof copyOfExample>>
@@ -242,8 +243,7 @@ async function copyOfExample(stack: AsyncDisposableStack) {
   }
   const started: ReturnType<typeof serverProcess>[] = []
   const diagnose = (): string => started.map((each) => each.logs().slice(-2500)).join('\n')
-  const until = <T>(what: string, probe: () => T | false | undefined | Promise<T | false | undefined>): Promise<T> =>
-    waitFor(what, probe, { timeoutMs: 120_000, everyMs: 300, diagnose })
+  const until = untilWith({ timeoutMs: 120_000, everyMs: 300, diagnose })
   const start = (line: string, more: object = {}) => {
     const child = serverProcess(line, 'sh', ['-c', `exec ${line}`], cwd, { ...env, ...more })
     stack.defer(() => child.stop())
@@ -256,7 +256,7 @@ async function copyOfExample(stack: AsyncDisposableStack) {
     data,
     async command(this: void, line: string, exits: readonly number[] = [0]): Promise<string> {
       const { code, out, err } = await meridian(data, ...line.split(' '))
-      if (!exits.includes(code ?? -1)) throw new Error(`meridian ${line} ended with ${code}: ${out}${err}`)
+      if (!exits.includes(code ?? -1)) throw new CommandError(line, code, out + err)
       return out || err || 'done'
     },
     until,

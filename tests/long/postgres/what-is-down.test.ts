@@ -8,6 +8,7 @@ import type { Client } from 'pg'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
 import { worldDefaults } from '../../../packages/server/src/world.ts'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../../support/command-error.ts'
 import { connectDirectly } from '../../support/postgres-bank.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
@@ -53,7 +54,7 @@ beforeAll(async () => {
     `range split shop/${ALONE}`,
     `range standbys shop/${ALONE} --set none`,
   ])
-    await cluster.until(line, () => cluster.command(line))
+    await cluster.until(line, () => cluster.command(line), MOVE_ABORTED)
   await serves()
 })
 afterAll(() => stack.disposeAsync())
@@ -68,7 +69,7 @@ const start = (names: readonly string[]) => Promise.all(names.map((name) => clus
 /** Until the agent of us-east leads its ranges, and both servers answer. */
 async function serves(): Promise<void> {
   await cluster.until('the agent serves', async () => /role="serving".*} 2$/m.test(await us.get('agent', '/metrics')))
-  await cluster.until('the servers answer', () => cluster.command('status'))
+  await cluster.until('the servers answer', () => cluster.command('status'), ['FINDINGS'])
   await leaseIs('ordinary')
 }
 
@@ -142,7 +143,7 @@ it("the agent's host, with a second agent: nothing", () =>
       for (const name of host) cluster.world.pause(name)
       await outlastLease()
       cluster.world.resume(us.processes.server)
-      await cluster.until('the servers answer', () => cluster.command('status'))
+      await cluster.until('the servers answer', () => cluster.command('status'), ['FINDINGS'])
       expect(await cluster.command('node list --json')).toContain(second.address)
       // The servers ask the agent for these.
       expect(await cluster.command('replication list')).toMatch(/us-east-shop-agent .* leader/)
@@ -219,7 +220,11 @@ it('the global tier, with the moratorium: nothing', () =>
 
 it('all servers of a region and its agent, stopped: nothing', () =>
   unnoticed(async () => {
-    await cluster.until('takeovers are automatic', () => cluster.command('range policy shop/ --failover auto'))
+    await cluster.until(
+      'takeovers are automatic',
+      () => cluster.command('range policy shop/ --failover auto'),
+      RANGE_CHANGING,
+    )
     await stop(named(SERVERS))
     await stop([us.processes.agent])
     // A takeover would have come by then.

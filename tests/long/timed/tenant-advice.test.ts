@@ -6,6 +6,7 @@ import type { AdviseTenantsResponse } from '@meridian/protocol'
 import { httpAddressOf } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { worldDefaults } from '../../../packages/server/src/world.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
 import { MAIN } from '../../support/program.ts'
@@ -91,7 +92,11 @@ it('advises moves that tenant move takes, says why others stay, and shows the sa
   expect(stayOf(first, 'signup')).toMatchObject({ reason: 'global-writes', why: expect.stringContaining('users') })
   expect(first.moves.map(({ to }) => to)).not.toContain(ap.id)
 
-  await cluster.until('all regions have the global rows', () => cluster.command(`home move shop --to ${us.id}`))
+  await cluster.until(
+    'all regions have the global rows',
+    () => cluster.command(`home move shop --to ${us.id}`),
+    MOVE_ABORTED,
+  )
   expect((await advice(` --room ${ap.id}=1B`)).moves.map(({ to }) => to)).not.toContain(ap.id)
   const file = join(cluster.world.dataDir, 'plan.csv')
   const { moves, rooms } = await advice(` --out ${file}`)
@@ -129,7 +134,7 @@ it('follows demand by its policy, and never back', async () => {
 
 it('gives no advice while a proxy is silent', async () => {
   await cluster.kill(ap.processes.proxy)
-  const text = await cluster.until('the gap shows', () => cluster.command('tenant advise shop', [6]))
+  const text = await cluster.until('the gap shows', () => cluster.command('tenant advise shop', [6]), ['exit 0'])
   expect(text).toContain(`no advice, because too many counts of ${ap.id} are missing`)
   expect(await json('tenant advise shop --ignore-gaps')).toMatchObject({ withheld: null, unknown: [{ region: ap.id }] })
 })

@@ -8,6 +8,7 @@ import { httpAddressOf } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
 import { worldDefaults } from '../../../packages/server/src/world.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
 import { MAIN } from '../../support/program.ts'
@@ -47,7 +48,11 @@ beforeAll(async () => {
   ;[us, eu, ap] = cluster.sites
   const password = await readFile(cluster.world.regions[0].database.passwordFile, 'utf8')
   run = await taxClients(cluster.world.regions[2].database.proxyPort, password, 'neighbour')
-  await cluster.until('all regions have the global rows', () => cluster.command(`home move shop --to ${us.id}`))
+  await cluster.until(
+    'all regions have the global rows',
+    () => cluster.command(`home move shop --to ${us.id}`),
+    MOVE_ABORTED,
+  )
   await move(['neighbour'], ap)
 
   await eu.sql(`grant alter system on parameter synchronous_standby_names to meridian;
@@ -62,7 +67,11 @@ afterAll(() => cluster?.[Symbol.asyncDispose]())
 async function move(tenants: readonly string[], { id }: ClusterSite): Promise<void> {
   const file = join(cluster.world.dataDir, 'tenants.csv')
   await writeFile(file, tenants.join('\n'))
-  await cluster.until(`the move to ${id}`, () => cluster.command(`tenant move shop --from-file ${file} --to ${id}`))
+  await cluster.until(
+    `the move to ${id}`,
+    () => cluster.command(`tenant move shop --from-file ${file} --to ${id}`),
+    MOVE_ABORTED,
+  )
 }
 
 const taxes = async (exits = [0, 6]): Promise<ListTenantTaxResponse> =>

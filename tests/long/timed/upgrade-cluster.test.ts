@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { tempDir } from '@meridian/testkit'
 import { RELEASE } from '@meridian/topology'
 import { expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at, ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import { startPostgresCluster } from '../../support/postgres-cluster.ts'
 import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
@@ -27,7 +28,7 @@ it.skipIf(missing !== '')(
     const { worldDefaults } = await import(join(home, 'packages/server/src/world.ts'))
     await using cluster = await startPostgresCluster({ startWorld, worldDefaults, main })
     const { world, sites, until, command } = cluster
-    const insist = (line: string): Promise<string> => until(line, () => command(line))
+    const insist = (line: string): Promise<string> => until(line, () => command(line), MOVE_ABORTED)
     const old = (line: string): Promise<unknown> =>
       until(line, () => promisify(execFile)(process.execPath, [main, '--data', world.dataDir, ...line.split(' ')]))
     const [us, eu] = await cluster.settled()

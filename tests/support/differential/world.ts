@@ -10,6 +10,7 @@ import { waitFor } from '@meridian/testkit'
 import { keyspaceName, regionId } from '@meridian/topology'
 import type { Client } from 'pg'
 import { PostgresProxy, routesOf, Users } from '../../../packages/postgres-proxy/src/index.ts'
+import { MOVE_ABORTED, RANGE_CHANGING } from '../command-error.ts'
 import { startPostgresRegions } from '../postgres-regions.ts'
 import type { PostgresRegions, Site } from '../postgres-regions.ts'
 import type { Mover, Region } from './story.ts'
@@ -91,8 +92,8 @@ export class World implements AsyncDisposable {
     await regions.settled()
     // These boundaries never merge away, so each region keeps a range.
     for (const tenant of [11, 12, 21])
-      await regions.until('a split', () => regions.command(`shard split shop/${tenant}`))
-    await regions.until('the transfer', () => regions.command('range transfer shop/21 --to eu'))
+      await regions.until('a split', () => regions.command(`shard split shop/${tenant}`), RANGE_CHANGING)
+    await regions.until('the transfer', () => regions.command('range transfer shop/21 --to eu'), MOVE_ABORTED)
     await regions.settled()
     const proxy = async (name: Region): Promise<number> => {
       const region = regionId(name)
@@ -149,7 +150,7 @@ export class World implements AsyncDisposable {
     const line = `range transfer shop/${what === 'home' ? 1 : 11} --to ${to}`
     this.#moving++
     this.#moves = this.#moves
-      .then(() => until(line, () => command(line)))
+      .then(() => until(line, () => command(line), MOVE_ABORTED))
       .then(() => this.#regions.settled())
       .finally(() => this.#moving--)
     // `calm` reports it.

@@ -2,6 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readPems } from '@meridian/loop'
 import { tempDir } from '@meridian/testkit'
+import { MOVE_ABORTED } from '../command-error.ts'
 import { httpApi } from '../http-api.ts'
 import { meridian } from '../meridian.ts'
 import { startPostgresCluster } from '../postgres-cluster.ts'
@@ -42,7 +43,7 @@ export async function setScene(stack: AsyncDisposableStack): Promise<Scene> {
     return `exit ${code}\n${out}${err}`
   }
   const inTurn = async (...lines: readonly string[]): Promise<void> => {
-    for (const line of lines) await until(line, () => cluster.command(filled(line)))
+    for (const line of lines) await until(line, () => cluster.command(filled(line)), MOVE_ABORTED)
   }
   await mkdir(join(files, 'migrations'))
   await writeFile(join(files, 'tables.yaml'), 'keyspace: shop\ncolumn: tenant_id\ntables: [accounts]\n')

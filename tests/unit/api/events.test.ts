@@ -6,7 +6,6 @@ import type { ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { HOME } from '@meridian/cli'
 import { AuditServiceDefinition, BackupServiceDefinition, EventServiceDefinition } from '@meridian/protocol'
 import { clientOf } from '@meridian/rpc'
@@ -55,8 +54,6 @@ async function step(operation: string, phase: string, kind = 'rollout') {
   ]
   await global.txn({ guards: [], operations: [{ kind: 'put', key, value }, ...beside] })
   jobs.set(key, { key, value })
-  // A store in memory never yields. Hundreds of steps would keep the server of this process from answering pings.
-  await nextTurn()
 }
 
 async function json(line: string) {

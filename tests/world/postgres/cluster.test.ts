@@ -6,6 +6,7 @@ import { findPostgres } from '@meridian/postgres'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
+import { MOVE_ABORTED, untilWith } from '../../support/command-error.ts'
 import { meridian } from '../../support/meridian.ts'
 import { ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
@@ -65,10 +66,11 @@ async function hold(site: ClusterSite, step: keyof typeof HOLDS) {
 
 /** It is repeated if it is aborted. After two that were too slow, the target refuses for 10 minutes. */
 const transfer = ({ id }: ClusterSite, more = ''): Promise<string> =>
-  waitFor(`the transfer to ${id}`, () => cluster.command(`range transfer shop/1 --to ${id}${more}`), {
-    timeoutMs: 800_000,
-    everyMs: 500,
-  })
+  untilWith({ timeoutMs: 800_000, everyMs: 500 })(
+    `the transfer to ${id}`,
+    () => cluster.command(`range transfer shop/1 --to ${id}${more}`),
+    MOVE_ABORTED,
+  )
 
 /** Each tenant writes through the proxies of both regions that have its rows. Its owner is the first. */
 async function openBank(): Promise<Bank> {

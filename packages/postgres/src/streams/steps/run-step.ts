@@ -99,6 +99,9 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'record-in-step': (context, [step]) => recordInStep(context, step),
 }
 
+/** The names under which the reconciler logs its steps. */
+export const STEP_KINDS: readonly string[] = Object.keys(RUNNERS)
+
 /** @param steps of one kind */
 export const runSteps = (context: StepContext, steps: Batch<Action>): Promise<unknown> =>
   (RUNNERS[steps[0].kind] as Runner<Action['kind']>)(context, steps)
