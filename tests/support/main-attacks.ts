@@ -1,4 +1,4 @@
-// A program for a host of its own: tries the attacks of the first table in tests/ATTACKS.md. Prints a row for each certificate.
+// A program for a host of its own: tries the attacks of the first table in docs/internals/attacks.md. Prints a row for each certificate.
 import { splitHostPort } from '@meridian/deploy'
 import { silentLogger, TlsIdentity } from '@meridian/loop'
 import {

@@ -62,8 +62,8 @@ it('every key that the code stores in etcd is listed in docs/internals/records.m
   expect(keys.filter((key) => !page.includes(`\`${key}`))).toEqual([])
 })
 
-it('the commands in tests/ATTACKS.md name tests that exist', () => {
-  const files = readFileSync(join(ROOT, 'tests/ATTACKS.md'), 'utf8').match(/(?<=meridian test )\S+\.ts/g) ?? []
+it('the commands in docs/internals/attacks.md name tests that exist', () => {
+  const files = readFileSync(join(ROOT, 'docs/internals/attacks.md'), 'utf8').match(/(?<=meridian test )\S+\.ts/g) ?? []
   expect(files.length).toBeGreaterThan(20)
   expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([])
 })

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 
 const ROOT = new URL('../..', import.meta.url).pathname
-const PAGE = readFileSync(join(ROOT, 'tools/documents/timers.md'), 'utf8')
+const PAGE = readFileSync(join(ROOT, 'docs/internals/timers.md'), 'utf8')
 
 /** The files with the settings of both tiers and of a region. */
 const SETTINGS = [
@@ -21,7 +21,7 @@ const rows = [...PAGE.matchAll(/^\| (`[^|]+`) +\| `([a-z-]+\/[^`]+\.ts)` +\|/gm)
   names: [...names.matchAll(/`(\w+)`/g)].map(([, name = '']) => name),
 }))
 
-it('every timer in tools/documents/timers.md is in the file that the page names', () => {
+it('every timer in docs/internals/timers.md is in the file that the page names', () => {
   expect(rows.length).toBeGreaterThan(30)
   const missing = rows.flatMap(({ file, names }) =>
     names.filter((name) => !new RegExp(`\\b${name}\\b`).test(source(file))).map((name) => `${file}: ${name}`),
@@ -30,7 +30,7 @@ it('every timer in tools/documents/timers.md is in the file that the page names'
 })
 
 it.each(SETTINGS)(
-  'every duration in the settings of %s is listed in tools/documents/timers.md, except short pauses',
+  'every duration in the settings of %s is listed in docs/internals/timers.md, except short pauses',
   (file) => {
     const timings = [...source(file).matchAll(/^export interface \w*Timing (?:extends \w+ )?\{\n([^}]+)\}/gm)].map(
       ([, body = '']) => body,

@@ -16,7 +16,7 @@ interface Floor {
 
 function table(): Floor[] {
   const rows = readFileSync(join(ROOT, 'docs/internals/packages.md'), 'utf8').matchAll(
-    /^\| *(\d) *\| *([a-z-]+) *\|([^|]*)\|([^|]*)\|$/gm,
+    /^\| *(\d) *\| *([a-z-]+) *\|[^|]*\|([^|]*)\|([^|]*)\|$/gm,
   )
   return [...rows].map(([, floor = '', name = '', may = '', alone = '']) => ({
     floor: Number(floor),

@@ -43,7 +43,7 @@ ${sections.map(
       ...Array.from(Map.groupBy(lines, ({ what }) => what).values(), (same, at) => question(`${name}-${at}`, same)),
       ...steps(linesOf<ScaleLine>(text, 'scale').lines),
     ]}</div></section>\n`,
-)}<footer>Made by <code>./meridian bench render</code>. bench/METHODS.md says how each figure is measured.</footer></main></body></html>
+)}<footer>Made by <code>./meridian bench render</code>. docs/internals/benchmark-methods.md says how each figure is measured.</footer></main></body></html>
 `.markup
 }
 

@@ -42,7 +42,7 @@ async function leadingMachine(region: DrillRegion) {
 
 /**
  * The lost host may have run the controller of the region too. Then another one is elected after 5 s, and it waits for 6.4 s
- * of silence before it replaces the leader (tools/documents/timers.md). The rest is for a busy machine.
+ * of silence before it replaces the leader (docs/internals/timers.md). The rest is for a busy machine.
  */
 const FAILOVER_MS = 15_000
 

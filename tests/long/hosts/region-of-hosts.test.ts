@@ -27,9 +27,9 @@ const PROBE = fileURLToPath(new URL('../../support/listener-probe.ts', import.me
 const STOLEN = fileURLToPath(new URL('../../support/stolen-certificate.ts', import.meta.url))
 const MAIN_ATTACKS = fileURLToPath(new URL('../../support/main-attacks.ts', import.meta.url))
 
-/** What tests/ATTACKS.md says that the main attacks get, by the role of the certificate. */
+/** What docs/internals/attacks.md says that the main attacks get, by the role of the certificate. */
 async function documentedOutcomes(): Promise<Record<string, readonly string[]>> {
-  const page = await readFile(new URL('../../ATTACKS.md', import.meta.url), 'utf8')
+  const page = await readFile(new URL('../../../docs/internals/attacks.md', import.meta.url), 'utf8')
   const [table = ''] = /^\| stolen certificate .*?(?=\n\n)/ms.exec(page) ?? []
   const rows = table
     .split('\n')
