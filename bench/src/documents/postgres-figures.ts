@@ -7,8 +7,8 @@ const HEADLINES = [
   /^move away from one writer/,
   /^move away from \d+ transactions/,
   /^first write after/,
-  /last tenant writable$/,
-  /^fence, NOT NULL tenant column:/,
+  /(first|last) tenant writable$/,
+  /^fence, NOT NULL tenant column[:,]/,
   /small tenants moved/,
 ]
 
