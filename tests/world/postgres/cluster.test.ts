@@ -3,7 +3,6 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { outputOf } from '@meridian/chaos/drills'
 import { findPostgres } from '@meridian/postgres'
-import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from 'vitest'
 import { parseDocument } from 'yaml'
 import { MOVE_ABORTED, untilWith } from '../../support/command-error.ts'
@@ -290,7 +289,9 @@ describe.runIf(IS_WHOLE)('further', () => {
     const url = cluster.world.regions.find(({ id }) => id === owner.id)?.database?.url
     await owner.sql('drop function hold cascade')
     await cluster.command('range standbys shop/1 --set none')
-    await cluster.until('the fence is removed', () => cluster.command(`postgres uninstall ${url} --yes`))
+    await cluster.until('the fence is removed', () => cluster.command(`postgres uninstall ${url} --yes`), [
+      'RANGE_BUSY',
+    ])
     expect(await owner.sql('select slot_name from pg_replication_slots')).toEqual([])
   })
 })
