@@ -48,7 +48,6 @@ import { readIntegerKeys } from './input/integer-keys.ts'
 /** Adds the commands that talk to a running world. @param openBucket without it, audit logs go to folders only */
 export function addClientCommands(program: Command, openBucket?: OpenBucket): void {
   readIntegerKeys(program)
-  program.commandsGroup('Talk to a running cluster:')
   addStatus(program)
   addConsole(program)
   addKeyspace(program)
@@ -90,11 +89,8 @@ export function addClientCommands(program: Command, openBucket?: OpenBucket): vo
   addContext(program)
   addLogin(program)
   addWhoami(program)
-  program.commandsGroup('About this program:')
   addErrors(program)
   addVersion(program)
   addCompletion(program)
   addHelp(program)
-  // Commands that other packages add get a heading from them.
-  program.commandsGroup('Commands:')
 }

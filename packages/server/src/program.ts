@@ -33,7 +33,6 @@ export function meridianProgram(
   addDrillCommand(program, labs)
   addWorkloadCommand(program)
   addClientCommands(program, async (text, context) => (await import('@meridian/operations')).placeOf(text, context))
-  program.commandsGroup('Talk to a running cluster:')
   addSchemaCommands(program)
   addMachineCommands(program, MAIN)
   addServerCommand(program)

@@ -56,7 +56,7 @@ test('a placement that would break statements of real traffic names them, and ne
   expect(preview.warnings.filter((text) => text.includes('statement') || text.includes('refused in'))).toEqual([
     `would be refused in ${a} because ${a} would not own all tenants: ${LOCK.text} [3 calls seen; it locks rows]`,
     `it is unknown which statements without a tenant would break in ${b}: a proxy there does not count them. Upgrade it`,
-    expect.stringContaining('only for 60.0 min: rarer ones are unknown'),
+    expect.stringContaining('for only 60.0 min, so they may have missed rare ones'),
   ])
   await expect(place({ owner: b })).rejects.toThrow(LOCK.text)
   expect(world.server().globalView.jobs.size).toBe(0)

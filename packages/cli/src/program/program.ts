@@ -3,7 +3,7 @@ import type { HelpContext } from 'commander'
 import { systemClock } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { withContext } from './advice.ts'
-import { everydayHelp } from './everyday-help.ts'
+import { groupedHelp } from './grouped-help.ts'
 import { addGlobalOptions, globalOptions, optionsInContext } from './global-options.ts'
 import type { Environment, GlobalOptions } from './global-options.ts'
 import { Interrupts } from './interrupts.ts'
@@ -77,8 +77,8 @@ export class Program extends Command {
     }
   }
 
-  override helpInformation(context?: HelpContext): string {
-    return this.listsAll ? super.helpInformation(context) : everydayHelp(this)
+  override helpInformation(_context?: HelpContext): string {
+    return groupedHelp(this, this.listsAll)
   }
 
   globalOptions(): GlobalOptions {

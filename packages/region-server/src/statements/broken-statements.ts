@@ -49,7 +49,7 @@ export async function brokenBy(
   await Promise.all([...regions.keys()].map(ask))
   broken.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
   const more = broken.length - NAMED_MAX
-  const age = `this can break statements that name no tenant, and proxies have watched for them only for ${formatMs(Math.min(...young.values()))}: rarer ones are unknown`
+  const age = `statements that name no tenant may be refused after this change. The proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run`
   return {
     brokenStatements: broken.slice(0, LISTED_MAX),
     warnings: [
