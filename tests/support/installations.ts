@@ -23,9 +23,9 @@ export async function unpack(folder: string): Promise<void> {
   await run('tar', '-xf', archive, '-C', folder, '--strip-components=1')
 }
 
-/** What the archive of the previous release has, made by that release's own tools. */
-export async function unpackPrevious(folder: string): Promise<void> {
-  const home = await previousRelease()
+/** What the archive of an earlier release has, made by that release's own tools. */
+export async function unpackPrevious(folder: string, commit?: string): Promise<void> {
+  const home = await previousRelease(commit)
   const script = 'await (await import(process.argv[1])).makeTree(...process.argv.slice(2))'
   await run(process.execPath, '--input-type=module', '-e', script, join(home, 'tools/bundle/tree.ts'), home, folder)
 }

@@ -10,6 +10,8 @@ const git = async (...args: readonly string[]) => (await run('git', ['-C', HOME,
 const PREVIOUS = (await readFile(join(HOME, 'tools/previous-release'), 'utf8')).trim()
 /** Its agents have a stream for each shard. */
 export const RELEASE_0_4 = '151a536d5cc9949874bcb2b8b1262a259a3e69c0'
+/** Its machines are deployed from copied files, and its proxies check no reads. */
+export const RELEASE_0_5 = '97de9fa60ab53a4ecc3432183d72dc882aebbe2f'
 
 /**
  * Why the previous release cannot be used, as text to append to the title of a test: ` (skipped: ...)`. Empty if it can

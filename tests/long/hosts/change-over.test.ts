@@ -11,9 +11,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { adminPassword, APP_PASSWORD, startBareMachines, succeeded } from '../../support/bare-machines.ts'
 import { install, unpack, unpackPrevious } from '../../support/installations.ts'
 import { LEDGER_SCHEMA, LedgerWriter } from '../../support/ledger.ts'
-import { whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { RELEASE_0_5, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
-// The previous release is deployed from copied files, as its manual says. Then it changes over, as docs/operating/upgrade.md and
+// Release 0.5.0 is deployed from copied files, as its manual says. Then it changes over, as docs/operating/upgrade.md and
 // certificates.md say. The tests share one cluster, in this order.
 
 const REGIONS = { us: 'us-east', eu: 'eu-west', w: 'us-west' } as const
@@ -22,16 +22,16 @@ type Machine = (typeof MACHINES)[number]
 const STEP_MS_MAX = 600_000
 const PATIENCE = { timeoutMs: 180_000, everyMs: 500 }
 
-const skipped = (await whyNoHosts()) || (await whyNoPreviousRelease())
+const skipped = (await whyNoHosts()) || (await whyNoPreviousRelease(RELEASE_0_5))
 const opened = new AsyncDisposableStack()
 let site: Awaited<ReturnType<typeof startBareMachines>>
 let writer: LedgerWriter
 let hasFailed = false
 
-describe.skipIf(skipped !== '')(`a cluster of the previous release${skipped}`, { timeout: STEP_MS_MAX }, () => {
+describe.skipIf(skipped !== '')(`a cluster of 0.5.0${skipped}`, { timeout: STEP_MS_MAX }, () => {
   beforeAll(async () => {
     site = opened.use(await startBareMachines([...MACHINES, 'ap', 'app'], ['us', 'eu', 'ap']))
-    await Promise.all([unpackPrevious(join(site.folder, 'old')), unpack(join(site.folder, 'new'))])
+    await Promise.all([unpackPrevious(join(site.folder, 'old'), RELEASE_0_5), unpack(join(site.folder, 'new'))])
     await site.database('us').query('create database shop', 'postgres')
     await site.database('us').query(LEDGER_SCHEMA)
   }, STEP_MS_MAX)
@@ -77,7 +77,7 @@ describe.skipIf(skipped !== '')(`a cluster of the previous release${skipped}`, {
   it('is upgraded', async () => {
     for (const name of [...MACHINES, 'ap']) await install(site.machine(name), join(site.folder, 'new'))
     await done('us', 'meridian postgres install shop')
-    // Processes of the previous release plan no stop, so the other region must not take over meanwhile.
+    // Processes of 0.5.0 plan no stop, so the other region must not take over meanwhile.
     await Promise.all(MACHINES.map(stop))
     await Promise.all(MACHINES.map(start))
     await eventually('meridian upgrade finalize')

@@ -6,7 +6,7 @@ import { at, BANK, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions, RegionsOptions, Site } from '../../support/postgres-regions.ts'
-import { previousRelease, RELEASE_0_4, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import { previousRelease, RELEASE_0_4, RELEASE_0_5, whyNoPreviousRelease } from '../../support/previous-release.ts'
 
 const missing = await whyNoPreviousRelease(RELEASE_0_4)
 
@@ -265,11 +265,16 @@ describe.skipIf(missing !== '')(`databases of 0.4.0${missing}`, () => {
   })
 })
 
-describe.skipIf(missing !== '')(`databases of the previous release${missing}`, () => {
+const LATER_RELEASES = [
+  ['0.5.0', RELEASE_0_5],
+  ['the previous release', undefined],
+]
+
+describe.skipIf(missing !== '').each(LATER_RELEASES)(`databases of %s${missing}`, (_name, commit) => {
   const servers = sharedServers(2)
 
   it('are upgraded under writes without a new copy, and keep their lost transactions', async () => {
-    await using regions = await startOld({ servers }, [1, 42], previousRelease())
+    await using regions = await startOld({ servers }, [1, 42], previousRelease(commit))
     const { us, eu, sites, bank, command } = regions
     await loseOwner(regions)
     regions.cutOff('us', false)
