@@ -10,6 +10,7 @@ import { SessionCatalog } from '../session/catalog.ts'
 import type { Line } from '../session/line.ts'
 import type { PermitOptions } from '../session/permit.ts'
 import type { Statement } from '../session/statements.ts'
+import { decodeSql } from '../wire/decode-sql.ts'
 import { asBytes } from '../wire/messages.ts'
 import { COPY_EVERY_MS } from './copy-watch.ts'
 import type { Stamp } from './copy-watch.ts'
@@ -23,7 +24,6 @@ const LOGIN = { ageMs: 1_000, waitMs: 2_000 }
 const SAMPLES_MAX = 200
 /** Of the samples that wait for the first catalog, characters. */
 const WAITING_MAX = 1024 * 1024
-const NOT_ASCII = /[\x80-\xff]/
 /** The analyzer calls it open. */
 const UNREADABLE = '\0'
 
@@ -81,7 +81,7 @@ export class SharedCatalog {
     let analysis = isPrepared ? this.#known.get(prepared) : undefined
     if (analysis !== undefined) return analysis
     const { sql = UNREADABLE } = prepared
-    const text = NOT_ASCII.test(sql) ? (isUtf8(parameters) ? decoded(sql) : UNREADABLE + sql) : sql
+    const text = decodeSql(sql, parameters.get('client_encoding'))
     analysis = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
     if (analysis !== undefined && isPrepared) this.#known.set(prepared, analysis)
     return analysis

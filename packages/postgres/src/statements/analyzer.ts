@@ -1,39 +1,33 @@
 import type { Catalog } from './catalog.ts'
-import { shapeOf } from './shape.ts'
-import { doubtOf, judge, unreadable, withCode } from './verdict.ts'
+import { fold, unfold } from './fold.ts'
+import { isTooDeep, keywordsUsedAsNames, withQuotedNames } from './grammar.ts'
+import { scanLiterals, shapeOf } from './shape.ts'
+import type { Shaped } from './shape.ts'
+import { judgeByWords, ROW_LOCK } from './unparsed.ts'
+import { doubtOf, judge, withCode } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 export interface Analysis {
-  /** The same object for all statements of a shape, while it is cached. */
+  /** The same object for all short statements of a shape, while it is cached. */
   readonly verdict: Verdict
   readonly literals: readonly (string | undefined)[]
 }
 
-/** A longer one would hold up all other sessions while it is parsed. */
-const SHAPE_CHARS_MAX = 16 * 1024
+/** A longer text is folded before it is parsed, and a longer shape is shown only in part. */
+const SHORT_CHARS_MAX = 16 * 1024
+/** The parse tree of a longer shape can take several hundred megabytes. The 65,535 parameters that PostgreSQL allows fit. */
+const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
 /** What a verdict takes beside its text, and each of its values. */
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
-const HAS_CODE = /(?:^|;)\s*(?:(do)|prepare)\b/i
-const ROW_LOCK = /\b(?:for|key)\s+(?:update|share)\b/i
+const HAS_DO = /(?:^|;)\s*do\b/i
+const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
 /** A text without it uses no advisory lock, row lock, LISTEN or NOTIFY by itself. */
-export const WORD_OF_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|${ROW_LOCK.source}`, 'i')
+export const WORD_OF_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
 
 const bytesOf = ({ shape, pins }: Verdict): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)
-/** A part of a string keeps all of it alive. */
-const copyOf = (text: string): string => Buffer.from(text).toString()
-
-const UNCLEAR_QUOTES = unreadable('', 'has an open quote or comment, a continued string, or Unicode escapes')
-const OLD_STRINGS = unreadable('', 'has a backslash while standard_conforming_strings is off')
-const NOT_UTF8 = unreadable('', 'is not in UTF-8')
-
-/** Of a text that is not parsed. If it has the words of a row lock, those may be rows of any tenant. */
-const unread = (verdict: Verdict, text: string): Analysis => ({
-  verdict: ROW_LOCK.test(text) ? { ...verdict, locks: new Set(['tenant']) } : verdict,
-  literals: [],
-})
 
 /** Judges statements by one version of a catalog. */
 export class Analyzer {
@@ -41,6 +35,7 @@ export class Analyzer {
   readonly hasCodeOfHome: boolean
   readonly #catalog: Catalog
   readonly #standingDoubt: string | undefined
+  readonly #keywordNames: readonly string[]
   readonly #cacheBytes: number
   readonly #verdicts = new Map<string, Verdict>()
   #bytes = 0
@@ -48,6 +43,7 @@ export class Analyzer {
   constructor(catalog: Catalog, cacheBytes = CACHE_BYTES) {
     this.#catalog = catalog
     this.#standingDoubt = doubtOf(catalog)
+    this.#keywordNames = keywordsUsedAsNames(catalog)
     this.#cacheBytes = cacheBytes
     const tables = [...catalog.tables.values()].flat()
     const code = [...[...catalog.routines.values()].flat(), ...tables.flatMap(({ hooks }) => hooks)]
@@ -56,31 +52,59 @@ export class Analyzer {
   }
 
   /**
-   * It never throws: what it cannot read is open.
+   * Returns the verdict of a text, and never throws. A text that cannot be parsed is open, and is judged by its words. A text of
+   * megabytes takes seconds, so a server must not analyze it in its main thread.
    *
-   * @param sql one statement or several, decoded as UTF-8
+   * @param sql one statement or several. A lone surrogate stands for a byte that could not be decoded.
    * @param hasStandardStrings the session's `standard_conforming_strings`
+   * @param shapeCharsMax the length of the longest shape that is parsed
    */
-  analyze(sql: string, hasStandardStrings = true): Analysis {
-    if (!hasStandardStrings && sql.includes('\\')) return unread(OLD_STRINGS, sql)
-    if (sql.includes('\ufffd') || sql.includes('\0')) return unread(NOT_UTF8, sql)
-    const shaped = shapeOf(sql)
-    if (shaped === undefined) return unread(UNCLEAR_QUOTES, sql)
+  analyze(sql: string, hasStandardStrings = true, shapeCharsMax: number = SHAPE_CHARS_MAX): Analysis {
+    if (sql.includes('\0')) return this.#withoutShape(sql, 'has a text that the proxy does not know')
+    const isLong = sql.length > SHORT_CHARS_MAX
+    const folded = isLong ? fold(sql, hasStandardStrings) : undefined
+    const shaped = isLong ? folded : shapeOf(sql, hasStandardStrings)
+    if (shaped === undefined) return this.#withoutShape(sql, 'has a quote or comment that cannot be read')
     const { shape, literals } = shaped
-    if (shape.length > SHAPE_CHARS_MAX) {
-      const why = `has more than ${SHAPE_CHARS_MAX} characters beside its literals`
-      return unread(unreadable(copyOf(shape.slice(0, SHOWN_CHARS)), why), shape)
+    let verdict = this.#verdicts.get(shape)
+    if (verdict === undefined) {
+      // The cache gets a copy, because a part of a string keeps all of it alive.
+      verdict = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
+      if (HAS_PREPARE.test(shape) && verdict.isUnparsed !== true) verdict = withCode(verdict, [shape], this.#catalog)
+      // The code of DO is a literal, so its verdict holds for no other statement of the shape.
+      if (HAS_DO.test(shape)) verdict = this.#withCodeOfDo(verdict, sql, hasStandardStrings, shapeCharsMax)
+      else if (shape.length <= shapeCharsMax) this.#keep(verdict)
     }
-    const known = this.#verdicts.get(shape)
-    if (known !== undefined) return { verdict: known, literals }
-    const verdict = judge({ ...shaped, shape: copyOf(shape) }, this.#catalog, this.#standingDoubt)
-    const code = HAS_CODE.exec(shape)
-    if (code === null) {
-      this.#keep(verdict)
-      return { verdict, literals }
+    if (folded === undefined) return { verdict, literals }
+    if (shape.length > SHORT_CHARS_MAX) verdict = { ...verdict, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
+    return unfold(verdict, folded, sql, hasStandardStrings)
+  }
+
+  #withoutShape(sql: string, why: string): Analysis {
+    return { verdict: judgeByWords(sql, '', why, this.#catalog), literals: [] }
+  }
+
+  #judge(shaped: Shaped, shapeCharsMax: number): Verdict {
+    const { shape } = shaped
+    const byWords = (why: string): Verdict => judgeByWords(shape, shape, why, this.#catalog)
+    if (shape.length > shapeCharsMax)
+      return byWords(`has more than ${shapeCharsMax} characters beside its literals and repetitions`)
+    if (!shape.isWellFormed()) return byWords('has a name that is not in UTF-8')
+    if (isTooDeep(shape)) return byWords('is nested too deeply')
+    for (const candidate of [withQuotedNames(shaped, this.#keywordNames), shaped]) {
+      const verdict = candidate && judge(candidate, this.#catalog, this.#standingDoubt)
+      if (verdict !== undefined && verdict.isUnparsed !== true) return { ...verdict, shape }
     }
-    // The code of DO is a literal, so this holds for no other statement of the shape.
-    return { verdict: withCode(verdict, code[1] === undefined ? [shape] : literals, this.#catalog), literals }
+    return byWords('has a syntax error, or is nested too deeply')
+  }
+
+  #withCodeOfDo(verdict: Verdict, sql: string, hasStandardStrings: boolean, charsMax: number): Verdict {
+    const sources = new Set<string | undefined>()
+    if (sql.length <= charsMax) scanLiterals(sql, hasStandardStrings, (value) => sources.add(value))
+    if (sources.size > 0 && !sources.has(undefined)) return withCode(verdict, [...sources], this.#catalog)
+    // In a string with escapes, `\n` separates two words.
+    const words = sql.replaceAll(/\\[nrtf]/g, ' ')
+    return judgeByWords(words, verdict.shape, 'runs code that may use any table', this.#catalog)
   }
 
   #keep(verdict: Verdict): void {

@@ -44,7 +44,9 @@ export class Constants {
       const [inner, type] = 'TypeCast' in node ? [node.TypeCast.arg, typeOf(node.TypeCast)] : [node]
       if (inner !== undefined && 'ParamRef' in inner) {
         const { number } = inner.ParamRef
-        this.#casts.set(number, [...(this.#casts.get(number) ?? []), type])
+        const casts = this.#casts.get(number) ?? []
+        // Two places show that the parameter is repeated. After that, only a new type matters.
+        if (casts.length < 2 || !casts.includes(type)) this.#casts.set(number, [...casts, type])
       } else for (const child of Object.values(each)) open.push(child)
     }
   }

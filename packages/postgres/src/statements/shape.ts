@@ -2,7 +2,7 @@
 export interface Shaped {
   /** Still SQL: each string is `''`, each number `1`, and each comment a space. */
   readonly shape: string
-  /** Their values. Undefined for a string with escapes. */
+  /** The values of the literals. A value is undefined if it has escapes, or characters that could not be decoded. */
   readonly literals: readonly (string | undefined)[]
   /** Where they are in the shape. */
   readonly starts: readonly number[]
@@ -19,6 +19,10 @@ const beginsWord = (code: number): boolean =>
 const NUMBER = /0[xob]\w*|[\d_]+(?:\.(?!\.)[\d_]*)?(?:e[+-]?[\d_]+)?/iy
 const DOLLAR_TAG = /\$(?:[A-Za-z_\x80-\uffff][\w\x80-\uffff]*)?\$/y
 const REST_OF_LINE = /[^\n\r]*/y
+const SPACES = /[ \t\n\r\f\v]*/y
+const UESCAPE = /\s*uescape\s*'([^'])'/iy
+/** The pieces of a shape are joined in groups of this size, because millions of small strings take far more memory than their text. */
+const PIECES_MAX = 4096
 
 /** Where a match that begins at `at` ends; 0 without one. */
 function endOf(pattern: RegExp, sql: string, at: number): number {
@@ -53,36 +57,76 @@ function endOfEscapedString(sql: string, quote: number): number {
   return 0
 }
 
+/** PostgreSQL joins two strings that only white space with a line break separates. Returns where the second one begins, or 0. */
+function continuationAfter(sql: string, end: number): number {
+  const code = sql.charCodeAt(end)
+  if (code > 32 && code !== MINUS) return 0
+  let at = endOf(SPACES, sql, end)
+  while (sql.startsWith('--', at)) at = endOf(SPACES, sql, endOf(REST_OF_LINE, sql, at))
+  return sql.charCodeAt(at) === QUOTE && /[\n\r]/.test(sql.slice(end, at)) ? at : 0
+}
+
+/** Reads a string with its continuations. `end` is 0 if the string is not closed. */
+function readString(sql: string, quote: number, hasEscapes: boolean): { end: number; literal: string | undefined } {
+  let [at, end, text] = [quote, 0, '']
+  do {
+    end = hasEscapes ? endOfEscapedString(sql, at) : endOfString(sql, at)
+    text += sql.slice(at + 1, end - 1)
+  } while (end > 0 && (at = continuationAfter(sql, end)) > 0)
+  return { end, literal: hasEscapes && text.includes('\\') ? undefined : text.replaceAll("''", "'") }
+}
+
+/** Reads `U&'...'` or `U&"..."` with its UESCAPE clause, and decodes it. `end` is 0 if that is not possible. */
+function readUnicode(sql: string, quote: number): { end: number; literal: string } {
+  let [end, text] = [quote, '']
+  if (sql.charCodeAt(quote) === QUOTE) ({ end, literal: text = '' } = readString(sql, quote, false))
+  else {
+    while (end > 0 && sql.charCodeAt(end) === DOUBLE_QUOTE) end = sql.indexOf('"', end + 1) + 1
+    text = sql.slice(quote + 1, end - 1).replaceAll('""', '"')
+  }
+  const clauseEnd = end === 0 ? 0 : endOf(UESCAPE, sql, end)
+  const escape = clauseEnd === 0 ? '\\' : sql.charAt(clauseEnd - 2)
+  const sign = RegExp.escape(escape)
+  const escapes = new RegExp(`${sign}(?:${sign}|([\\da-fA-F]{4}|\\+(?:0[\\da-fA-F]|10)[\\da-fA-F]{4}))`, 'g')
+  const literal = text.replaceAll(escapes, (_, hex?: string) =>
+    hex === undefined ? escape : String.fromCodePoint(Number.parseInt(hex, 16)),
+  )
+  return { end: clauseEnd || end, literal }
+}
+
 /**
- * Reads as PostgreSQL does with `standard_conforming_strings`. Undefined where the two might disagree: for a quote or
- * comment without an end, a string that is continued on the next line, and Unicode escapes.
+ * Returns the shape of a text, and calls `onLiteral` with the value of each literal and its position in the shape. The result is
+ * undefined if the literals cannot be told from the rest, as when a quote or a comment has no end.
+ *
+ * @param hasStandardStrings the session's `standard_conforming_strings`
  */
-export function shapeOf(sql: string): Shaped | undefined {
-  const literals: (string | undefined)[] = []
-  const starts: number[] = []
-  let shape = ''
-  let copied = 0
-  let followsString = false
+export function scanLiterals(
+  sql: string,
+  hasStandardStrings: boolean,
+  onLiteral: (value: string | undefined, start: number) => void,
+): string | undefined {
+  const pieces: string[] = []
+  let [shape, length, copied] = ['', 0, 0]
+  let [followsString, followsUnicode] = [false, false]
   for (let at = 0, end = 0; at < sql.length; at = end) {
     const code = sql.charCodeAt(at)
     end = at + 1
     if (code <= 32) continue
     let next = sql.charCodeAt(end)
     let literal: string | undefined
-    let stand: "''" | '1' | ' ' | undefined
+    let stand: string | undefined
+    const isUnicode = next === AMPERSAND && (code | LOWER_CASE) === LETTER_U && /['"]/.test(sql.charAt(at + 2))
     if (code === DOUBLE_QUOTE) end = sql.indexOf('"', end) + 1
-    else if (code === QUOTE) {
-      end = endOfString(sql, at)
-      literal = sql.slice(at + 1, end - 1).replaceAll("''", "'")
+    else if (code === QUOTE || (next === QUOTE && (code | LOWER_CASE) === LETTER_E)) {
+      ;({ end, literal } = code === QUOTE ? readString(sql, at, !hasStandardStrings) : readString(sql, end, true))
       stand = "''"
-    } else if (next === QUOTE && (code | LOWER_CASE) === LETTER_E) {
-      end = endOfEscapedString(sql, end)
-      const inner = sql.slice(at + 2, end - 1)
-      literal = inner.includes('\\') ? undefined : inner.replaceAll("''", "'")
-      stand = "''"
+    } else if (isUnicode) {
+      ;({ end, literal } = readUnicode(sql, at + 2))
+      stand = sql.charCodeAt(at + 2) === QUOTE ? "''" : ` "${literal.replaceAll('"', '""')}" `
     } else if (beginsWord(code)) {
-      if (next === AMPERSAND && (code | LOWER_CASE) === LETTER_U) return undefined
       while (beginsWord(next) || isDigit(next) || next === DOLLAR) next = sql.charCodeAt((end += 1))
+      // This UESCAPE clause has a form that `readUnicode` does not know, so the token before it was decoded wrongly.
+      if (followsUnicode && sql.slice(at, end).toLowerCase() === 'uescape') return undefined
     } else if (isDigit(code)) {
       end = endOf(NUMBER, sql, at)
       literal = sql.slice(at, end)
@@ -104,15 +148,30 @@ export function shapeOf(sql: string): Shaped | undefined {
       stand = ' '
     }
     if (end === 0 || (followsString && stand === "''")) return undefined
-    if (stand !== ' ') followsString = stand === "''"
-    if (stand === undefined) continue
-    shape += sql.slice(copied, at)
-    copied = end
     if (stand !== ' ') {
-      starts.push(shape.length)
-      literals.push(literal)
+      followsString = stand === "''"
+      followsUnicode = isUnicode
     }
-    shape += stand
+    if (stand === undefined) continue
+    length += at - copied
+    if (stand === '1' || stand === "''") onLiteral(literal?.isWellFormed() === true ? literal : undefined, length)
+    length += stand.length
+    if (pieces.push(sql.slice(copied, at), stand) >= PIECES_MAX) shape += pieces.splice(0).join('')
+    copied = end
   }
-  return { shape: shape + sql.slice(copied), literals, starts }
+  return shape + pieces.join('') + sql.slice(copied)
 }
+
+/** Returns the shape of a text with all its literals. See {@link scanLiterals}. */
+export function shapeOf(sql: string, hasStandardStrings = true): Shaped | undefined {
+  const literals: (string | undefined)[] = []
+  const starts: number[] = []
+  const shape = scanLiterals(sql, hasStandardStrings, (value, start) => {
+    literals.push(value)
+    starts.push(start)
+  })
+  return shape === undefined ? undefined : { shape, literals, starts }
+}
+
+/** Matches a quoted name, a word, a parameter or any other character of a shape. Copy it before you use its `lastIndex`. */
+export const SHAPE_TOKEN: RegExp = /(?:"[^"]*")+|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|\$\d+|''|\S/g

@@ -1,0 +1,144 @@
+// The parse tree of a bulk statement takes about a hundred times the memory of its text. But its shape repeats itself:
+// `insert into orders values (1,''),(1,''),(1,'')` has the verdict of `insert into orders values (1,'')`, if each remaining literal
+// stands for the values of all its repetitions. Folding removes the repetitions before the parser sees them.
+
+import type { Slot } from './constants.ts'
+import { scanLiterals, SHAPE_TOKEN } from './shape.ts'
+import type { Shaped } from './shape.ts'
+import type { Verdict } from './verdict.ts'
+
+/** Deeper lists are not folded, because each level compares the text of its items once more. */
+const DEPTH_MAX = 16
+/** The number of different items that one list remembers. */
+const ITEMS_MAX = 4096
+/** A statement that names more different tenants or keys than this is treated as if its values could not be read. */
+const VALUES_MAX = 10_000
+const DATA_STATEMENTS: ReadonlySet<string> = new Set(['select', 'insert', 'update', 'delete', 'merge', 'with'])
+
+/** A shape without repeated rows of VALUES, elements of IN and ARRAY, and statements. */
+export interface Folded extends Shaped {
+  /** For each literal of the text, the index of the literal of this shape that stands for it. */
+  readonly representatives: Int32Array
+}
+
+/** A position in a shape, and the number of literals before it. */
+interface Position {
+  readonly at: number
+  readonly literal: number
+}
+
+/** The items of one list. An item includes the separator before it, so the first item is never removed. */
+interface List {
+  readonly kind: 'statements' | 'rows' | 'elements'
+  /** The index of the first literal of each different item, by its text. */
+  readonly seen: Map<string, number>
+  /** Where the current item begins, unless it is the first. */
+  item: Position | undefined
+}
+
+const listOf = (kind: List['kind']): List => ({ kind, seen: new Map(), item: undefined })
+
+/** Finds the repeated items of a shape, and points their literals in `origins` to those of the first equal item. */
+function findRepetitions(shape: string, starts: readonly number[], origins: Int32Array): [number, number][] {
+  const removed: [start: number, end: number][] = []
+  const statements = listOf('statements')
+  /** The list at each depth of parentheses. */
+  const lists: (List | undefined)[] = []
+  let [depth, literal, last, command] = [0, 0, '', '']
+  const endItem = (list: List | undefined, end: number): void => {
+    if (list?.item === undefined) return
+    const { item, seen } = list
+    const text = shape.slice(item.at, end)
+    const first = seen.get(text)
+    list.item = undefined
+    if (first === undefined) {
+      if (seen.size < ITEMS_MAX) seen.set(text, item.literal)
+      return
+    }
+    for (let each = item.literal; each < literal; each++) origins[each] = first + each - item.literal
+    while ((removed.at(-1)?.[0] ?? -1) >= item.at) removed.pop()
+    const previous = removed.at(-1)
+    if (previous?.[1] === item.at) previous[1] = end
+    else removed.push([item.at, end])
+  }
+
+  const tokens = new RegExp(SHAPE_TOKEN)
+  for (let match = tokens.exec(shape); match !== null; match = tokens.exec(shape)) {
+    const at = match.index
+    const token = match[0].length === 1 ? match[0] : match[0].toLowerCase()
+    const list = lists[depth]
+    while ((starts[literal] ?? Infinity) < at) literal++
+    command ||= token
+    if (token === '(' || token === '[') {
+      if (++depth <= DEPTH_MAX) lists[depth] = last === 'in' || last === 'array' ? listOf('elements') : undefined
+    } else if (token === ')' || token === ']') {
+      endItem(list, at)
+      depth = Math.max(0, depth - 1)
+    } else if (token === ',') {
+      endItem(list, at)
+      if (list !== undefined) list.item = { at, literal }
+    } else if (token === ';' && depth === 0) {
+      if (DATA_STATEMENTS.has(command)) endItem(statements, at)
+      statements.item = { at, literal }
+      lists[0] = undefined
+      command = ''
+    } else if (token === 'values' && last !== '.' && depth <= DEPTH_MAX) lists[depth] = listOf('rows')
+    else if (list !== undefined && (list.kind === 'rows' || DATA_STATEMENTS.has(token))) lists[depth] = undefined
+    // A column may be called `values`.
+    if (last === 'values' && token === ',' && list !== undefined) lists[depth] = undefined
+    last = token
+  }
+  return removed
+}
+
+/** Returns the folded shape of a text, or undefined where {@link scanLiterals} does. Its literals are left out: see {@link unfold}. */
+export function fold(sql: string, hasStandardStrings: boolean): Folded | undefined {
+  const allStarts: number[] = []
+  const whole = scanLiterals(sql, hasStandardStrings, (_, start) => allStarts.push(start))
+  if (whole === undefined) return undefined
+  const representatives = new Int32Array(allStarts.length)
+  const removed = findRepetitions(whole, allStarts, representatives)
+  const starts: number[] = []
+  let [shape, copied, literal] = ['', 0, 0]
+  for (const [start, end] of [...removed, [whole.length, whole.length] as const]) {
+    for (let at = allStarts[literal]; at !== undefined && at < end; at = allStarts[++literal])
+      representatives[literal] =
+        at < start ? starts.push(shape.length + at - copied) - 1 : (representatives[representatives[literal] ?? 0] ?? 0)
+    shape += whole.slice(copied, start)
+    copied = end
+  }
+  return { shape, starts, literals: [], representatives }
+}
+
+/** Returns the verdict of a folded shape for its whole text: each pin gets one slot for each different value that it has there. */
+export function unfold(
+  verdict: Verdict,
+  { representatives }: Folded,
+  sql: string,
+  hasStandardStrings: boolean,
+): { verdict: Verdict; literals: (string | undefined)[] } {
+  const values = new Map<number | undefined, Set<string | undefined>>()
+  for (const { slots } of verdict.pins)
+    for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
+  if (values.size === 0) return { verdict, literals: [] }
+  let index = 0
+  scanLiterals(sql, hasStandardStrings, (value) => {
+    const found = values.get(representatives[index++])
+    found?.add(found.size <= VALUES_MAX ? value : undefined)
+  })
+
+  const literals: (string | undefined)[] = [undefined]
+  const slotsOf = (folded: readonly Slot[]): Slot[] => {
+    const slots: Slot[] = []
+    const [scalars, arrays] = [new Set<string | undefined>(), new Set<string | undefined>()]
+    for (const slot of folded) {
+      if (!('literal' in slot)) slots.push(slot)
+      else for (const value of values.get(slot.literal) ?? []) (slot.isArray ? arrays : scalars).add(value)
+      if (literals.length - 1 + scalars.size + arrays.size > VALUES_MAX) return [{ literal: 0, isArray: false }]
+    }
+    for (const set of [scalars, arrays])
+      for (const value of set) slots.push({ literal: literals.push(value) - 1, isArray: set === arrays })
+    return slots
+  }
+  return { verdict: { ...verdict, pins: verdict.pins.map((pin) => ({ ...pin, slots: slotsOf(pin.slots) })) }, literals }
+}

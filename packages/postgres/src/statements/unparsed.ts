@@ -1,0 +1,70 @@
+// A statement that the analyzer cannot parse may still be valid, so it must not escape a check. For example, a sum of ten thousand
+// terms is too deep for the parser, and may stand beside `pg_advisory_lock(1)`. Such a statement is judged by its words: each word
+// that could name a table or a function is assumed to do so.
+
+import type { Catalog } from './catalog.ts'
+import { Effects } from './effects.ts'
+import { unreadable } from './verdict.ts'
+import type { Verdict } from './verdict.ts'
+
+const WORD = /[a-z_][a-z\d_]*/g
+/** PostgreSQL cuts longer names, bytes. */
+const NAME_BYTES_MAX = 63
+/** Matches the words of a row lock. A comment may stand between them. */
+export const ROW_LOCK: RegExp = /\b(?:for|key)(?:\s+(?:update|share)\b|\s*(?:\/\*|--))/i
+const WRITE = /\b(?:insert|delete|merge|truncate|copy|(?<!\b(?:for|key) )update)\b/
+/** Functions whose effects are local to one database, even if the catalog does not list them. */
+const LOCAL_FUNCTIONS: readonly string[] = ['pg_advisory_lock', 'pg_notify', 'nextval']
+
+/** Returns those of the names that a text in lower case may contain. */
+function namesIn(text: string, names: readonly string[]): string[] {
+  // A name with Unicode escapes can be any name.
+  if (text.includes('u&"')) return [...names]
+  const wanted = new Set(names)
+  const found = new Set<string>()
+  for (const [word] of text.matchAll(WORD)) {
+    const name = word.slice(0, NAME_BYTES_MAX)
+    if (wanted.has(name)) found.add(name)
+  }
+  const isUndecoded = !text.isWellFormed()
+  const hasUnusual = (name: string): boolean =>
+    text.includes(name.toLowerCase().replaceAll('"', '""')) || (isUndecoded && /\P{ASCII}/u.test(name))
+  return names.filter((name) => (/^[a-z_][a-z\d_]*$/.test(name) ? found.has(name) : hasUnusual(name)))
+}
+
+/**
+ * Returns an open verdict with every effect that the words of a text may have.
+ *
+ * @param sql the shape of the statement, or its whole text if it has no shape
+ * @param shape what the verdict shows, which must have no literals
+ * @param why continues "This statement"
+ */
+export function judgeByWords(sql: string, shape: string, why: string, catalog: Catalog): Verdict {
+  const text = sql.toLowerCase()
+  const effects = new Effects(catalog)
+  const [mayWrite, mayLock] = [WRITE.test(text), ROW_LOCK.test(text)]
+  const builtIn = catalog.builtIn.get('pg_catalog') ?? []
+  for (const name of namesIn(text, [
+    ...catalog.tables.keys(),
+    ...catalog.routines.keys(),
+    ...builtIn,
+    ...LOCAL_FUNCTIONS,
+  ])) {
+    effects.call(undefined, name, false)
+    for (const table of catalog.tables.get(name) ?? []) {
+      effects.table(table.stored.schema, name, mayWrite, mayLock)
+      effects.access(table, 'read')
+      if (mayWrite) for (const access of ['insert', 'update', 'delete'] as const) effects.access(table, access)
+    }
+  }
+  effects.operators(text)
+  if (/\b(?:notify|listen)\b/.test(text)) {
+    effects.perDatabase.add('notify')
+    effects.regional ??= 'may use LISTEN or NOTIFY'
+  }
+  if (mayLock) effects.locks.add('tenant')
+  const { touches, writes, regional } = effects
+  const locks = writes.has('tenant') ? effects.locks : effects.locks.union(effects.locksOfCode)
+  const perDatabase = [...effects.perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
+  return { ...unreadable(shape, why), touches, writes, locks, regional, perDatabase }
+}
