@@ -1,4 +1,5 @@
 import type { TypeQuery } from '@meridian/postgres/type-query'
+import { parseBind } from '../wire/bind.ts'
 import { CLIENT, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 import type { TypeOids } from './type-oids.ts'
@@ -9,6 +10,8 @@ import { mapBinary, mapDigits } from './type-values.ts'
 
 /** `name`, `text`, `unknown`, `bpchar` and `varchar`: their binary form is their text. */
 const TEXT_TYPES: ReadonlySet<number> = new Set([19, 25, 705, 1042, 1043])
+/** Translating more than this would delay other sessions. It is enough for tens of thousands of types. */
+const OID_BYTES_MAX = 512 * 1024
 
 const unsure = (value: string): SqlError =>
   untranslatable(`the proxy cannot tell whether ${value} stands only for a type in this statement`)
@@ -40,13 +43,16 @@ export function parseFor(whole: Buffer, sql: string | undefined, oids: TypeOids)
 
 /** Of a whole Bind. @param types as its statement has declared them */
 export function bindFor(whole: Buffer, query: TypeQuery, types: readonly number[], oids: TypeOids): Buffer | SqlError {
-  const { head, formats, values, tail } = partsOf(whole)
-  const translated = [...values]
+  const { head, parameters, tail } = parseBind(whole)
+  const translated = parameters.map(({ value }) => value)
+  let bytes = 0
   for (const each of query.values) {
     const at = 'parameter' in each ? each.parameter : -1
-    const value = values[at]
-    if (value === undefined) continue
-    const isText = formats[formats.length === 1 ? 0 : at] !== 1 || TEXT_TYPES.has(types[at] ?? 0)
+    const { value = null, isBinary = false } = parameters[at] ?? {}
+    if (value === null) continue
+    if ((bytes += value.length) > OID_BYTES_MAX)
+      return untranslatable(`this statement has more than ${OID_BYTES_MAX} bytes of such OIDs in its parameters`)
+    const isText = !isBinary || TEXT_TYPES.has(types[at] ?? 0)
     const mapped = isText
       ? Buffer.from(mapDigits(value.toString('latin1'), oids.toServer), 'latin1')
       : mapBinary(value, oids.toServer)
@@ -59,18 +65,6 @@ export function bindFor(whole: Buffer, query: TypeQuery, types: readonly number[
 
 /** Of a whole Bind: whether it asks for no column in binary. */
 export const wantsText = (whole: Buffer): boolean =>
-  partsOf(whole)
+  parseBind(whole)
     .tail.subarray(2)
     .every((byte) => byte === 0)
-
-function partsOf(bind: Buffer): { head: Buffer; formats: number[]; values: (Buffer | undefined)[]; tail: Buffer } {
-  const fields = new Fields(bind)
-  const names = fields.string().length + fields.string().length + 2
-  const formats = Array.from({ length: fields.int16() }, () => fields.int16())
-  const values = Array.from({ length: fields.int16() }, () => {
-    const length = fields.int32()
-    return length === -1 ? undefined : fields.bytes(length)
-  })
-  const head = bind.subarray(HEADER_BYTES, HEADER_BYTES + names + 2 * formats.length + 4)
-  return { head, formats, values, tail: fields.rest() }
-}

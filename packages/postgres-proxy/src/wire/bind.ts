@@ -1,0 +1,44 @@
+import { Fields, HEADER_BYTES } from './messages.ts'
+
+export interface BindParameter {
+  /** The bytes of the value, or null for NULL. */
+  readonly value: Buffer | null
+  readonly isBinary: boolean
+}
+
+/** The parts of a Bind message. They share the memory of the message. */
+export interface Bind {
+  /** Everything between the header and the first parameter: the names, the formats and the number of parameters. */
+  readonly head: Buffer
+  readonly parameters: readonly BindParameter[]
+  /** The formats of the result columns, with their number. */
+  readonly tail: Buffer
+}
+
+function read(bytes: Buffer, parameters: BindParameter[]): Bind {
+  const fields = new Fields(bytes)
+  const nameBytes = fields.string().length + fields.string().length + 2
+  const formats: number[] = []
+  for (let left = fields.int16(); left > 0; left--) formats.push(fields.int16())
+  for (let left = fields.int16(); left > 0; left--) {
+    const length = fields.int32()
+    const isBinary = formats[formats.length === 1 ? 0 : parameters.length] === 1
+    parameters.push({ value: length === -1 ? null : fields.bytes(length), isBinary })
+  }
+  const head = bytes.subarray(HEADER_BYTES, HEADER_BYTES + nameBytes + 2 * formats.length + 4)
+  return { head, parameters, tail: fields.rest() }
+}
+
+/** Parses a whole Bind message. @throws SqlError if the message is shorter than its fields */
+export const parseBind = (whole: Buffer): Bind => read(whole, [])
+
+/** Returns the parameters that lie completely within `start`, the beginning of a Bind message. */
+export function leadingParameters(start: Buffer): BindParameter[] {
+  const parameters: BindParameter[] = []
+  try {
+    read(start, parameters)
+  } catch {
+    // The remaining parameters are cut off.
+  }
+  return parameters
+}
