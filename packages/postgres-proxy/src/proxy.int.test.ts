@@ -610,7 +610,9 @@ describe('a session', () => {
     const held = write(client).catch((error: unknown) => error)
     await activity('east', 'sleeper', `query like 'insert%'`)
     await sendCancel(`127.0.0.1:${running.port}`, {}, cancelOf(client), NEVER)
-    expect(await held).toMatchObject({ code: '57014', severity: 'FATAL' })
+    expect(await held).toMatchObject({ code: '57014', severity: 'ERROR' })
+    await regions.moveTo('east')
+    expect(await here(client)).toBe('east')
   })
 
   it('is not crowded out by cancel requests for a proxy that hangs', async () => {

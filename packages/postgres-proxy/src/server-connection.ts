@@ -76,6 +76,8 @@ export class ServerConnection {
   #cancelKey: Buffer | undefined
   /** Until the answer to the last `tell` is read. It never rejects. */
   #telling: Promise<void> | undefined
+  /** Until the database has got all cancel requests. It never rejects. */
+  #canceling: Promise<unknown> | undefined
 
   private constructor(address: string, peer: Peer, way: Way) {
     this.address = address
@@ -164,6 +166,8 @@ export class ServerConnection {
 
   async #asking<T>(messages: Buffer, signal: AbortSignal, read: () => Promise<T>): Promise<T> {
     this.isAsking = true
+    // A cancel request for the client's statement must not hit the proxy's own.
+    if (this.#canceling !== undefined) await this.#canceling
     this.peer.socket.write(messages)
     try {
       if (this.#telling !== undefined) await unlessAborted(this.#telling, signal)
@@ -189,7 +193,16 @@ export class ServerConnection {
   }
 
   async cancel(signal: AbortSignal): Promise<void> {
-    if (this.#cancelKey) await sendCancel(this.address, this.#way, packet(OPENING.cancel, this.#cancelKey), signal)
+    if (this.#cancelKey === undefined) return
+    const sent = sendCancel(this.address, this.#way, packet(OPENING.cancel, this.#cancelKey), signal)
+    const canceling = (this.#canceling = Promise.all([this.#canceling, sent]))
+    await canceling
+    if (this.#canceling === canceling) this.#canceling = undefined
+  }
+
+  /** Whether a cancel request is on its way to the database. */
+  get isCanceling(): boolean {
+    return this.#canceling !== undefined
   }
 
   /** @param isInMessage a part of a message was sent, and Terminate would count as its next bytes */

@@ -2,9 +2,13 @@ import { DRAINED_LOCKS, keyOfTenant, openShards, value } from '@meridian/postgre
 import { startTcpCutter, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { sendCancel } from './dial.ts'
 import type { Routes } from './routes.ts'
-import { one, TwoRegions } from './testing/two-regions.ts'
+import { Session } from './session/session.ts'
+import { NEVER } from './testing/raw-client.ts'
+import { failure, one, TwoRegions } from './testing/two-regions.ts'
+import { OPENING, packet } from './wire/messages.ts'
 
 let regions: TwoRegions
 beforeAll(async () => void (regions = await TwoRegions.start()))
@@ -19,6 +23,15 @@ const routesWith = (more: Partial<Routes>): Routes => ({
   ...more,
 })
 const inWest = (sql: string): Promise<unknown> => value(regions.west.agent, sql)
+const CANCELED = '57014 canceling statement due to user request'
+
+/** Sends a cancel request, and resolves when the session has got it. */
+async function cancel(client: Client): Promise<void> {
+  const { processID, secretKey } = client as Client & { processID: number; secretKey: number }
+  using received = vi.spyOn(Session.prototype, 'cancel')
+  void sendCancel(`127.0.0.1:${client.port}`, {}, packet(OPENING.cancel, processID, secretKey), NEVER)
+  await waitFor('the cancel request', () => received.mock.calls.length > 0, { everyMs: 1 })
+}
 
 it('logs in to the standby before the freeze, and logs out if the transfer is aborted', async () => {
   let isMoving = true
@@ -132,8 +145,116 @@ describe('a held statement', () => {
     expect([await held.answer, await runs(), await one(held.client, 'select here()')]).toEqual([true, 0, 'east'])
   })
 
+  it.each(FORMS)('can be canceled there: %s', async (_, send) => {
+    await using held = await sentAhead(send)
+    await cancel(held.client)
+    expect(await held.answer).toMatchObject({ code: '57014', severity: 'ERROR' })
+    await regions.openFence()
+    expect([await one(held.client, 'select here()'), await runs()]).toEqual(['west', 0])
+  })
+
   it('has an unknown outcome if its connection breaks', async () => {
     await using held = await sentAhead((client) => one(client, TEXT), 'cut')
     expect(await held.answer).toMatchObject({ code: '08007' })
+  })
+})
+
+describe('a cancel request', () => {
+  const WRITE = 'insert into people values (1)'
+  const WHERE = `select current_setting('meridian.key') || here()`
+  const written = (): Promise<unknown> => value(regions.east.agent, 'select count(*)::integer from public.people')
+  /** The statements before the canceled one, that statement, and its parameters. */
+  const REROUTED: [string[], string, unknown[]][] = [
+    [[], WRITE, []],
+    [[], 'insert into people values ($1)', [1]],
+    [[], `begin; ${WRITE}; commit`, []],
+    [[], `${WRITE} /* meridian.key=1 */`, []],
+    [[], 'set meridian.key = 1', []],
+    [['begin'], WRITE, []],
+    [['begin', 'select 1'], 'insert into people values ($1)', [1]],
+    [['begin', 'select 1'], `select set_config('meridian.key', $1, true)`, [1]],
+    [['select /* meridian.key=100 */', 'begin'], 'set local meridian.key = 1', []],
+  ]
+
+  /** A session in the west whose connection to the home is made only after `open`. */
+  async function connecting(before: string[], sql: string, values: unknown[]) {
+    const [asked, opened] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    let isClosed = false
+    const wayTo = async (to: string) => {
+      if (!isClosed || to !== regions.address('east')) return {}
+      asked.resolve()
+      return opened.promise.then(() => ({}))
+    }
+    const proxy = await regions.startProxy({ wayTo })
+    await one(await proxy.connect(), 'select')
+    const client = await proxy.connect({ database: 'shop/100' })
+    for (const text of before) await client.query(text)
+    await client.query({ name: 'kept', text: 'select 7 as n' })
+    isClosed = true
+    const answer = failure(client, sql, values)
+    await asked.promise
+    return { client, answer, open: opened.resolve, [Symbol.asyncDispose]: () => proxy[Symbol.asyncDispose]() }
+  }
+
+  describe.each([true, false])('stops a rerouted statement (the home answers: %s)', (answers) => {
+    it.each(REROUTED)('%j, %s', async (before, sql, values) => {
+      await using held = await connecting(before, sql, values)
+      const { client } = held
+      await cancel(client)
+      if (answers) held.open()
+      expect(await held.answer).toBe(CANCELED)
+      held.open()
+      if (before.includes('begin')) expect(await failure(client, 'select')).not.toBe('none')
+      await client.query('rollback')
+      expect([await one(client, WHERE), await written()]).toEqual(['100west', 0])
+      expect((await client.query({ name: 'kept', text: 'select 7 as n' })).rows).toEqual([{ n: 7 }])
+    })
+  })
+
+  it.each(REROUTED.slice(3))('stops a statement that a freeze holds: %j, %s', async (before, sql, values) => {
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect({ database: 'shop/100' })
+    for (const text of before) await client.query(text)
+    regions.announceFreeze()
+    const answer = failure(client, sql, values)
+    await cancel(client)
+    expect(await answer).toBe(CANCELED)
+    await client.query('rollback')
+    expect([await one(client, WHERE), await written()]).toEqual(['100west', 0])
+  })
+
+  it.each([
+    [[], `${WRITE}; select pg_sleep(600)`],
+    [['begin', `select pg_sleep(case here() when 'east' then 600 else 0 end)`], WRITE],
+  ])('stops a replay that is running: %j, %s', async (before, sql) => {
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect({ database: 'shop/100', application_name: 'replayed' })
+    for (const text of before) await client.query(text)
+    const answer = failure(client, sql)
+    await regions.activity('east', 'replayed', `wait_event = 'PgSleep'`)
+    await cancel(client)
+    expect(await answer).toBe(CANCELED)
+    await client.query('rollback')
+    expect([await one(client, WHERE), await written()]).toEqual(['100west', 0])
+  })
+
+  it('stops a statement that waits for a read lease inside its transaction', async () => {
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect()
+    await client.query('begin')
+    await regions.closeFence()
+    const answer = failure(client, 'select')
+    await cancel(client)
+    expect(await answer).toBe(CANCELED)
+    await client.query('rollback')
+    await regions.moveTo('east')
+    expect(await one(client, WHERE)).toBe('1east')
+  })
+
+  it('does nothing to an idle session', async () => {
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect()
+    await cancel(client)
+    expect(await one(client, WHERE)).toBe('1east')
   })
 })

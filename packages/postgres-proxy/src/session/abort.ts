@@ -54,6 +54,7 @@ export function answerAborted(line: Line, aborted: AbortedTransaction): boolean 
     void line.aside(() => abortAtOwner(line))
     return line.block()
   }
+  line.pendingCancel = undefined
   for (const whole of aborted.answer(reader.type, ending)) toClient.add(whole)
   reader.pass(undefined)
   toClient.flush(client.socket)

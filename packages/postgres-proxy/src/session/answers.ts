@@ -56,6 +56,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
 
   const isKept = keepsAnswers(line.phase)
   line.hasError = isError
+  if (isError && passes && !isKept) line.pendingCancel = undefined
   if (isError || detail === 'ROLLBACK') line.tenancy.change &&= 'undone'
   line.recorder.heard(type, detail, isKept)
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()

@@ -1,4 +1,4 @@
-import { systemClock, withTimeLimit } from '@meridian/loop'
+import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import { formatMs, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
@@ -30,16 +30,22 @@ export interface NotYet {
   readonly pauseMs: number
 }
 
-/** Repeats `attempt` with the present destination until it returns a connection, for at most `holdMs`. */
+/**
+ * Repeats `attempt` with the present destination until it returns a connection, for at most `holdMs`.
+ *
+ * @param interruption ends the hold between two attempts. Unlike `signal`, it leaves the session's connection usable
+ */
 export async function hold(
   options: PermitOptions,
   key: Key | undefined,
   signal: AbortSignal,
   attempt: (destination: Destination, step: Step) => Promise<NotYet | ServerConnection>,
+  interruption?: AbortSignal,
 ): Promise<ServerConnection> {
   const { destinations, login, holdMs } = options
   const endMs = systemClock.nowMs() + holdMs
   const step = stepsOf(options, signal)
+  using paused = new LinkedAbort(signal, interruption)
   for (;;) {
     const { version } = destinations
     const found = destinations.find(key)
@@ -60,7 +66,7 @@ export async function hold(
         `the tenant was not available for ${formatMs(holdMs)}: ${notYet.why}`,
         'Nothing of the waiting transaction has run. Connect again; if that fails too, see: meridian status',
       )
-    if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), signal)
-    signal.throwIfAborted()
+    if (version === destinations.version) await destinations.changed(Math.min(notYet.pauseMs, leftMs), paused.signal)
+    paused.signal.throwIfAborted()
   }
 }

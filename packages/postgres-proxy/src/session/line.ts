@@ -6,6 +6,7 @@ import { CLIENT, FLUSH, message, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import type { Peer } from '../wire/peer.ts'
 import type { SqlError } from '../wire/sql-error.ts'
+import type { PendingCancel } from './cancel.ts'
 import { Exchange } from './exchange.ts'
 import { GlobalWrite } from './global-write.ts'
 import { forgetMissing } from './missing-statements.ts'
@@ -68,6 +69,9 @@ export class Line {
   hasError = false
   /** Interrupts the wait of a statement. */
   waiting: AbortController | undefined
+  /** Interrupts the wait for the tenant's database. */
+  holding: AbortController | undefined
+  pendingCancel: PendingCancel | undefined
   /** Why the permit was lost while the proxy was busy. */
   loss: string | SqlError | undefined
   /** What the end of the transaction waits for is over. */
@@ -184,7 +188,13 @@ export class Line {
 
   /** See `Upstream.settle`. */
   settle(ahead?: Ahead): Promise<void> {
-    return this.upstream.settle(this.watch, (left) => this.events.onMove(left), this.ended.signal, ahead)
+    return this.upstream.settle(
+      this.watch,
+      (left) => this.events.onMove(left),
+      this.ended.signal,
+      ahead,
+      this.holding?.signal,
+    )
   }
 
   /** Lets the client wait for `work`. Then the session goes on in the phase that `work` returns, or else in `next`. */

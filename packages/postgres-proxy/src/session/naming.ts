@@ -16,14 +16,12 @@ import { namedTooLate } from './tenancy.ts'
 export function setTenant(line: Line, naming: Naming): boolean {
   const { tenancy, exchange } = line
   const key = tenancy.keyOf(naming)
-  tenancy.setting = naming.setting
-  if (key === undefined) tenancy.reset()
-  else tenancy.noteKey(naming.setting, key)
-  if (key === undefined || key === tenancy.key) return true
-  if (!exchange.isRunningBatch && !line.isAnswered()) return false
-  if (!exchange.isIdle)
-    throw new SqlError(SQLSTATE.inTransaction, `${KEY_SETTING} cannot change inside a transaction`, KEY_HINT)
-  tenancy.set(key)
+  if (key !== undefined && key !== tenancy.key) {
+    if (!exchange.isRunningBatch && !line.isAnswered()) return false
+    if (!exchange.isIdle)
+      throw new SqlError(SQLSTATE.inTransaction, `${KEY_SETTING} cannot change inside a transaction`, KEY_HINT)
+  }
+  tenancy.willSet(naming.setting, key)
   return true
 }
 

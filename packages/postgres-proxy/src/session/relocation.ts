@@ -2,11 +2,12 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { closeStatement, statement } from '../server-connection.ts'
-import { CLIENT, errorOf, errorResponse, FAILED, IDLE, SERVER } from '../wire/messages.ts'
+import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
 import { awaitReaders } from './await-readers.ts'
+import { CANCELED, unlessCanceled } from './cancel.ts'
 import type { Line } from './line.ts'
 import { askOwn, ROLLBACK } from './own-queries.ts'
 import { PASSING } from './phase.ts'
@@ -17,6 +18,7 @@ import { failedReplay, Replay, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { readObstacles } from './session-state.ts'
 import { kindOf } from './shared.ts'
+import { NAME_BYTES } from './statements.ts'
 import { namedTooLate } from './tenancy.ts'
 import { cannotLeave, localUse, usesLocal } from './visit.ts'
 
@@ -127,7 +129,9 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   const use = statements.map((each) => localUse(each, line.destinations.catalog.forSessions.localTables)).find(Boolean)
   if (use !== undefined && isAway) return usesLocal(use)
 
-  const { status, isSkipping } = exchange
+  const { isSkipping } = exchange
+  // No ReadyForQuery has reported a BEGIN in the open batch yet.
+  const status = exchange.isInBatch && line.seams.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
   const kept = line.toClient.isEmpty ? Buffer.of() : line.toClient.take()
   const mayHaveWritten = reason === 'named' && statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
@@ -140,7 +144,9 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   const stay = (error: SqlError): Resumed => {
     line.toClient.add(replaced(kept, refusal, error))
     const aborted = AbortedTransaction.after(error, status, isSkipping)
-    return aborted.isOver ? PASSING : { name: 'aborted', aborted }
+    // Without a refusal to replace, the error answers the next message of the client.
+    if (refusal === undefined) line.client.reader.unshift(Buffer.concat(line.prelude.take()))
+    return aborted.isOver && refusal !== undefined ? PASSING : { name: 'aborted', aborted }
   }
   const work = async (): Promise<Resumed> => {
     if (mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0)
@@ -151,11 +157,15 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
       const obstacles = await line.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return stay(cannotLeave(obstacles))
     }
-    if (reason === 'global' && !(await isHomeCurrent(line, key))) return stay(HOME_IS_BEHIND)
+    const isCurrent = reason !== 'global' || (await unlessCanceled(line, () => isHomeCurrent(line, key)))
+    if (isCurrent !== true) return stay(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await line.step((signal) => server.ask(closes, signal))
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
-    await line.settle()
+    if ((await unlessCanceled(line, () => line.settle().then(() => true))) === undefined) {
+      keepPrepared(line, taken)
+      return stay(CANCELED)
+    }
     const recording = marked(line, taken, reason === 'global' ? tenant : undefined)
     play(line, recording)
     const replay = Replay.of(recording)
@@ -167,6 +177,14 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   }
   void line.aside(work, { name: 'replaying', replay: provisional })
   return undefined
+}
+
+/** The named statements of a transaction that is not replayed after all are prepared again at their next use. */
+function keepPrepared({ upstream }: Line, { sent }: Recording): void {
+  for (const whole of sent) {
+    const name = whole[0] === CLIENT.parse ? new Fields(whole).string().slice(0, NAME_BYTES) : ''
+    if (name !== '') upstream.missing.set(name, Buffer.from(whole))
+  }
 }
 
 /** The answers of a replay differ from those that the client has. @param wasChecking see `Replay.isChecking` */
@@ -209,7 +227,7 @@ function marked({ tenancy }: Line, taken: Recording, visitor: Key | undefined): 
 
 /** The transaction may read there what this database has committed. */
 async function isHomeCurrent(line: Line, key: Key): Promise<boolean> {
-  await line.upstream.awaitRoute(line.ended.signal)
+  await line.upstream.awaitRoute(line.ended.signal, line.holding?.signal)
   const found = line.destinations.find(key)
   if (typeof found === 'string') return false
   if (found.clientAddress === line.server.address) return true

@@ -112,6 +112,8 @@ export class Replay {
   isChecking: boolean
   /** It starts with BEGIN, so its batches need not wait for each other. */
   isBlock = false
+  /** It consists of a BEGIN that the proxy has answered in place of a database. */
+  isOnlyBegin = false
   /** The client has no answer yet. Those that are awaited belong to the proxy's own setting. */
   isUnseen = false
   /** With which the proxy has refused one of its statements. */
@@ -140,7 +142,7 @@ export class Replay {
 
   /** Of the result of `begunBy`. */
   static ofBegin(begun: Recording): Replay {
-    return Object.assign(new Replay(begun, 0), { isBlock: true })
+    return Object.assign(new Replay(begun, 0), { isBlock: true, isOnlyBegin: true })
   }
 
   /** Undefined if the client has rows of a message that is not answered in full. */
@@ -159,6 +161,18 @@ export class Replay {
   /** The client has not got the next answer. */
   get isHeard(): boolean {
     return !this.isChecking && this.#heard >= this.#wanted.length
+  }
+
+  /** Allows the next message to fail, unless the client has its answer already. All earlier messages must be answered. */
+  letFail(type: number): boolean {
+    if (this.isHeard) return true
+    if (
+      type !== CLIENT.query ||
+      this.#wanted.slice(this.#heard).some((answer) => answer.charCodeAt(0) === SERVER.ready)
+    )
+      return false
+    this.isUnseen = true
+    return true
   }
 
   sent(type: number): void {

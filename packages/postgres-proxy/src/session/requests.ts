@@ -1,13 +1,15 @@
-import { systemClock } from '@meridian/loop'
+import { LinkedAbort, systemClock } from '@meridian/loop'
 import { CLIENT, FLUSH, IDLE, IN_TRANSACTION } from '../wire/messages.ts'
 import { SqlError, violation } from '../wire/sql-error.ts'
 import { answerAborted, isRollback } from './abort.ts'
 import { verdictOn } from './admission.ts'
 import type { Verdict } from './admission.ts'
+import { CANCELED, cancellationOf, failHeld, unlessCanceled } from './cancel.ts'
 import { holdCommit } from './commit.ts'
 import type { Line } from './line.ts'
 import { prepareMissing } from './missing-statements.ts'
 import { findTenant, hasFailed, leadTo, nameTenant, setTenant } from './naming.ts'
+import type { Resumed } from './phase.ts'
 import type { Recording } from './recording.ts'
 import { play } from './relocation.ts'
 import { plainBegin, Replay } from './replay.ts'
@@ -85,15 +87,22 @@ function whilePassing(line: Line): boolean {
     return line.block()
   }
   if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(line)) return line.block()
-  const mayName = watch.isBegin && mayNameTenant(line)
+  const canceled = cancellationOf(line)
+  if (canceled === 'waits') return line.block()
+  const mayName = canceled === undefined && watch.isBegin && mayNameTenant(line)
   // Its transaction may have to go elsewhere, so it must not share the database with the one before.
   if (mayName && !exchange.isAnswered) return line.block()
   const begun = mayName ? plainBegin(reader) : undefined
   if (begun !== undefined && line.tenancy.namesTransactions && line.isIdle) return keepBegin(line, begun)
-  if (typeof meaning === 'object' && !(meaning.isLocal ? nameTenant : setTenant)(line, meaning)) return line.block()
+  if (
+    canceled === undefined &&
+    typeof meaning === 'object' &&
+    !(meaning.isLocal ? nameTenant : setTenant)(line, meaning)
+  )
+    return line.block()
 
   const { statement } = watch
-  const refusal = statement && (judge(line, statement) ?? refusalAway(line, statement))
+  const refusal = canceled ?? (statement && (judge(line, statement) ?? refusalAway(line, statement)))
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return line.block()
   // The client has the first answer to it, so the whole transaction fails.
@@ -101,14 +110,14 @@ function whilePassing(line: Line): boolean {
 
   if ((!exchange.isInBatch || line.permit === undefined) && (NEEDS_OWNER[reader.type] === 1 || !prelude.isEmpty)) {
     const mayBeMissing = reader.type === CLIENT.describe && line.upstream.missing.size > 0
-    if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing) return prelude.add(reader)
+    if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
     if (!mayBegin(line, meaning, refusal === undefined && line.reads.mayGoAhead)) return line.block()
     line.permit ??= line.upstream.permit(line.events)
     if (exchange.isIdle && line.phase.name !== 'replaying') line.begin()
   }
   // Also inside a batch: an error can show that the last one has not ended.
   if (!prelude.isEmpty) line.sendPrelude()
-  const isSent = refusal === undefined ? send(line, meaning) : sendInPlace(line, line.refusals.standIn(reader, refusal))
+  const isSent = refusal === undefined ? send(line, meaning) : refuse(line, refusal)
   if (isSent && statement !== undefined) line.reads.sent(statement, refusal !== undefined)
   return isSent
 }
@@ -177,14 +186,14 @@ function judge(line: Line, statement: Statement): SqlError | 'waits' | 'incomple
 
 async function wait(line: Line, until: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const startMs = systemClock.nowMs()
-  const interruption = (line.waiting = new AbortController())
+  using interruption = new LinkedAbort(line.ended.signal)
+  line.waiting = interruption
   try {
-    await until(AbortSignal.any([line.ended.signal, interruption.signal]))
+    await until(interruption.signal)
   } catch (error) {
     if (!interruption.signal.aborted && !(error instanceof SqlError)) throw error
     if (error instanceof SqlError) line.refusals.due = error
   }
-  if (interruption.signal.reason instanceof SqlError) line.refusals.due = interruption.signal.reason
   line.waiting = undefined
   line.events.onHeld(systemClock.nowMs() - startMs)
 }
@@ -195,10 +204,10 @@ function send(line: Line, meaning: Meaning): boolean {
   const translated = translation?.request(reader, watch.statement, () => line.isAnswered())
   if (translated === 'incomplete') return false
   if (translated === 'waits') return line.block()
-  if (translated instanceof SqlError) return sendInPlace(line, line.refusals.standIn(reader, translated))
+  if (translated instanceof SqlError) return refuse(line, translated)
   if (line.upstream.missing.size > 0 && !prepareMissing(line)) return false
   line.seams.sent(reader, watch.statement, changeBy(line, meaning))
-  if (typeof meaning === 'object' && !meaning.isLocal) tenancy.change ??= 'set'
+  if (typeof meaning === 'object' && !meaning.isLocal) tenancy.hasSet()
   else if (meaning === 'reset') tenancy.reset()
   watch.sent()
   if (translated !== undefined) return sendInPlace(line, translated)
@@ -214,6 +223,14 @@ function changeBy({ tenancy }: Line, meaning: Meaning): 'names' | 'clears' | und
 
 const namesTenant = ({ tenancy }: Line, meaning: Meaning): boolean =>
   typeof meaning === 'object' && meaning.isLocal && tenancy.keyOf(meaning) !== undefined
+
+function refuse(line: Line, error: SqlError): true {
+  const shape = line.watch.statement?.shape
+  const begins = error === CANCELED && shape?.begins === true && !shape.isBegin
+  line.pendingCancel = undefined
+  line.tenancy.takeBack()
+  return sendInPlace(line, line.refusals.standIn(line.client.reader, error, begins))
+}
 
 function sendInPlace(line: Line, whole: Buffer): true {
   line.toServer.add(whole)
@@ -252,7 +269,14 @@ function mayBegin(line: Line, meaning: Meaning, runs: boolean): boolean {
     const isAlone =
       runs && meaning === 'none' && line.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
     const ahead = isAlone ? aheadOf(line) : undefined
-    void line.aside(() => line.settle(ahead)).then(() => line.events.onHeld(systemClock.nowMs() - startMs))
+    const isBegun = phase.name === 'replaying' && phase.replay.isOnlyBegin
+    const settle = async (): Promise<Resumed | void> => {
+      // The client has answers to the messages that any other replay begins with, so those cannot fail.
+      if (phase.name === 'replaying' && !isBegun) return line.settle()
+      const isSettled = await unlessCanceled(line, () => line.settle(ahead).then(() => true))
+      return isSettled === true ? undefined : failHeld(line, isBegun)
+    }
+    void line.aside(settle).then(() => line.events.onHeld(systemClock.nowMs() - startMs))
   }
   return false
 }

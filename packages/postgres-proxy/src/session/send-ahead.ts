@@ -68,6 +68,7 @@ export const aheadOf =
     const { client, destinations, phase } = line
     const { reader } = client
     const batch = mayGoAhead(reader, line.watch.statementOf)
+    if (line.pendingCancel !== undefined) return false
     if (batch === undefined || line.hasEnded || destinations.ahead >= AHEAD_MAX) return false
     if (line.upstream.missing.size > 0 || line.translation?.changes(batch, line.watch.statement) === true) return false
     const onPassed = (): void => {

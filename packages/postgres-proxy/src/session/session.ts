@@ -1,4 +1,4 @@
-import { systemClock } from '@meridian/loop'
+import { unlessAborted } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import { isCatalogFresh } from '../reads/catalog.ts'
@@ -9,6 +9,7 @@ import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { takeAnswer } from './answers.ts'
+import { cancel, isClientWaiting } from './cancel.ts'
 import { finish, holdCommit } from './commit.ts'
 import { leaveFormerHome } from './former-home.ts'
 import { Line } from './line.ts'
@@ -19,9 +20,6 @@ import { lostAhead } from './send-ahead.ts'
 import { Translation } from './translation.ts'
 import { TypeOids } from './type-oids.ts'
 import type { Upstream } from './upstream.ts'
-
-/** A cancel request waits for the end of such a hold, as for a first read lease, so that the session survives it. */
-const SHORT_HOLD = { ms: 500, lookEveryMs: 5 }
 
 export interface SessionEvents {
   readonly meter: SessionMeter | undefined
@@ -97,21 +95,9 @@ export class Session {
     return !isBusy(phase) && upstream.prepare(ended.signal)
   }
 
-  async cancel(signal: AbortSignal): Promise<void> {
-    const line = this.#line
-    const { phase, waiting } = line
-    if (waiting !== undefined)
-      return waiting.abort(new SqlError(SQLSTATE.canceled, 'canceling statement due to user request'))
-    if (phase.name === 'ahead') {
-      await line.server.cancel(signal)
-      await phase.hasRun.catch(() => {})
-    }
-    const isHeld = (): boolean => line.isBlocked && line.exchange.isAnswered && !line.hasEnded
-    for (let left = SHORT_HOLD.ms; left > 0 && isHeld(); left -= SHORT_HOLD.lookEveryMs)
-      await systemClock.sleep(SHORT_HOLD.lookEveryMs, signal)
-    if (!line.exchange.isAnswered) return line.server.cancel(signal)
-    // An error alone would not do: a driver sends BEGIN and its first statement together, which would then run alone.
-    if (line.isBlocked) this.end(new SqlError(SQLSTATE.canceled, 'canceled while it waited for the tenant'))
+  /** Carries out a cancel request of the client. It stays in force if `signal` aborts. */
+  cancel(signal: AbortSignal): Promise<void> {
+    return unlessAborted(cancel(this.#line), signal)
   }
 
   /** Ends the session as soon as it is outside a transaction. */
@@ -141,6 +127,12 @@ export class Session {
   get #isBetweenTransactions(): boolean {
     const { name } = resumed(this.#line.phase)
     return this.#line.isIdle && name !== 'begun' && name !== 'replaying' && name !== 'committed'
+  }
+
+  /** A cancel request that came too late must not hit the client's next statement. */
+  #expireCancel(): void {
+    const line = this.#line
+    if (line.pendingCancel !== undefined && !isClientWaiting(line)) line.pendingCancel = undefined
   }
 
   #noteWait(): void {
@@ -198,6 +190,7 @@ export class Session {
       this.end(error)
     }
     if (line.hasEnded) return
+    this.#expireCancel()
     this.#noteWait()
     line.toServer.flush(line.server.peer.socket)
     this.#regulate()
@@ -213,6 +206,7 @@ export class Session {
     } catch (error) {
       return this.end(error)
     }
+    this.#expireCancel()
     if (line.stop !== undefined && this.#isBetweenTransactions) this.end(line.stop)
     else if (line.isBlocked && !isBusy(line.phase)) this.#fromClient()
     else this.#regulate()

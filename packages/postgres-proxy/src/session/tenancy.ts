@@ -27,6 +27,8 @@ export class Tenancy {
   #left: { readonly key: Key | undefined } | undefined
   /** The transaction is placed by this key, and not by that of the session. */
   #route: Key | undefined
+  /** Restores the tenant that the session had before a SET that has not reached a database yet. */
+  #restore: (() => void) | undefined
   readonly #loginKey: Key | undefined
   readonly #upstream: Upstream
   readonly #destinations: Destinations
@@ -80,6 +82,33 @@ export class Tenancy {
   set(key: Key | undefined): void {
     this.key = key ?? this.#loginKey
     this.#upstream.key = this.#route ?? this.key
+  }
+
+  /** Places the session for a SET that is about to be sent. */
+  willSet(setting: string, key: Key | undefined): void {
+    const before = { key: this.key, setting: this.setting, values: [...this.#values] }
+    this.#restore ??= () => {
+      this.#values.clear()
+      for (const [name, value] of before.values) this.noteKey(name, value)
+      this.setting = before.setting
+      this.set(before.key)
+    }
+    this.setting = setting
+    if (key === undefined) return this.reset()
+    this.noteKey(setting, key)
+    this.set(key)
+  }
+
+  /** The SET of {@link willSet} goes to the database. */
+  hasSet(): void {
+    this.#restore = undefined
+    this.change ??= 'set'
+  }
+
+  /** The current statement fails without running, so a SET in it does not count. */
+  takeBack(): void {
+    this.#restore?.()
+    this.#restore = undefined
   }
 
   reset(): void {

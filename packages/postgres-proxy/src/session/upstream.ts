@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { LinkedAbort } from '@meridian/loop'
+import { LinkedAbort, unlessAborted } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
@@ -37,6 +37,7 @@ interface Journey {
   readonly onMove: (left: ServerConnection) => void
   readonly signal: AbortSignal
   readonly ahead: Ahead | undefined
+  readonly interruption: AbortSignal | undefined
   /** A session that changes its tenant often comes back. */
   readonly mayReturn: boolean
   state?: SessionState | undefined
@@ -149,10 +150,14 @@ export class Upstream {
   }
 
   /** Waits until the map has a database for the key, and shows no freeze. @throws as `settle` */
-  async awaitRoute(signal: AbortSignal): Promise<void> {
+  async awaitRoute(signal: AbortSignal, interruption?: AbortSignal): Promise<void> {
     this.server.keepAwake()
-    await hold(this.#options, this.#key, signal, ({ frozen }) =>
-      Promise.resolve(frozen === true ? this.#frozen : this.server),
+    await hold(
+      this.#options,
+      this.#key,
+      signal,
+      ({ frozen }) => Promise.resolve(frozen === true ? this.#frozen : this.server),
+      interruption,
     )
   }
 
@@ -192,13 +197,20 @@ export class Upstream {
    *
    * @param onMove is called as soon as `server` is another one
    * @param ahead a batch that may be sent before the session is settled. Then this returns
+   * @param interruption see `hold`
    * @throws SqlError that ends the session; the reason of `signal`
    */
-  async settle(watch: StatementWatch, onMove: Journey['onMove'], signal: AbortSignal, ahead?: Ahead): Promise<void> {
-    const journey: Journey = { watch, onMove, signal, ahead, mayReturn: this.#key !== this.#placedKey }
+  async settle(
+    watch: StatementWatch,
+    onMove: Journey['onMove'],
+    signal: AbortSignal,
+    ahead?: Ahead,
+    interruption?: AbortSignal,
+  ): Promise<void> {
+    const journey: Journey = { watch, onMove, signal, ahead, interruption, mayReturn: this.#key !== this.#placedKey }
     const { destinations, login } = this.#options
     this.server.keepAwake()
-    await hold(this.#options, this.#key, signal, async (destination, step) => {
+    const attempt = async (destination: Destination, step: Step): Promise<NotYet | ServerConnection> => {
       if (destination.frozen === true) return this.#waitOutFreeze(journey, destination, step)
       const key = destinations.routedKey(this.#key)
       const fence = destinations.watch(destination.clientAddress, login)
@@ -208,7 +220,8 @@ export class Upstream {
         if (await this.#sendAhead(journey, destination, fence, key)) return this.server
       }
       return this.#waitForFence(journey, fence, key)
-    })
+    }
+    await hold(this.#options, this.#key, signal, attempt, interruption)
   }
 
   /** The answer of `server` to `stateQuestion`. It holds until `forgetState`. */
@@ -249,11 +262,13 @@ export class Upstream {
     const opening = this.#connect(address, step)
     // Only waited for if the state can move.
     opening.catch(() => {})
-    const state = (journey.state ??= await this.#readState(watch, step).catch((error: unknown) => {
+    const giveUp = (error: unknown): never => {
       opening.then(({ server }) => server.close(), ignore)
       throw error
-    }))
-    const { server, missing } = await this.#restore(await opening, state, watch.unnamed, step)
+    }
+    const state = (journey.state ??= await this.#readState(watch, step).catch(giveUp))
+    const opened = await unlessAborted(opening, journey.interruption ?? journey.signal).catch(giveUp)
+    const { server, missing } = await this.#restore(opened, state, watch.unnamed, step)
     const left = { server: this.server, had: state, missing: this.missing }
     this.server = server
     this.missing = missing

@@ -1,0 +1,133 @@
+// A database ignores a cancel request unless it is running a statement. So a request must not simply be forwarded: an UPDATE that
+// is on its way to another region runs nowhere at that moment, and would commit although its client has canceled it.
+//
+// The session therefore remembers the request until the client has got an error, or waits for nothing any more. Meanwhile:
+// - A statement that is running is canceled in its database.
+// - The next statement that the client has no answer to is refused instead of being sent, also in a replay.
+// - A hold that does not end soon is interrupted, and the proxy itself fails the transaction.
+
+import { systemClock } from '@meridian/loop'
+import { CLIENT, FAILED, IDLE, messagesOf } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { abort } from './abort.ts'
+import { AbortedTransaction } from './aborted-transaction.ts'
+import type { Line } from './line.ts'
+import { resumed } from './phase.ts'
+import type { Phase, Resumed } from './phase.ts'
+import { canStandIn } from './refusals.ts'
+
+/** A hold gets this long to end by itself, ms. Only the statement fails then, and the savepoints of its transaction survive. */
+const GRACE_MS = 500
+const POLL_EVERY_MS = 10
+
+export const CANCELED: SqlError = new SqlError(SQLSTATE.canceled, 'canceling statement due to user request')
+
+/** A cancel request that has not taken effect yet. */
+export interface PendingCancel {
+  /** The last statement was a BEGIN that the request has let pass, so its Execute passes too. */
+  hasSparedBegin: boolean
+}
+
+/** Whether the client has sent a request whose outcome is still open. */
+export function isClientWaiting({ exchange, client, phase }: Line): boolean {
+  const { name } = resumed(phase)
+  return !exchange.isAnswered || client.reader.unread > 0 || name === 'replaying' || name === 'ahead'
+}
+
+/** Cancels what the client is waiting for. Resolves when a database has the request, or when it has taken effect in the proxy. */
+export function cancel(line: Line): Promise<void> {
+  if (!isClientWaiting(line)) return Promise.resolve()
+  const request = (line.pendingCancel = { hasSparedBegin: false })
+  return new Promise((resolve) => {
+    void enforce(line, request, resolve)
+      .catch((error: unknown) => line.events.onEnd(error))
+      .finally(resolve)
+  })
+}
+
+/** Follows the statement through its phases until the request is no longer pending. */
+async function enforce(line: Line, request: PendingCancel, onForwarded: () => void): Promise<void> {
+  let seen: Phase | undefined
+  let [sinceMs, forwards] = [0, 0]
+  while (line.pendingCancel === request && !line.hasEnded) {
+    const { phase, server, exchange } = line
+    if (phase !== seen) [seen, sinceMs, forwards] = [phase, systemClock.nowMs(), 0]
+    const isOverdue = systemClock.nowMs() - sinceMs >= GRACE_MS
+    const isSending = phase.name === 'passing' || phase.name === 'replaying'
+    // An error among the statements whose answers a replay compares fails the whole transaction.
+    const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
+    const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.isTelling)
+    line.waiting?.abort()
+    if (isOverdue) line.holding?.abort(CANCELED)
+    // The request is forwarded a second time, because the first may have overtaken a statement that was only just sent.
+    const forwardsDue = isOverdue ? 2 : checking === undefined ? 1 : 0
+    if (isRunning && forwards < forwardsDue) {
+      if (checking !== undefined) checking.refusal ??= CANCELED
+      forwards = forwardsDue
+      await line.step((signal) => server.cancel(signal)).catch(() => {})
+      onForwarded()
+      line.events.onResume()
+    } else if (isOverdue && isSending && exchange.isAnswered && line.permit?.maySend() === false) {
+      line.pendingCancel = undefined
+      line.permit.end()
+      abort(line, CANCELED)
+    } else await systemClock.sleep(POLL_EVERY_MS, line.ended.signal)
+  }
+}
+
+/** What a cancel request does to the current message of the client: it fails with this error, has to wait, or is not affected. */
+export function cancellationOf(line: Line): SqlError | 'waits' | undefined {
+  const { pendingCancel, phase, watch } = line
+  const { type } = line.client.reader
+  // A request that is still on its way to the database could hit this message.
+  if (line.server.isCanceling && canStandIn(type)) return 'waits'
+  if (pendingCancel === undefined || !canStandIn(type)) return undefined
+  const replay = phase.name === 'replaying' ? phase.replay : undefined
+  if (replay?.isChecking === true) return undefined
+  // An earlier statement may still fail, and one request cancels only one statement.
+  if (!line.isAnswered()) return 'waits'
+  if (type !== CLIENT.execute) pendingCancel.hasSparedBegin = watch.isBegin && isFollowed(line)
+  if (pendingCancel.hasSparedBegin || watch.ending() === 'rollback' || replay?.letFail(type) === false) return undefined
+  return CANCELED
+}
+
+/** Whether the client has sent a statement behind the current one. After a failed BEGIN, that statement would commit by itself. */
+function isFollowed({ client: { reader } }: Line): boolean {
+  const types = messagesOf(reader.peek(reader.unread) ?? Buffer.of()).map(([type]) => type)
+  const end = types.findIndex((type) => type === CLIENT.query || type === CLIENT.execute)
+  return types.length === 0 || (end >= 0 && types.slice(end + 1).some(canStandIn))
+}
+
+/** Runs a hold that a cancel request may interrupt. @returns undefined if it was interrupted */
+export async function unlessCanceled<T>(line: Line, hold: () => Promise<T>): Promise<T | undefined> {
+  line.holding = new AbortController()
+  try {
+    return await hold()
+  } catch (error) {
+    if (error !== CANCELED) throw error
+    line.pendingCancel = undefined
+    return undefined
+  } finally {
+    line.holding = undefined
+  }
+}
+
+/**
+ * Fails the first statement of a transaction, whose hold was interrupted.
+ *
+ * @param isBegun the current message is a BEGIN that the proxy has answered already
+ */
+export async function failHeld(line: Line, isBegun: boolean): Promise<Resumed> {
+  const { exchange, watch, server } = line
+  const { reader } = line.client
+  const isBlock = isBegun || ((watch.isBegin || watch.statement?.shape.begins === true) && isFollowed(line))
+  if (isBegun) reader.pass(undefined)
+  reader.unshift(Buffer.concat(line.prelude.take()))
+  // The database will not get the client's Sync.
+  if (exchange.isInBatch) await line.step((signal) => server.ask([], signal))
+  exchange.restart(IDLE)
+  line.tenancy.takeBack()
+  line.tenancy.endTransaction()
+  line.reads.finish()
+  return { name: 'aborted', aborted: AbortedTransaction.after(CANCELED, isBlock ? FAILED : IDLE, false) }
+}
