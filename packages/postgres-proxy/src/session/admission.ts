@@ -1,6 +1,7 @@
 import type { Key } from '@meridian/topology'
 import type { SqlError } from '../wire/sql-error.ts'
 import type { Line } from './line.ts'
+import type { Reason } from './relocation.ts'
 import type { Statement } from './statements.ts'
 
 /** What becomes of a statement. */
@@ -8,7 +9,7 @@ export type Verdict =
   /** It goes to the database that the tenancy chooses. */
   | { readonly kind: 'run' }
   /** Its transaction goes to the owner of the key, by a replay if it has begun. If that cannot be done, the statement fails with `otherwise`. */
-  | { readonly kind: 'route'; readonly key: Key; readonly otherwise: SqlError }
+  | { readonly kind: 'route'; readonly key: Key; readonly otherwise: SqlError; readonly reason?: Reason }
   /**
    * It is judged again when `until` resolves. That is called once all earlier messages are answered, and must end by itself. If it
    * rejects with an SqlError, the statement fails with that.

@@ -175,7 +175,7 @@ function judge(line: Line, statement: Statement): SqlError | 'waits' | 'incomple
     case 'refuse':
       return verdict.error
     case 'route': {
-      const outcome = leadTo(line, verdict.key)
+      const outcome = leadTo(line, verdict.key, verdict.reason)
       return outcome === 'stuck' ? verdict.otherwise : outcome === 'waits' ? outcome : undefined
     }
     case 'wait':
