@@ -8,6 +8,7 @@ import { formatAddress } from './address.ts'
 import type { DatabaseAddress } from './address.ts'
 import { distrustText } from './distrust.ts'
 import { quoteText } from './quoting.ts'
+import { RESULT_SETTINGS } from './result-settings.ts'
 import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
 
 /** One connection. Functions that take one may run transactions on it: do not share it between concurrent calls. */
@@ -24,6 +25,8 @@ export interface ConnectOptions {
   readonly replication?: boolean
   /** Sets nothing but the role and the search path, so the session shows what the server gives to others. */
   readonly plain?: boolean
+  /** Sets the {@link RESULT_SETTINGS} only after the login, so that `pg_settings.reset_val` shows their defaults. */
+  readonly showsDefaults?: boolean
   /** A query is sent without waiting for the answers to earlier ones. */
   readonly pipeline?: boolean
   /** More settings of the login, or other values. */
@@ -46,6 +49,10 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
   const settings = options.plain
     ? { role, search_path }
     : { ...SESSION_SETTINGS, statement_timeout: String(options.statementTimeoutMs ?? 0) }
+  const { atLogin = [], afterLogin = [] } = Object.groupBy(
+    Object.entries({ ...settings, ...options.settings }),
+    ([name]) => (options.showsDefaults && RESULT_SETTINGS.includes(name) ? 'afterLogin' : 'atLogin'),
+  )
   const failures: unknown[] = []
   for (const { host, port } of address.hosts) {
     const client = new pg.Client({
@@ -60,7 +67,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       keepAlive: true,
       pipeline: options.pipeline,
       keepAliveInitialDelayMillis: KEEPALIVE_MS,
-      options: startupOptions({ ...settings, ...options.settings }),
+      options: startupOptions(Object.fromEntries(atLogin)),
       ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),
       ...(options.replication ? { replication: 'database' } : {}),
     })
@@ -74,6 +81,8 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
       await client.connect()
       // An older server refuses a login that names this setting.
       if (major >= 17 && !options.plain) await client.query('set transaction_timeout = 0')
+      if (afterLogin.length > 0)
+        await client.query(afterLogin.map(([name, text]) => `set ${name} = ${quoteText(text)}`).join(';'))
       if (address.hosts.length === 1 || !(await value<boolean>(client, 'select pg_is_in_recovery()'))) return client
       failures.push(new Error(`${host}:${port} is a standby`))
     } catch (error) {
@@ -93,6 +102,7 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
   throw new MeridianError(
     isRefused ? 'FORBIDDEN' : 'UNAVAILABLE',
     `cannot connect to ${formatAddress(address)}: ${reasons}${advice}`,
+    failures.some((error) => codeOf(error) === '53300') ? { details: { reason: 'too-many-connections' } } : {},
   )
 }
 
