@@ -6,6 +6,7 @@ import { FILTER_SQL } from './sql/filter-sql.ts'
 import { guardSql } from './sql/guard-sql.ts'
 import { IDENTITY_SQL } from './sql/identity-sql.ts'
 import { MARK_SQL } from './sql/mark-sql.ts'
+import { MATERIALIZED_VIEW_SQL } from './sql/materialized-view-sql.ts'
 import { OUTAGE_SQL } from './sql/outage-sql.ts'
 import { PROOF_SQL } from './sql/proof-sql.ts'
 import { PROXY_SQL } from './sql/proxy-sql.ts'
@@ -59,7 +60,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${RECEIVER_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was
