@@ -42,8 +42,11 @@ export const within = <T extends KeyRange>(all: readonly T[], keys: KeyRange): T
   overlapping(all, keys).map((each) => clip(each, keys))
 
 /** The parts of `all` inside `keys`. */
-export const common = <T extends KeyRange>(all: readonly T[], keys: readonly KeyRange[]): T[] =>
-  keys.flatMap((each) => within(all, each))
+export function common<T extends KeyRange>(all: readonly T[], keys: readonly KeyRange[]): T[] {
+  const parts: T[] = []
+  for (const range of keys) for (const each of overlapping(all, range)) parts.push(clip(each, range))
+  return parts
+}
 
 /** The parts of `all` outside `cuts`. */
 export function minus<T extends KeyRange>(all: readonly T[], cuts: readonly KeyRange[]): T[] {

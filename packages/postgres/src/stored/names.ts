@@ -29,7 +29,10 @@ export const ALL_ROWS = 'meridian_all'
 /** The publication of the marks. Every stream has it beside that of its rows. */
 export const MARKS = 'meridian_marks'
 
-export const steadyPublication = (reader: NodeId): string => `meridian_${tagOf(reader)}`
+const steadyPublications = new Map<NodeId, string>()
+
+export const steadyPublication = (reader: NodeId): string =>
+  getOrInsert(steadyPublications, reader, () => `meridian_${tagOf(reader)}`)
 
 export const temporaryPublication = (stream: string): string => `meridian_${idOfStream(stream)}`
 

@@ -41,8 +41,11 @@ export const ledIn = ({ copies }: DatabaseState, keys: KeyRange): Ownership[] =>
   within(copies, keys).filter((copy): copy is Ownership => copy.state === 'leading')
 
 /** The last mark that a stream has brought. */
-export const markOf = (state: Overview, stream: string | undefined): Mark | undefined =>
-  stream === undefined ? undefined : state.marks.find(({ id }) => id === idOfStream(stream))
+export function markOf(state: Overview, stream: string | undefined): Mark | undefined {
+  if (stream === undefined) return undefined
+  const id = idOfStream(stream)
+  return state.marks.find((mark) => mark.id === id)
+}
 
 export const ownMark = (state: Overview): Mark | undefined => state.marks.find(({ id }) => id === '')
 

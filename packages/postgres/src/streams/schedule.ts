@@ -47,7 +47,8 @@ interface Pending {
 /** Steps of one kind that run together. */
 export type Batch<T = Step> = readonly [T, ...T[]]
 
-const idOf = ({ kind, on }: Step): string => JSON.stringify([kind, typeof on === 'string' ? on : [on.start, on.end]])
+const idOf = ({ kind, on }: Step): string =>
+  typeof on === 'string' ? `${kind} ${on}` : `${kind}:${on.start.length}:${on.start}${on.end}`
 
 /** Steps with the same result may share a batch. */
 function groupOf(step: Step): string {
@@ -115,24 +116,24 @@ export class Schedule {
    */
   take(planned: readonly Step[], busy: readonly Batch[], nowMs: number): Batch[] {
     const before = this.#pending
-    this.#pending = new Map(
-      [...before].filter(([, each]) => each.failures > 0 && nowMs - each.plannedMs < FAILURE_KEPT_MS),
-    )
-    const claims = new Claims(busy.flat())
+    this.#pending = new Map()
+    for (const [id, each] of before)
+      if (each.failures > 0 && nowMs - each.plannedMs < FAILURE_KEPT_MS) this.#pending.set(id, each)
+    let claims: Claims | undefined
     const taken: Batch[] = []
     const filling = new Map<string, [Step, ...Step[]]>()
     for (const step of planned) {
       const id = idOf(step)
       const known = before.get(id)
       const isSame = known !== undefined && known.step.progress === step.progress && known.step.afterMs === step.afterMs
-      const pending = {
-        ...(isSame ? known : { dueMs: nowMs + (step.afterMs ?? 0), failures: 0 }),
-        step,
-        plannedMs: nowMs,
-      }
+      const pending: Pending = isSame
+        ? { ...known, step, plannedMs: nowMs }
+        : { step, dueMs: nowMs + (step.afterMs ?? 0), plannedMs: nowMs, failures: 0 }
       this.#pending.set(id, pending)
       const savedMs = step.soonerMs === undefined || pending.failures > 0 ? 0 : (step.afterMs ?? 0) - step.soonerMs
-      if (pending.dueMs - savedMs > nowMs || claims.blocks(step)) continue
+      if (pending.dueMs - savedMs > nowMs) continue
+      claims ??= new Claims(busy.flat())
+      if (claims.blocks(step)) continue
       const size = sizeMax(step, pending.failures)
       const group = `${groupOf(step)} ${size}`
       const batch = filling.get(group)

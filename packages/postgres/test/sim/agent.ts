@@ -2,6 +2,7 @@ import { EndlessKeys } from '@meridian/agent'
 import type { ShardPosition } from '@meridian/protocol'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { overlapping, union } from '../../src/db/key-sets.ts'
+import { memo } from '../../src/db/memo.ts'
 import type { DatabaseState } from '../../src/stored/state.ts'
 import { FenceAssignments } from '../../src/streams/fence-assignments.ts'
 import { isCalledOff } from '../../src/streams/plan/call-off.ts'
@@ -23,8 +24,10 @@ import type { World } from './world.ts'
 const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
 const SLOW_STEP_MS = 15_000
+const NONE: ReadonlyMap<never, never> = new Map<never, never>()
 
-const pairOf = ({ shard, generation }: Assignment): string => `${shard} ${generation}`
+const pairOf = memo(({ shard, generation }: Assignment): string => `${shard} ${generation}`)
+const textOf = memo((assignments: readonly Assignment[]): string => JSON.stringify(assignments))
 
 /** The spare slot moves on as often as under a heavy load. */
 const hurried = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
@@ -67,8 +70,9 @@ export class Agent {
   facts(): Facts {
     const [self, assignments, local] = [this.#db.node, this.assignments ?? [], this.#db.observe()]
     const synchronousStandby = this.#world.synchronousStandbyOf(self)
-    const mode = synchronousStandby && { isStrict: this.#world.isStrict, recorded: this.#record.recorded }
-    return { self, assignments, local, peers: this.#peers, synchronousStandby, ...mode, limits: LIMITS }
+    const isStrict = synchronousStandby && this.#world.isStrict
+    const recorded = synchronousStandby && this.#record.recorded
+    return { self, assignments, local, peers: this.#peers, synchronousStandby, isStrict, recorded, limits: LIMITS }
   }
 
   position(shard: ShardId): ShardPosition | undefined {
@@ -76,11 +80,11 @@ export class Agent {
       it.kind === 'wait' && it.obstacle ? { on: it.on, obstacle: it.obstacle } : [],
     )
     const obstacles = [...this.#schedule.failures, ...waits]
-    return positionsOf({ ...this.facts(), obstacles, lost: new Map(), copiedBytes: new Map() }, new Set([shard]))[0]
+    return positionsOf(Object.assign(this.facts(), { obstacles, lost: NONE, copiedBytes: NONE }), new Set([shard]))[0]
   }
 
   assign(assignments: readonly Assignment[]): void {
-    const told = JSON.stringify(assignments)
+    const told = textOf(assignments)
     if (told === this.#told || this.#db.clock.nowMs < this.deafUntilMs) return
     this.#told = told
     const added = assignments.filter(
@@ -129,7 +133,7 @@ export class Agent {
 
   read(peer: Database): void {
     if (this.#db.reaches(peer) && this.#db.clock.nowMs >= this.blindUntilMs)
-      return void this.#peers.set(peer.node, { ...peer.observe(), fenceRows: [], open: {} })
+      return void this.#peers.set(peer.node, peer.observe(true))
     this.#peers.set(peer.node, 'no answer')
     for (const batch of this.#running.keys())
       if ('peer' in batch[0] && batch[0].peer === peer.node) this.#end(batch, 'no answer')

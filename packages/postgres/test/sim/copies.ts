@@ -12,7 +12,9 @@ export interface CopyRow extends KeyRange {
 /** As `meridian.put_copy`: equal neighbours become one row. */
 export function withCopy(rows: readonly CopyRow[], { start, end, ...rest }: KeyRange, version: number): CopyRow[] {
   const document = JSON.parse(JSON.stringify(rest)) as object
-  const equal = minus(rows, [{ start, end }]).filter((row) => isDeepStrictEqual(row.document, document))
+  const equal = minus(rows, [{ start, end }]).filter(
+    (row) => (row.end === start || row.start === end) && isDeepStrictEqual(row.document, document),
+  )
   const keys = {
     start: equal.find((row) => start !== '' && row.end === start)?.start ?? start,
     end: equal.find((row) => end !== '' && row.start === end)?.end ?? end,

@@ -1,9 +1,20 @@
 import { keyOfText, rangeContains } from '@meridian/topology'
-import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
+import type { Key, KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { memo } from '../../src/db/memo.ts'
 import type { FenceRow } from '../../src/stored/fence/fence.ts'
 import { isKept } from '../../src/stored/state-queries.ts'
-import type { Boot, Copy, DatabaseState, Filter, Mark, Slot, Standing, Stream } from '../../src/stored/state.ts'
+import type {
+  Boot,
+  Copy,
+  DatabaseState,
+  Filter,
+  Mark,
+  Slot,
+  Standing,
+  Stream,
+  Subscription as SubscriptionState,
+  Writer,
+} from '../../src/stored/state.ts'
 import type { News } from '../../src/streams/news.ts'
 import { voided } from '../../src/streams/steps/copies.ts'
 import { copiesOf, withCopy } from './copies.ts'
@@ -13,8 +24,10 @@ import type { CopyRow } from './copies.ts'
 export type Row = string
 /** In place of that letter, for a global row. */
 export const GLOBAL = '*'
+/** The key of a row, by the code of its first character. */
+const KEYS: Key[] = []
 export const isIn = (keys: KeyRange, row: Row): boolean =>
-  rangeContains(keys, keyOfText(row.startsWith(GLOBAL) ? '' : row.charAt(0)))
+  rangeContains(keys, (KEYS[row.charCodeAt(0)] ??= keyOfText(row.startsWith(GLOBAL) ? '' : row.charAt(0))))
 
 export type MarkRow = Mark & { readonly priorBoot: string }
 
@@ -27,7 +40,7 @@ export interface Commit {
   readonly deleted?: readonly Row[]
   /** A stream has brought it. */
   readonly isEcho?: boolean
-  readonly mark?: MarkRow
+  readonly mark?: MarkRow | undefined
   readonly news?: News | undefined
   /** When its transaction began. It is decoded with these. */
   readonly publications: Publications
@@ -64,8 +77,16 @@ export interface Entry {
 export const SPARE = 'spare'
 const FORM = { tables: 't', columns: 'c' }
 const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
-const WRITER = { xid: '', database: '', pid: 0, gid: null }
-const UNSET = { barrier: null, synchronous: null, level: 0, freezes: 0, frozenAt: null, handover: null }
+const UNSET = {
+  barrier: null,
+  synchronous: null,
+  level: 0,
+  freezes: 0,
+  frozenAt: null,
+  handover: null,
+  hasHole: null,
+  compared: null,
+}
 
 const emptyDisk = () => ({
   wal: [] as Commit[],
@@ -94,6 +115,11 @@ const emptyDisk = () => ({
 })
 export type Disk = ReturnType<typeof emptyDisk>
 
+type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
+
+const publicationsOf = memo((publications: Publications) =>
+  Object.keys(publications).map((name) => ({ name, current: true, version: '' })),
+)
 const copiesIn = memo(copiesOf)
 const openOf = memo((fenceRows: readonly FenceRow[]) =>
   Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
@@ -149,11 +175,18 @@ export class Database {
     )
   }
 
-  commit(commit: Partial<Commit>): void {
-    const { wal, rows, publications } = this.disk
-    wal.push({ publications, ...commit })
-    for (const row of commit.inserted ?? []) rows.add(row)
-    for (const row of commit.deleted ?? []) rows.delete(row)
+  commit({
+    inserted = [],
+    deleted = [],
+    isEcho = false,
+    mark,
+    news,
+    publications = this.disk.publications,
+  }: Partial<Commit>): void {
+    const { wal, rows } = this.disk
+    wal.push({ inserted, deleted, isEcho, mark, news, publications })
+    for (const row of inserted) rows.add(row)
+    for (const row of deleted) rows.delete(row)
   }
 
   /** As `meridian.next_mark`. It counts only when it is sent. */
@@ -220,16 +253,29 @@ export class Database {
     this.disk.boot = { id, standing: stays ? boot.standing : lostSlots ? 'restored' : 'started' }
   }
 
-  observe(): DatabaseState {
+  /**
+   * The state that an agent reads. A seed calls this thousands of times, so it avoids object spreads and `flatMap`.
+   *
+   * @param isPeer the reader is the agent of another database, which does not read the fence
+   */
+  observe(isPeer = false): DatabaseState {
     const { disk } = this
-    const subscriptions = [...disk.subscriptions.values()]
-    const slots = [...disk.slots].map(([name, confirmed]): Slot => ({
-      name,
-      confirmed,
-      active: this.activeSlots.has(name),
-      lost: false,
-      retainedBytes: 0,
-    }))
+    const [streams, marks, slots]: [Stream[], Mark[], Slot[]] = [[], [disk.mark], []]
+    const subscriptions: SubscriptionState[] = []
+    for (const subscription of disk.subscriptions.values()) {
+      streams.push(subscription.stream)
+      if (subscription.mark) marks.push(subscription.mark)
+      subscriptions.push(this.#stateOf(subscription))
+    }
+    for (const stream of disk.filling) streams.push(stream)
+    let spare: Slot | null = null
+    for (const [name, confirmed] of disk.slots) {
+      const slot = { name, confirmed, active: this.activeSlots.has(name), lost: false, retainedBytes: 0 }
+      if (name === SPARE) spare = slot
+      else slots.push(slot)
+    }
+    const saved: { shard: ShardId; at: string }[] = []
+    for (const { shard, savedAt } of disk.lost) if (savedAt !== undefined) saved.push({ shard, at: savedAt })
     return {
       node: this.node,
       keyspace: 'shop',
@@ -249,33 +295,48 @@ export class Database {
       maySynchronize: true,
       standing: disk.boot.id === this.#start.id ? disk.boot.standing : 'unrecorded',
       boots: [...disk.ended, { id: disk.boot.id, system: null, endedMs: null, endedLsn: null }],
-      saved: disk.lost.flatMap(({ shard, savedAt }) => (savedAt === undefined ? [] : [{ shard, at: savedAt }])),
+      saved,
       version: disk.version,
       copies: this.copies,
       filters: disk.filters,
-      streams: [...subscriptions.map(({ stream }) => stream), ...disk.filling],
-      marks: [disk.mark, ...subscriptions.map(({ mark }) => mark).filter((mark) => mark !== undefined)],
-      slots: slots.filter(({ name }) => name !== SPARE),
-      spare: slots.find(({ name }) => name === SPARE) ?? null,
-      writers: [this.forgottenMs, this.transactions.values().next().value?.sinceMs]
-        .flatMap((ms, at) => (ms === undefined ? [] : { ...WRITER, isHere: at > 0, ageMs: this.clock.nowMs - ms }))
-        .toSorted((a, b) => b.ageMs - a.ageMs),
-      subscriptions: subscriptions.map(({ stream: { name }, enabled, flushes, isCopied, errors, origin }) => ({
-        name,
-        oid: 0,
-        enabled,
-        running: this.workers.has(name),
-        ...(origin !== undefined && { receivedLsn: origin, passedLsn: origin }),
-        flushes,
-        missing: 0,
-        unready: isCopied ? 0 : 1,
-        errors,
-        copying: null,
-      })),
-      publications: Object.keys(disk.publications).map((name) => ({ name, current: true, version: '' })),
-      fenceRows: disk.fenceRows,
-      open: openOf(disk.fenceRows),
+      streams,
+      marks,
+      slots,
+      spare,
+      writers: this.#writers(),
+      subscriptions,
+      publications: publicationsOf(disk.publications),
+      fenceRows: isPeer ? [] : disk.fenceRows,
+      open: isPeer ? {} : openOf(disk.fenceRows),
       unclaimed: [],
     }
+  }
+
+  #stateOf({ stream: { name }, enabled, flushes, isCopied, errors, origin }: Subscription): SubscriptionState {
+    const [running, unready] = [this.workers.has(name), isCopied ? 0 : 1]
+    const state: Writable<SubscriptionState> = {
+      name,
+      oid: 0,
+      enabled,
+      running,
+      flushes,
+      missing: 0,
+      unready,
+      errors,
+      copying: null,
+    }
+    if (origin !== undefined) state.receivedLsn = state.passedLsn = origin
+    return state
+  }
+
+  #writers(): Writer[] {
+    const writers: Writer[] = []
+    const add = (sinceMs: number | undefined, isHere: boolean): void => {
+      if (sinceMs !== undefined)
+        writers.push({ xid: '', database: '', pid: 0, gid: null, isHere, ageMs: this.clock.nowMs - sinceMs })
+    }
+    add(this.forgottenMs, false)
+    add(this.transactions.values().next().value?.sinceMs, true)
+    return writers.length > 1 ? writers.toSorted((a, b) => b.ageMs - a.ageMs) : writers
   }
 }

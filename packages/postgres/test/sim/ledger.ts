@@ -173,12 +173,12 @@ export class Ledger {
   }
 
   checkDeleted(db: Database, rows: readonly Row[]): void {
-    const last = rows.filter((row) => this.#counts(row) && !this.#exists(row))
+    const last = rows.filter((row) => !this.#exists(row) && this.#counts(row))
     if (last.length > 0) throw new Violation('last copy', `${db.node} has deleted ${last.join()}`)
   }
 
   checkHas(db: Database, rows: readonly Row[], when: string): void {
-    const lacked = rows.filter((row) => this.#counts(row) && !db.disk.rows.has(row))
+    const lacked = rows.filter((row) => !db.disk.rows.has(row) && this.#counts(row))
     if (lacked.length > 0) throw new Violation('complete copy', `${db.node} lacks ${lacked.join()} ${when}`)
   }
 

@@ -1,4 +1,4 @@
-import { EVERY_KEY, keyOfText, operationId, parseShardId, rangeId } from '@meridian/topology'
+import { EVERY_KEY, getOrInsert, keyOfText, operationId, parseShardId, rangeId } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import type { Assignment } from '../../src/streams/plan/step.ts'
 import { isIn } from './database.ts'
@@ -18,10 +18,21 @@ export interface Range extends KeyRange {
   isFrozen: boolean
 }
 
+const isUnchanged = (range: Range, before: Range | undefined): boolean =>
+  range.shard === before?.shard &&
+  range.generation === before.generation &&
+  range.epoch === before.epoch &&
+  range.owner === before.owner &&
+  range.standbys === before.standbys &&
+  range.isFrozen === before.isFrozen
+
 /** What the control plane has committed. */
 export class Ranges {
   all: Range[]
   #shards = 1
+  /** The ranges from which `#assignments` were computed. */
+  #assigned: readonly Range[] = []
+  readonly #assignments = new Map<NodeId, readonly Assignment[]>()
   /** Standbys that were removed. */
   readonly #former: (KeyRange & { readonly node: NodeId })[] = []
 
@@ -35,7 +46,19 @@ export class Ranges {
     return range
   }
 
-  assignmentsOf(node: NodeId): Assignment[] {
+  /** The list stays the same object until a range changes. */
+  assignmentsOf(node: NodeId): readonly Assignment[] {
+    if (
+      this.#assigned.length !== this.all.length ||
+      !this.all.every((range, at) => isUnchanged(range, this.#assigned[at]))
+    ) {
+      this.#assigned = this.all.map((range) => ({ ...range }))
+      this.#assignments.clear()
+    }
+    return getOrInsert(this.#assignments, node, () => this.#assign(node))
+  }
+
+  #assign(node: NodeId): Assignment[] {
     return this.all.flatMap(({ start, end, shard, generation, epoch, owner, standbys, isFrozen }): Assignment[] => {
       if (owner !== node && !standbys.includes(node)) return []
       const [role, learners] = owner === node ? (['leader', standbys] as const) : (['standby', []] as const)

@@ -104,7 +104,12 @@ export function atSignal(receiver: Receiver, mark: MarkRow, sent: News | undefin
     db.enable(stream.name, false)
     return true
   }
-  subscription.mark = { ...old, ...mark, id: idOfStream(stream.name) }
+  subscription.mark = {
+    ...mark,
+    id: old?.id ?? idOfStream(stream.name),
+    hasHole: old?.hasHole ?? null,
+    compared: old?.compared ?? null,
+  }
   if (old && mark.handover?.stream === stream.name && mark.handover.n !== old.handover?.n) db.enable(stream.name, false)
   if (news) applyNews(receiver, subscription.mark, news)
   return true

@@ -51,7 +51,8 @@ export class SynchronousRecords {
       if (state !== 'in-step' || heir === undefined) continue
       const { steady, installing } = world.position(heir, range) ?? {}
       if (world.mutant.flaw === 'any copy in step' ? installing !== false : steady !== true) continue
-      const isLacked = (row: string) => world.ledger.owed.has(row) && !world.database(heir).disk.rows.has(row)
+      const { rows } = world.database(heir).disk
+      const isLacked = (row: string) => !rows.has(row) && world.ledger.owed.has(row)
       const lacked = world.database(range.owner).rowsOf(range).filter(isLacked)
       if (lacked.length > 0) throw new Violation('in step', `${heir} may take over without ${lacked.join()}`)
     }

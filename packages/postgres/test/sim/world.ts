@@ -144,16 +144,13 @@ export class World {
     for (let tick = 0; tick < ticks; tick++) {
       this.clock.nowMs += TICK_MS
       this.#ticks += 1
-      const acts = [
-        ...this.databases.flatMap((db) => this.#actsOf(db)),
-        ...this.transfers.entries().map(
-          ([range, transfer]) =>
-            () =>
-              drive(this, range, transfer),
-        ),
+      const acts: (() => void)[] = []
+      for (const db of this.databases) this.#addActs(acts, db)
+      for (const [range, transfer] of this.transfers) acts.push(() => drive(this, range, transfer))
+      acts.push(
         () => this.#replicate(),
         () => this.applications.act(),
-      ]
+      )
       for (; acts.length > 0; this.clock.nowMs++) {
         acts.splice(this.random.int(acts.length), 1)[0]?.()
         for (const db of this.databases) this.home.checkServed(db)
@@ -168,17 +165,17 @@ export class World {
     return this.#ticks % STALE_TICKS === 0 || this.random.int(3) === 0
   }
 
-  #actsOf(db: Database): (() => void)[] {
+  #addActs(acts: (() => void)[], db: Database): void {
     const agent = this.agents.get(db.node)
-    if (agent === undefined) return []
-    return [
-      ...this.databases.filter((other) => other !== db && this.#isDue()).map((other) => () => agent.read(other)),
-      ...(!db.isCut && this.#isDue() ? [() => agent.assign(this.ranges.assignmentsOf(db.node))] : []),
-      ...(this.#ticks % COMPARE_TICKS === 0 ? [() => compareUnasked(this, db)] : []),
+    if (agent === undefined) return
+    for (const other of this.databases) if (other !== db && this.#isDue()) acts.push(() => agent.read(other))
+    if (!db.isCut && this.#isDue()) acts.push(() => agent.assign(this.ranges.assignmentsOf(db.node)))
+    if (this.#ticks % COMPARE_TICKS === 0) acts.push(() => compareUnasked(this, db))
+    acts.push(
       () => agent.reconcile(),
       () => agent.work(),
       () => this.#heartbeat(db, agent),
-    ]
+    )
   }
 
   /** Probes, leases and marks. */

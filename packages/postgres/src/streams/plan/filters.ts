@@ -111,40 +111,45 @@ const unsent = memo((facts: Facts): KeyRange[] =>
 export function planFilters(facts: Facts): Step[] {
   const { local } = facts
   const readers = [...facts.peers.keys()]
-  const steady = new Set(readers.map(steadyPublication))
-  const read = new Set(local.slots.map(({ name }) => temporaryPublication(name)))
-  const others = [ALL_ROWS, ...local.filters.map(({ name }) => name).filter((name) => read.has(name))]
-  const names = new Set([...local.publications, ...local.filters].map(({ name }) => name))
+  const steady = readers.map(steadyPublication)
+  const isRead = (name: string): boolean => local.slots.some((slot) => temporaryPublication(slot.name) === name)
+  const isTemporary = (name: string): boolean => name !== ALL_ROWS && !steady.includes(name)
+  const filtered = local.filters.map(({ name }) => name).filter(isTemporary)
+  const published = local.publications.map(({ name }) => name).filter(isTemporary)
+  const missing = [ALL_ROWS, ...filtered.filter(isRead)].filter((name) => !isPublished(local, name))
+  const unread = [...published, ...filtered.filter((name) => !published.includes(name))].filter((name) => !isRead(name))
   return [
-    ...others
-      .filter((name) => !isPublished(local, name))
-      .map((name): Step => ({ kind: 'widen-filter', on: name, name, added: [] })),
+    ...missing.map((name): Step => ({ kind: 'widen-filter', on: name, name, added: [] })),
     ...readers.flatMap((reader) => planFilter(facts, reader)),
-    ...[...names]
-      .filter((name) => name !== ALL_ROWS && !steady.has(name) && !read.has(name))
-      .map((name): Step => ({ kind: 'drop-publication', on: name, name, afterMs: MAKING_MS })),
+    ...unread.map((name): Step => ({ kind: 'drop-publication', on: name, name, afterMs: MAKING_MS })),
   ]
 }
 
 const isSettled = memo(({ keys, settled }: Filter): boolean => keys.every((each) => holds(settled, each)))
 
 function planFilter(facts: Facts, reader: NodeId): Step[] {
-  const { local, assignments, limits } = facts
-  const [name, filter, theirs] = [steadyPublication(reader), filterFor(local, reader), peerState(facts, reader)]
+  const { local } = facts
+  const [name, filter] = [steadyPublication(reader), filterFor(local, reader)]
   const { added, surplus } = differenceFor(facts, reader)
-  const { own, led } = holdingsOf(assignments, local.copies)
-  const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
-    ranges.map((keys) => ({ kind: 'narrow-filter', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
-  // A removed standby stops by itself. One that still reads may be unknown to this region only for a while.
-  const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
-  const steps = [
-    ...narrow(read, Math.max(limits.deleteAfterMs, limits.idleMs)),
-    ...narrow(minus(common(own, surplus), read), limits.idleMs),
-    ...narrow(minus(minus(surplus, own), led), reachOf(facts, theirs) === 'led' ? 0 : limits.idleMs),
-  ]
+  const steps = surplus.length === 0 ? [] : planNarrowing(facts, reader, surplus)
   if (filter === undefined || added.length > 0 || !isPublished(local, name))
     steps.push({ kind: 'widen-filter', on: name, name, reader, added })
   if (filter !== undefined && !isSettled(filter))
     steps.push({ kind: 'await-old-transactions', on: `the transactions before ${name}`, name })
   return steps
+}
+
+function planNarrowing(facts: Facts, reader: NodeId, surplus: readonly KeyRange[]): Step[] {
+  const { local, assignments, limits } = facts
+  const [name, theirs] = [steadyPublication(reader), peerState(facts, reader)]
+  const { own, led } = holdingsOf(assignments, local.copies)
+  const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
+    ranges.map((keys) => ({ kind: 'narrow-filter', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
+  // A removed standby stops by itself. One that still reads may be unknown to this region only for a while.
+  const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
+  return [
+    ...narrow(read, Math.max(limits.deleteAfterMs, limits.idleMs)),
+    ...narrow(minus(common(own, surplus), read), limits.idleMs),
+    ...narrow(minus(minus(surplus, own), led), reachOf(facts, theirs) === 'led' ? 0 : limits.idleMs),
+  ]
 }
