@@ -115,11 +115,8 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
   const { local, self } = facts
   const [ownerships, theirs] = [ownOwnerships(local.copies), peerState(facts, node)]
   if (ownerships.length === 0) return []
-  if (theirs === undefined) {
-    const matters =
-      local.slots.some(({ name }) => isReadBy(name, node)) || ownerships.some(({ state }) => state === 'retired')
-    return matters ? [oldest] : []
-  }
+  // A database without a slot here may still have an old copy, from a time when it was a standby.
+  if (theirs === undefined) return [oldest]
   const steady = steadyFrom(theirs, self)
   // A crash takes back what a standby has not confirmed.
   const kept = Math.min(markOf(theirs, steady?.name)?.lsn ?? 0, usableSlot(local, steady?.name)?.confirmed ?? Infinity)
