@@ -27,6 +27,8 @@ const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_
     from meridian.shard join unnest(openings) opening using (opening) order by start_key`)})
   from meridian.forced where ${IS_RUNNING} limit 1)`
 
+const SUCCESSORS = all('select node, boot, wall_ms as "wallMs", lsn, deleted_ms as "deletedMs" from meridian.successor')
+
 const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
 
 /**
@@ -62,7 +64,7 @@ const FORM = `json_build_object(
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known;
  * an upper bound makes PostgreSQL use its index. $2 is the stamp that is known.
  */
-const stateSql = (forced: string): string => `
+const stateSql = (forced: string, successors: string): string => `
 with recursive listed as (
   select c.oid, c.xmin, relnamespace, relname, tenant_column from meridian.listed_table join pg_class c on c.oid = relation
   where tenant_column is not null
@@ -100,6 +102,7 @@ select json_build_object(
                     and current_setting('allow_alter_system', true) is distinct from 'off',
   'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
   'boots', ${all('select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
+  'successors', ${successors},
   'saved', ${all('select distinct shard, saved_at as at from meridian.lost where saved_at is not null')},
   'changes', ${all(`
     select encode(start_key, 'hex') as start, document, version,
@@ -138,10 +141,21 @@ select json_build_object(
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
 
-const STATE = { name: 'meridian state', text: stateSql(FORCED) }
-/** Another database may still have the schema of 0.5.0. */
-const EARLIER_STATE = { name: 'meridian earlier state', text: stateSql('null') }
+const STATE = { name: 'meridian state', text: stateSql(FORCED, SUCCESSORS) }
+const STATE_OF_0_6 = { name: 'meridian state of 0.6', text: stateSql(FORCED, 'json_build_array()') }
+const STATE_OF_0_5 = { name: 'meridian state of 0.5', text: stateSql('null', 'json_build_array()') }
 const upgraded = new WeakSet<Database>()
+
+/** During an upgrade, another database may still have the schema of an earlier release, which lacks some tables. */
+async function statementFor(db: Database): Promise<typeof STATE> {
+  const missing = await value<string>(
+    db,
+    `select min(name) from unnest('{forced,successor}'::text[]) name where to_regclass('meridian.' || name) is null`,
+  )
+  if (missing) return missing === 'forced' ? STATE_OF_0_5 : STATE_OF_0_6
+  upgraded.add(db)
+  return STATE
+}
 
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
@@ -164,10 +178,10 @@ interface Form extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
 const forms = new WeakMap<Database, Form>()
 
 async function read(db: Database, version: number): Promise<Reading> {
-  if (!upgraded.has(db) && (await value(db, `select to_regclass('meridian.forced')`))) upgraded.add(db)
+  const statement = upgraded.has(db) ? STATE : await statementFor(db)
   const before = forms.get(db)
   const { rows } = await db.query<{ state: Omit<Reading, keyof Form> & { form: Form | null } }>({
-    ...(upgraded.has(db) ? STATE : EARLIER_STATE),
+    ...statement,
     values: [version, before?.stamp],
   })
   if (rows[0] === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')

@@ -201,6 +201,15 @@ export interface Boot {
 }
 
 /**
+ * An owner that this database relied on when it deleted its own copy of a range. `wallMs` and `lsn` are the latest position
+ * in that boot of the owner at which such an ownership began. A restore to an earlier position may have lost the deleted rows.
+ */
+export interface Successor extends Pick<Position, 'node' | 'boot' | 'wallMs' | 'lsn'> {
+  /** When this database last began such a deletion, by its own clock. */
+  readonly deletedMs: number
+}
+
+/**
  * A database leads nothing until its present boot is `resumed`.
  *
  * - `unrecorded`: no agent has seen this start of the server.
@@ -322,6 +331,8 @@ export interface Overview {
   readonly maySynchronize: boolean
   readonly standing: Standing
   readonly boots: readonly Boot[]
+  /** The owners that this database relied on when it deleted rows. The schema of 0.6.0 records none. */
+  readonly successors: readonly Successor[]
   /** Rows in quarantine that wait for the database that wrote them. `at` is the JSON of their position. */
   readonly saved: readonly { readonly shard: ShardId; readonly at: string }[]
   readonly streams: readonly Stream[]

@@ -9,10 +9,12 @@ import type {
   DatabaseState,
   Filter,
   Mark,
+  Position,
   Slot,
   Standing,
   Stream,
   Subscription as SubscriptionState,
+  Successor,
   Writer,
 } from '../../src/stored/state.ts'
 import type { News } from '../../src/streams/news.ts'
@@ -110,6 +112,7 @@ const emptyDisk = () => ({
   synchronousNames: '',
   boot: { id: '', standing: 'resumed' as Standing },
   ended: [] as Boot[],
+  successors: [] as readonly Successor[],
   timeline: 1,
   probedMs: 0,
 })
@@ -241,6 +244,17 @@ export class Database {
     this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, isPromoted }
   }
 
+  /** As in `proof/successors.ts`. */
+  recordSuccessor({ node, boot, wallMs, lsn = 0 }: Position): void {
+    const { disk, clock } = this
+    const known = disk.successors.find((each) => each.node === node && each.boot === boot)
+    const latest = { wallMs: Math.max(wallMs, known?.wallMs ?? 0), lsn: Math.max(lsn, known?.lsn ?? 0) }
+    disk.successors = [
+      ...disk.successors.filter((each) => each !== known),
+      { node, boot, ...latest, deletedMs: clock.nowMs },
+    ]
+  }
+
   /** As in `proof/boots.ts`. */
   recordBoot(): void {
     const { boot, slots, mark, probedMs, ended } = this.disk
@@ -295,6 +309,7 @@ export class Database {
       maySynchronize: true,
       standing: disk.boot.id === this.#start.id ? disk.boot.standing : 'unrecorded',
       boots: [...disk.ended, { id: disk.boot.id, system: null, endedMs: null, endedLsn: null }],
+      successors: disk.successors,
       saved,
       version: disk.version,
       copies: this.copies,

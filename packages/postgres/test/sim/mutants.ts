@@ -155,6 +155,11 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     seeing(({ copies }) => ({ copies: copies.map((copy) => ({ ...copy, was: undefined })) })),
   ],
   [
+    'deletes rows without recording who has them',
+    'last copy',
+    doing((step) => (step.kind === 'delete-rows' ? { ...step, successors: [] } : step)),
+  ],
+  [
     'lists nothing',
     'exact list',
     doing((step) => (step.kind === 'list-lost' ? { ...step, from: undefined, unchanged: undefined } : step)),

@@ -13,6 +13,15 @@ create table if not exists meridian.boot (
   ended_lsn numeric
 );
 insert into meridian.boot (id, standing) values ('', 'resumed') on conflict do nothing;
+-- The owners that this database relied on when it deleted rows: see Successor in state.ts.
+create table if not exists meridian.successor (
+  node text,
+  boot text,
+  wall_ms bigint not null,
+  lsn numeric not null,
+  deleted_ms bigint not null,
+  primary key (node, boot)
+);
 -- What a receiver has found out about a stream: see Mark in state.ts.
 create table if not exists meridian.proof (
   id text primary key,

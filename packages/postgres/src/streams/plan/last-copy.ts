@@ -1,9 +1,10 @@
+import { EVERY_KEY } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
-import { clip, overlapping, within } from '../../db/key-sets.ts'
-import { isBefore, isSamePosition, positionOf, stillKnows } from '../../stored/state-queries.ts'
-import type { Copy, Position, Ownership, VoidCopy } from '../../stored/state.ts'
+import { clip, holds, overlapping, within } from '../../db/key-sets.ts'
+import { isBefore, isOwnership, isSamePosition, positionOf, stillKnows } from '../../stored/state-queries.ts'
+import type { Copy, Position, Ownership, Successor, VoidCopy } from '../../stored/state.ts'
 import { heldAssignments } from './restored.ts'
-import { peerState, ownershipsIn } from './step.ts'
+import { peerState, ownershipsIn, reachable } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 
 export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
@@ -12,7 +13,7 @@ export const RESTORED = 'the database that made them was restored to an earlier 
 export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined
 
 /** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
-export function isKnownToWriter(facts: Facts, position: Position): boolean | undefined {
+export function isKnownToWriter(facts: Facts, position: Position | Successor): boolean | undefined {
   const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
   return writer && stillKnows(writer, position)
 }
@@ -23,6 +24,28 @@ function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean 
     if (copy.state === 'void') return copy.isKept ?? (copy.was && isKnownToWriter(facts, copy.was) === false)
     return copy.state === 'copying' && isKnownToWriter(facts, copy.position) === false
   })
+}
+
+/**
+ * Whether the writes up to a position are still in another database's tables or quarantine. Their writer vouches for that,
+ * unless it was restored, or it has deleted them and the owner that it relied on was restored.
+ *
+ * @returns undefined if a database that must confirm this cannot be read now
+ */
+export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange): boolean | undefined {
+  if (hasLeftToRestored(facts, position.node, keys)) return false
+  const isKnown = isKnownToWriter(facts, position)
+  if (isKnown !== true) return isKnown
+  const states = [facts.local, ...reachable(facts)]
+  const isOriginal = (copy: Copy): boolean => isOwnership(copy) && copy.position.term === position.term
+  if (states.some(({ copies }) => holds(overlapping(copies, keys).filter(isOriginal), keys))) return true
+  // The rows may have passed through several owners, so the deletions of all databases count.
+  const answers = states
+    .flatMap(({ successors }) => successors)
+    .filter(({ node, deletedMs }) => deletedMs >= position.wallMs && (node === facts.self || facts.peers.has(node)))
+    .map((successor) => isKnownToWriter(facts, successor))
+  if (answers.includes(false)) return false
+  return answers.includes(undefined) ? undefined : true
 }
 
 /** After a hole, a copy has commits beyond its mark. So the LSNs count too. */
@@ -49,7 +72,8 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   // A restored database counts its marks a second time, so only those of one boot can be compared.
   const isIncluded =
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
-  if (!isIncluded && (isKnown === false || hasLeftToRestored(facts, was.node, copy)))
+  const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
+  if (isHeld === false)
     return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true }]
   if (ownership === undefined) return []
   // A list was made for an owner that had these writes. A later one may have gone back behind them.
@@ -62,8 +86,11 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   const mayBeAhead = was.doubted === true && was.node === node && was.boot !== boot && (was.lsn ?? 0) > lsn
   if (was.differs || skipsOwnOwnership || mayBeAhead || (was.node === facts.self && !isIncluded))
     return [saveBeside(facts, copy, ownership, undefined)]
-  if (isKnown === undefined && !isIncluded) {
-    if (typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)) return [{ kind: 'wait', on: copy }]
+  if (isHeld === undefined) {
+    const isBeingRead = isKnown
+      ? [...facts.peers.values()].includes(undefined)
+      : typeof facts.peers.get(was.node) !== 'string' && facts.peers.has(was.node)
+    if (isBeingRead) return [{ kind: 'wait', on: copy }]
     return [saveBeside(facts, copy, ownership, was)]
   }
   // The next case has been noted. After a merge, the generation of `since` does not show that.
@@ -75,6 +102,17 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   return []
 }
 
+/** The retired ownerships of other databases that have the writes of a void copy. A range has these between two owners, and after its keyspace is deleted. */
+export function retiredHolders(facts: Facts, copy: VoidCopy): Ownership[] {
+  const { was } = copy
+  return reachable(facts)
+    .flatMap(({ copies }) => overlapping(copies, copy).filter(isOwnership))
+    .filter(
+      (each) =>
+        each.state === 'retired' && was !== undefined && (each.position.node === was.node || includes(each, was)),
+    )
+}
+
 function saveBeside(facts: Facts, copy: VoidCopy, ownership: Ownership, at: Position | undefined): Step {
   const peer = ownership.position.node
   const peerAt = positionOf(peerState(facts, peer) ?? facts.local, ownership)
@@ -84,7 +122,7 @@ function saveBeside(facts: Facts, copy: VoidCopy, ownership: Ownership, at: Posi
 /** Rows that were saved while their writer was away are dropped when it is back with them: its list is exact. */
 export function planSaved(facts: Facts): Step[] {
   return facts.local.saved.flatMap(({ shard, at }): Step[] => {
-    const isKnown = isKnownToWriter(facts, JSON.parse(at) as Position)
+    const isKnown = isHeldElsewhere(facts, JSON.parse(at) as Position, EVERY_KEY)
     return isKnown === undefined ? [] : [{ kind: 'settle-saved', on: `saved rows of ${shard}`, shard, at, isKnown }]
   })
 }

@@ -71,6 +71,10 @@ const writing = (ageMs: number, isHere = false) => ({
   writers: [{ xid: '7', database: 'other', isHere, pid: 42, gid: null, ageMs }],
 })
 const givenUp = (was: Position = WRITTEN) => ({ copies: [{ ...VOID, was }] })
+const deletedFor = (node: typeof US, boot: string): Change => ({
+  ...EMPTY,
+  successors: [{ node, boot, wallMs: 2_500, lsn: 1, deletedMs: 3_000 }],
+})
 const sealed: Copy = { ...ownership, state: 'sealed', position: WRITTEN }
 
 describe('a leader', () => {
@@ -175,6 +179,18 @@ describe('a standby', () => {
     ['deletes rows that the owner has', givenUp(), {}, 'delete-rows'],
     ['keeps those that it has lost', givenUp(), endedAt(1_999), 'note-unlisted'],
     ['keeps them until it has read the others', givenUp(), undefined, 'wait'],
+    [
+      'deletes the rows of a deleted keyspace',
+      givenUp(),
+      { copies: [{ ...ownership, state: 'retired' }] },
+      'delete-rows',
+    ],
+    [
+      'keeps its own writes while no database owns them',
+      givenUp({ ...WRITTEN, node: EU }),
+      { copies: [sealed] },
+      'wait',
+    ],
   ])('that was removed %s', (_, local, peer, expected) => {
     expect(stepsOn({ ...factsOf(EU, local, peer), assignments: [] })).toBe(expected)
   })
@@ -191,6 +207,9 @@ describe('rows of a third database after a takeover', () => {
       EARLY,
       'note-unlisted',
     ],
+    ['go if it deleted them for an owner that still has them', {}, deletedFor(AP, 'first'), EARLY, 'copy-rows'],
+    ['stay if it deleted them for an owner that was restored', {}, deletedFor(AP, 'lost'), EARLY, 'note-unlisted'],
+    ['go if they were written after that deletion', { wallMs: 4_000 }, deletedFor(AP, 'lost'), EARLY, 'copy-rows'],
     ['are saved if they are its own', { node: EU }, EMPTY, EARLY, 'save-rows'],
     ['are saved if the owner has only a mark of another boot', {}, 'down', { n: 99, boot: 'second' }, 'save-rows'],
     [
@@ -208,6 +227,29 @@ describe('rows of a third database after a takeover', () => {
     const peers = new Map(facts.peers).set(AP, { ...owner, node: AP, copies: [next] })
     expect(stepsOn({ ...facts, peers })).toBe(expected)
   })
+})
+
+it.each<[string, Change, Peer, boolean | undefined]>([
+  ['are dropped if the new owner has the rows that their writer deleted', deletedFor(AP, 'first'), EMPTY, true],
+  ['stay if that owner was restored', deletedFor(AP, 'lost'), EMPTY, false],
+  [
+    'stay if it was restored while their writer copied again',
+    givenUp({ ...WRITTEN, node: AP, boot: 'lost' }),
+    EMPTY,
+    false,
+  ],
+  ['wait while that owner does not answer', deletedFor(AP, 'first'), 'down', undefined],
+])('saved rows %s', (_, us, ap, isKnown) => {
+  const facts = factsOf(EU, { saved: [{ shard: VOID.shard, at: JSON.stringify(WRITTEN) }] }, us)
+  const peers = new Map(facts.peers).set(AP, changed({ ...owner, node: AP }, ap))
+  expect(plan({ ...facts, peers }).find((step) => step.kind === 'settle-saved')?.isKnown).toBe(isKnown)
+})
+
+it('keeps WAL up to the limit for a database that has no slot and does not answer', () => {
+  const steps = [owner.lsn + 1, owner.lsn + 1 + AGENT_LIMITS.slotBytesMax].map((lsn) =>
+    stepsOn(factsOf(US, { slots: [], lsn }, 'down'), 'spare slot'),
+  )
+  expect(steps).toEqual(['', 'advance-spare later'])
 })
 
 describe('a stream', () => {

@@ -1,4 +1,4 @@
-import { common, covers, minus, overlapping, union, within } from '../../db/key-sets.ts'
+import { common, covers, holds, minus, overlapping, union, within } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import type { FenceRow } from '../../stored/fence/fence.ts'
 import { hasStream, isKept, isOwnership, ownMark } from '../../stored/state-queries.ts'
@@ -8,7 +8,7 @@ import { planFilters } from './filters.ts'
 import { isForced, planForced } from './forced.ts'
 import { planList } from './former-owner.ts'
 import { planHandovers } from './handover.ts'
-import { planLastCopy, planSaved, waitForPerson } from './last-copy.ts'
+import { planLastCopy, planSaved, retiredHolders, waitForPerson } from './last-copy.ts'
 import { isOpenFor, isRunningFor, planLead } from './owner.ts'
 import { planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
@@ -121,9 +121,13 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
       planLastCopy(facts, copy, ownership),
     )
     if (first.length > 0) return first
+    const holders = isUnowned ? [...ownerships, ...retiredHolders(facts, copy)] : ownerships
+    // No other database vouches for this database's own writes, and the owner that had them may just have been restored.
+    if (copy.was?.node === facts.self && !holds(union(holders), copy)) return [{ kind: 'wait', on: copy }]
     const { home, rest } = splitAtHome(facts.local, copy)
     const needless = home === undefined || needsGlobalRows(facts) ? rest : [home, ...rest]
-    return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part }))
+    const successors = holders.map(({ since }) => since)
+    return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part, successors }))
   }
   const forbidden = common([copy], facts.forbidden ?? []).map(({ start, end }) => ({ ...copy, start, end }))
   if (forbidden.length === 0) return planRelease(copy, idleMs, deleteAfterMs)

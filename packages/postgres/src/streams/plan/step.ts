@@ -126,7 +126,13 @@ export type Action =
     }
   | { readonly kind: 'seal-copy' | 'unfollow-owner'; readonly copy: StreamCopy }
   | { readonly kind: 'abandon-copy'; readonly copy: Copy; readonly why: string }
-  | { readonly kind: 'release-copy' | 'delete-rows'; readonly copy: Copy }
+  | { readonly kind: 'release-copy'; readonly copy: Copy }
+  | {
+      readonly kind: 'delete-rows'
+      readonly copy: Copy
+      /** Where the present owners of the rows began. The step records these positions before it deletes. */
+      readonly successors: readonly Position[]
+    }
   // The receiver of a stream
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }

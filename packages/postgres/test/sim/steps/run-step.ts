@@ -72,6 +72,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'unfollow-owner': (context, steps) => detach(context, released(context, steps)),
   'release-copy': (context, steps) => abandon(context, released(context, steps)),
   *'delete-rows'(context, steps) {
+    for (const position of steps.flatMap(({ successors }) => successors)) context.db.recordSuccessor(position)
     const home = stillWhole(context.local, copies(steps))
     if (home !== undefined) return storeCopies(context, [emptied(context.local, home)])
     yield* purge(context, copies(steps))
