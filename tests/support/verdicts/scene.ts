@@ -19,7 +19,7 @@ export interface Scene {
   readonly route: (line: string) => Promise<string>
 }
 
-const AS_REPLICA = 'begin; set local session_replication_role = replica'
+const AS_REPLICA = 'begin; set local meridian.ddl = on; set local session_replication_role = replica'
 
 /**
  * Commands and routes go to us-east. Only a person takes the ranges over. They are:

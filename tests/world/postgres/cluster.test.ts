@@ -189,7 +189,7 @@ it('verify finds a row that was changed by hand', async () => {
     async () => (await standby.sql('select from accounts where tenant = 2')).length > 0,
   )
   const add = (amount: number): Promise<unknown> =>
-    standby.sql(`set local session_replication_role = replica;
+    standby.sql(`set local meridian.ddl = on; set local session_replication_role = replica;
       update accounts set balance = balance + ${amount} where tenant = 2 and id = 1`)
   await add(1)
   expect(await verify(6)).toMatch(/NOT equal.*\n {2}accounts \{"id": 1, "tenant": 2\} differs in balance/)

@@ -68,7 +68,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   log: 'the neighbouring shard drops these writes when it has had one leader for 10 minutes',
   backup: 'older backups there may have it too. Delete them, or let the retention of the place do it',
   stray:
-    'Meridian did not bring these rows, so it leaves them. Delete them there after SET session_replication_role = replica',
+    "Meridian did not bring these rows, so it leaves them. Delete them there as the agent's role, after SET session_replication_role = replica",
   quarantine: 'save what you need, then: meridian quarantine drop',
 }
 

@@ -3,6 +3,7 @@ import { GLOBAL_WRITES } from './global-sql.ts'
 import { EARLIEST } from './lease-groups.ts'
 import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
+import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20
@@ -71,7 +72,8 @@ export const tagSql = (type: KeyType): string =>
  *
  * Only the first entry makes it return true, so one trigger at the commit checks them all.
  */
-export const lookUpSql = (type: KeyType): string => `
+export const lookUpSql = (type: KeyType): string => `${ORIGIN_SQL}
+
 -- Returns whether the transaction needs one more check at its commit.
 create or replace function meridian.look_up(tenant ${type}) returns boolean language plpgsql as $$
 declare
@@ -86,6 +88,7 @@ begin
   if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or ${IS_MIGRATING} then
     return ${IS_NOTING};
   end if;
+  ${CHECK_ORIGIN}
   -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
@@ -183,6 +186,7 @@ declare
   held text collate "C" := current_setting('meridian.gates', true);
 begin
   ${NOTE_ROW}
+  ${CHECK_ORIGIN}
   -- One of the gates is that of the home. The check of the lease comes last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
@@ -206,6 +210,7 @@ create or replace function meridian.at_commit() returns trigger language plpgsql
 declare
   held text := current_setting('meridian.gates');
 begin
+  ${CHECK_ORIGIN}
   if current_setting('${GLOBAL_WRITES.relocated}', true) <> '' then perform meridian.check_relocated(); end if;
   if ${IS_CALM} then return null; end if;
   ${NOTE_ROW}

@@ -5,6 +5,7 @@ import { quoteText } from '../../db/quoting.ts'
 import { CALM, CALM_STEP_MS, exactly, HELD_CHARACTERS_MAX, NOW_MS, tagSql } from './admit-sql.ts'
 import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
+import { CHECK_ORIGIN } from './origin-sql.ts'
 
 /** Bounds in one array. PostgreSQL walks through an array of texts, and parses only the arrays that a session reaches. */
 const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
@@ -45,6 +46,7 @@ declare
   i integer;
 begin
   if strpos(held, tag) > 0 then return false; end if;
+  ${CHECK_ORIGIN}
   calm := ${CALM};
   if calm + ${version * CALM_STEP_MS} > ${NOW_MS} and octet_length(held) < ${HELD_CHARACTERS_MAX}
     and (current_setting('meridian.token', true) <> '') is not true and pg_visible_in_snapshot('${xid}', pg_current_snapshot()) then

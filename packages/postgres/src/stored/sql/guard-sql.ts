@@ -5,11 +5,12 @@ import type { ShardedTable } from '../../db/tables-file.ts'
 import { BASE_LOCKS } from '../fence/fence-sql.ts'
 import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
+import { replicaWriteSql } from './replica-write-sql.ts'
 
 /** A worker shares it from the first row of a transaction. Who has it alone is between two transactions of that stream. */
 export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hashtext(${stream})`
 
-/** The guard skips a copied row unless its stream is that of its tenant's copy. Other sessions pass. */
+/** The guard skips a copied row unless its stream is that of its tenant's copy. Other sessions go through the fence. */
 export const guardSql = (type: KeyType): string => `
 -- The subscription of this process, if it is one of the agent's. Else a dash.
 create or replace function meridian.own_stream() returns text language plpgsql as $$
@@ -34,13 +35,16 @@ begin
   tenant := coalesce(tenant, ${quoteText(homeTenant(type))});
   if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
   own := meridian.own_stream();
-  if own = '-' then return false; end if;
+  if own = '-' then
+    perform meridian.admit_replica(tenant);
+    return false;
+  end if;
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;
 
 create or replace function meridian.skip() returns trigger language plpgsql as $$ begin return null; end $$;
 grant execute on function meridian.own_stream, meridian.skips to public;
-${changedTenantSql(type)}`
+${replicaWriteSql(type)}${changedTenantSql(type)}`
 
 /** PostgreSQL copies them to the partitions of their table. */
 export const GUARD_TRIGGERS = ['meridian_guard_write', 'meridian_guard_delete'] as const

@@ -1,0 +1,45 @@
+// From PostgreSQL 16 on, streams have `origin = none`, so that no row returns to its sender. They therefore skip every
+// transaction with a replication origin. The rows of a user's own subscription, for example, would reach no standby, and a
+// takeover would lose them. So the fence refuses such writes while any stream reads this database.
+
+/** SQL: streams from this server skip the transactions that have a replication origin. */
+export const SKIPS_ORIGINS = `current_setting('server_version_num')::integer >= 160000`
+
+/** A regular expression for the names of Meridian's subscriptions and their slots. */
+export const STREAM_NAME_PATTERN = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
+
+/** A PL/pgSQL statement that refuses a session with a replication origin. Ordinary roles pay only for one cached privilege check. */
+export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
+    and meridian.has_origin() then perform meridian.refuse_origin(); end if;`
+
+const MAY_ASK = `has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute')`
+
+export const ORIGIN_SQL = `
+-- Whether this session has a replication origin. NULL if neither the writer nor the agent's role may ask.
+create or replace function meridian.has_origin() returns boolean language plpgsql as $$
+begin
+  if ${MAY_ASK} then return pg_replication_origin_session_is_setup(); end if;
+  return meridian.has_origin_as_agent();
+end $$;
+
+create or replace function meridian.has_origin_as_agent() returns boolean language plpgsql
+  security definer set search_path = pg_catalog, pg_temp as $$
+begin
+  if ${MAY_ASK} then return pg_replication_origin_session_is_setup(); end if;
+  return null;
+end $$;
+
+-- Refuses a write with a replication origin if a stream would skip it.
+create or replace function meridian.refuse_origin() returns void language plpgsql as $$
+begin
+  -- A slot that is created later waits for every transaction that has an ID, so its first copy includes this write.
+  perform pg_current_xact_id();
+  if ${SKIPS_ORIGINS} and exists (select from pg_catalog.pg_replication_slots
+      where database = current_database() and slot_name ~ '${STREAM_NAME_PATTERN}') then
+    raise exception using errcode = '0A000',
+      message = 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
+      detail = 'Its rows would not reach the other regions.',
+      hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
+  end if;
+end $$;
+grant execute on function meridian.has_origin, meridian.has_origin_as_agent, meridian.refuse_origin to public;`

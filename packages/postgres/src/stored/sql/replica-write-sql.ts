@@ -1,0 +1,51 @@
+import type { KeyType } from '../../db/keys.ts'
+import { IS_MIGRATING } from '../fence/migrating.ts'
+import { SKIPS_ORIGINS } from '../fence/origin-sql.ts'
+
+/**
+ * The fence for writers with `session_replication_role = replica`, for which its ordinary triggers do not fire. Without it, a
+ * bulk load or a user's subscription would go on writing to a tenant that has moved away, and the owner would never get the rows.
+ *
+ * The guard calls it for each row that no stream of Meridian has brought. Two writers pass, because they maintain copies: the
+ * agent's role, and a session with `meridian.ddl = on`, which all of Meridian's own connections have.
+ */
+export const replicaWriteSql = (type: KeyType): string => `
+-- An insert schedules the check of the fence at the commit. No row stays in this table.
+create unlogged table if not exists meridian.replica_write () with (vacuum_truncate = false);
+grant select, insert, delete on meridian.replica_write to public;
+do $$ begin
+  if not exists (select from pg_trigger where tgrelid = 'meridian.replica_write'::regclass) then
+    create constraint trigger at_replica_commit after insert on meridian.replica_write initially deferred
+      for each row execute function meridian.at_commit();
+    alter table meridian.replica_write enable always trigger at_replica_commit;
+  end if;
+end $$;
+
+create or replace function meridian.admit_replica(tenant text) returns void language plpgsql as $$
+declare
+  scheduled tid;
+  is_first boolean;
+  checks_commit boolean := true;
+begin
+  if (current_setting('meridian.subscriber', true) <> '') is not true then
+    perform set_config('meridian.subscriber', (count(*) > 0)::text, false) from pg_catalog.pg_stat_subscription where pid = pg_backend_pid();
+  end if;
+  if current_setting('meridian.subscriber') = 'true' then
+    perform meridian.refuse_origin();
+    -- From PostgreSQL 16 on, its worker may be unable to defer a trigger. It gets here only if no standby could take over.
+    checks_commit := not ${SKIPS_ORIGINS};
+  elsif lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') or ${IS_MIGRATING} then
+    perform set_config('meridian.accepted', '=' || tenant, true);
+    return;
+  elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
+    return;
+  end if;
+  is_first := meridian.admit(tenant::${type});
+  if is_first and checks_commit then
+    insert into meridian.replica_write default values returning ctid into scheduled;
+    delete from meridian.replica_write where ctid = scheduled;
+  end if;
+  perform set_config('meridian.accepted', '=' || tenant, true);
+end $$;
+grant execute on function meridian.admit_replica to public;
+`
