@@ -2,6 +2,7 @@ import { RolloutTarget } from '@meridian/agent'
 import { DriftWatch } from '../assumptions/drift.ts'
 import { watchPartitions } from '../assumptions/new-partitions.ts'
 import { SequenceWatch } from '../assumptions/sequences.ts'
+import { UncopyableRowWatch } from '../assumptions/uncopyable-rows.ts'
 import { AssumptionWatch } from '../assumptions/watch.ts'
 import { NewTenants } from '../global/new-tenants.ts'
 import { Sweeper } from '../global/sweeper.ts'
@@ -75,6 +76,11 @@ const assumptions: Open = ({ session, reconciler: { peers } }, { config: { clock
   }
 }
 
+const uncopyableRows: Open = ({ session }, { config: { clock } }) => {
+  const watch = new UncopyableRowWatch()
+  return { loops: [(signal) => watch.run(session, clock, signal)], breaches: () => watch.notes }
+}
+
 /** Of `schema apply`, and of the settings of the server. */
 const rollouts: Open = (run, { config, pool: channels }) => {
   const { session, stalls, limits } = run
@@ -104,6 +110,7 @@ export const FEATURES: readonly Open[] = [
   quarantine,
   globalTables,
   assumptions,
+  uncopyableRows,
   rollouts,
   migrationLogin,
   upgrade,

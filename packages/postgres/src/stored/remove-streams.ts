@@ -5,6 +5,7 @@ import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
 import { signatureOf } from './names.ts'
+import { DROP_COPY_ORIGINS } from './own-writes.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
 const IN_USE = '55006'
@@ -14,7 +15,7 @@ export const OWN_SUBSCRIPTION =
 const STREAM = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
 
 /**
- * Drops what the agent has made outside the schema `meridian`: subscriptions, slots, publications and settings.
+ * Drops what the agent has made outside the schema `meridian`: subscriptions, slots, publications, origins and settings.
  * Stop the agent first. Slots in other databases stay until their agents drop them.
  */
 export async function removeStreams(db: Database): Promise<void> {
@@ -40,6 +41,7 @@ export async function removeStreams(db: Database): Promise<void> {
     `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all|marks)$'`,
   ))
     await db.query(`drop publication ${quoteName(name)}`)
+  await db.query(DROP_COPY_ORIGINS)
   await unpinStreamSettings(db)
 }
 

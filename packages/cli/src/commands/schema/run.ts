@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
-import { formatTable } from '@meridian/postgres'
-import type { QualifiedName } from '@meridian/postgres'
+import { formatTable, notValidWarnings, withDatabase } from '@meridian/postgres'
+import type { DatabaseAddress, QualifiedName } from '@meridian/postgres'
 import { MigrationListener } from '@meridian/postgres-proxy/migration'
 import { MigrationLogin } from '@meridian/postgres/migrations'
 import type { Decision, Wishes } from '@meridian/postgres/migrations'
@@ -100,6 +100,7 @@ export async function runMigrationTool(
     trouble = messageOf(error)
   }
   const { pauses, decisions } = login
+  const warnings = pauses.length === 0 ? [] : await constraintWarnings(addresses)
   const pausedMs = pauses.reduce((sum, each) => sum + each.pauseMs, 0)
   const longestPauseMs = pauses.reduce((most, each) => Math.max(most, each.pauseMs), 0)
   const late = [...new Set(pauses.flatMap((each) => each.late))]
@@ -119,6 +120,7 @@ export async function runMigrationTool(
       rowStatements: login.backfill?.kept ?? 0,
       pauseLimitError: expiry ?? null,
       tables: decisions,
+      warnings,
     }),
     () =>
       [
@@ -135,6 +137,7 @@ export async function runMigrationTool(
         ...late.map(
           (node) => `${node} has not confirmed a commit. It takes no writes until its agent has made up for that.`,
         ),
+        ...warnings.map((text) => `Warning: ${text}`),
         ...(made === undefined ? [] : [`${keyspace} has ${versionText(made)} now`]),
         ...(trouble === undefined
           ? []
@@ -143,6 +146,14 @@ export async function runMigrationTool(
   )
   context.signal.throwIfAborted()
   context.exitWith(exitCode === 0 && trouble !== undefined ? EXIT_CODES.findings : exitCode)
+}
+
+/** Reports NOT VALID constraints. The migration has run in every database, so one of them answers for all. */
+async function constraintWarnings([address]: readonly DatabaseAddress[]): Promise<string[]> {
+  if (address === undefined) return []
+  return withDatabase(address, notValidWarnings, { statementTimeoutMs: CONNECT_STATEMENT_MS }).catch(
+    (error: unknown) => [`the constraints could not be checked: ${messageOf(error)}. See meridian status`],
+  )
 }
 
 const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`

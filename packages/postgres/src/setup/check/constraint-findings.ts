@@ -1,10 +1,10 @@
-import { rows, value } from '../../db/connection.ts'
+import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { NO_TENANT } from '../../db/keys.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { findInstallation } from '../../stored/installation.ts'
-import { HAS_TENANT } from '../../stored/sql/child-sql.ts'
 import type { Copied } from '../catalog.ts'
+import { readRowConstraints } from '../row-constraints.ts'
 import { findDuplicates } from './duplicates.ts'
 import { asWarning, inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -45,26 +45,16 @@ export async function rowFindings(db: Database, table: Copied): Promise<Finding[
     ),
   )
   const columns = namingColumns(table, tenant)
-  for (const { name, part, holds } of await rows<Record<'name' | 'part' | 'holds', string>>(db, NOT_VALID, [
-    quoteTable(table),
-  ])) {
-    const key = await value<string[]>(db, `select ${textsSql(columns)} from ${part} where not (${holds}) limit 1`)
+  for (const { name, isValidated, violation } of await readRowConstraints(db, table)) {
+    if (isValidated) continue
+    const key = await value<string[]>(
+      db,
+      `select ${textsSql(columns)} from ${quoteTable(table)} where ${violation} limit 1`,
+    )
     if (key === undefined) continue
     const message = `the row ${formatRow(columns, key)} breaks ${name}, which is NOT VALID. A first copy would stop there. Correct such rows, or drop the constraint.`
     found.push(refused('not-valid', subject, message))
   }
-  const isUpgrade = found.length > 0 && (await findInstallation(db))?.isFirstRelease === true
+  const isUpgrade = found.length > 0 && (await findInstallation(db))?.isOutdated === true
   return isUpgrade ? found.map(asWarning) : found
 }
-
-/** Constraints of the table, its partitions and its columns' domains that old rows may break. */
-const NOT_VALID = `
-select conname as name, conrelid::regclass::text as part, coalesce(pg_get_expr(conbin, conrelid),
-         (select format('num_nulls(%I) = 0', attname) from pg_attribute where attrelid = conrelid and attnum = conkey[1])) as holds
-from pg_constraint where not convalidated and contype in ('c', 'n') and coninhcount = 0 and conname <> '${HAS_TENANT}'
-  and to_jsonb(pg_constraint) ->> 'conenforced' is distinct from 'false'
-  and conrelid in (select $1::regclass union select relid from pg_partition_tree($1::regclass))
-union all
-select conname, attrelid::regclass::text, format('select %s from (select %I as value) given', pg_get_expr(conbin, 0), attname)
-from pg_attribute join pg_constraint on contypid = atttypid
-where attrelid = $1::regclass and not attisdropped and not convalidated and contype = 'c' order by 1`

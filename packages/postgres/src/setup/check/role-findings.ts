@@ -7,6 +7,7 @@ import type { Provider } from '../../db/providers.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { missingStreamSettings } from '../../stored/stream-settings.ts'
+import { grantOriginsSql } from '../../stored/own-writes.ts'
 import { agentRights } from '../install/agent-role.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -49,9 +50,11 @@ export async function roleFindings(db: Database, major: number, provider: Provid
   const refuse = (message: string, ...fix: string[]): void =>
     void found.push(needing(refused('rights', `role ${role}`, message, ...fix), 'superuser'))
   const missing: string[] = []
+  let needsSuperuser = false
   for (const { held, trial, grant, reserved } of agentRights(major, role, database, provider)) {
     if ((await value(db, `select ${held}`)) === true) continue
     if (trial !== undefined && (await refusalOf(db, trial)) === undefined) continue
+    needsSuperuser ||= provider === undefined && reserved !== undefined
     if (provider === undefined) missing.push(grant)
     else if (major < 16)
       refuse(`must be a superuser on PostgreSQL 15, and ${provider.name} gives none. Upgrade to 16 or later.`)
@@ -61,6 +64,8 @@ export async function roleFindings(db: Database, major: number, provider: Provid
         `may not ${reserved}. Make it a member of ${provider.administrator}. If it is one, only ${provider.name} can give this right.`,
       )
   }
+  // Replication origins are optional, so the fix grants them only if a superuser has to run it anyway.
+  if (needsSuperuser) missing.push(grantOriginsSql(role))
   if (missing.length > 0) {
     const why =
       major < 16 ? 'must be a superuser on PostgreSQL 15. From 16 on it need not.' : 'lacks rights of the agent.'

@@ -2,6 +2,7 @@ import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import { announceWriteSql } from '../../stored/own-writes.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { compileChildSql, hasCopySql } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
@@ -79,7 +80,8 @@ function fillStep({ tenant }: Sharded, via: Via, leaf: Relation): Step {
   const [name, column] = [quoteTable(leaf), quoteName(tenant.name)]
   const inherited = ofParent(via, 'c', `c_.${quoteName(via.parent.tenant.name)}`)
   const title = `fill ${formatTable(leaf)}.${tenant.name}`
-  const update = `set local session_replication_role = replica;
+  const update = `set local session_replication_role = replica; set local meridian.ddl = on;
+${announceWriteSql('migration')};
 update ${name} c set ${column} = ${inherited}
   where c.${column} is null and ${inherited} is not null`
   return {

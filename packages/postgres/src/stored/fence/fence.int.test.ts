@@ -2,14 +2,16 @@ import { waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, EVERY_KEY, keyOfText, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { uncopyableRowNotes } from '../../assumptions/uncopyable-rows.ts'
 import { value } from '../../db/connection.ts'
 import { keyOfTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { findPostgres } from '../../db/local/programs.ts'
 import { tablesFile } from '../../db/tables-file.ts'
+import { check } from '../../setup/check/check.ts'
 import { install } from '../../setup/install/install.ts'
 import { isDraining, outcome, write } from '../../testing/fenced-notes.ts'
-import { startPostgres } from '../../testing/index.ts'
+import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
 import {
   closeShard,
@@ -53,7 +55,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
   let server: PostgresServer
   let count = 0
   beforeAll(async () => {
-    server = await startPostgres({ programs, settings: { max_prepared_transactions: '2' } })
+    server = await startPostgres({ programs, settings: { max_prepared_transactions: '2', max_connections: '150' } })
   })
   afterAll(() => server[Symbol.asyncDispose]())
 
@@ -79,6 +81,72 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     const goesOn = waitFor('it looks again and again', async () => looks.add(await value(observer, lastLook)).size > 3)
     expect(await Promise.race([goesOn, freeze])).toBe(true)
   }
+
+  it('checks the writes and commits of a session with session_replication_role = replica', async () => {
+    const { database, agent } = await fenced()
+    await openShards(agent, [LOW, HIGH], HOUR)
+    const loader = await database.session('postgres')
+    await loader.query('set session_replication_role = replica')
+    expect([await write(loader, 1), await write(loader, 11)]).toEqual(['ok', 'ok'])
+    await loader.query('begin; insert into notes values (11)')
+    await closeShard(agent, HIGH.id)
+    for (const sql of [
+      'commit',
+      'insert into notes values (1), (11)',
+      'update notes set tenant = 11 where tenant = 1',
+      'delete from notes',
+    ])
+      expect(await outcome(loader, sql), sql).toBe('NOT_LEADER')
+    expect(await value(agent, 'select count(*)::int from public.notes')).toBe(2)
+    // These two may repair a copy.
+    expect(await outcome(loader, 'set meridian.ddl = on; insert into notes values (11)')).toBe('ok')
+    const repair = 'set session_replication_role = replica; delete from notes'
+    expect(await outcome(await database.session('meridian'), repair)).toBe('ok')
+  })
+
+  it('refuses and reports the subscriptions and replication origins whose rows a stream would skip', async () => {
+    const { database, agent } = await fenced()
+    await openShard(agent, LOW, HOUR)
+    const billing = await server.createDatabase(
+      'billing',
+      'create table notes (tenant bigint, id serial); create publication feed for table notes',
+    )
+    const [source, admin] = [await billing.session('postgres'), await database.session('postgres')]
+    const createSlot = `select pg_create_logical_replication_slot($1, 'pgoutput')`
+    await source.query(createSlot, ['feed'])
+    await admin.query(`create subscription feed connection 'host=127.0.0.1 port=${server.port} dbname=billing user=postgres password=${TEST_PASSWORD}'
+      publication feed with (create_slot = false, copy_data = false, disable_on_error); select pg_replication_origin_create('sink')`)
+    // Without a stream, as during a migration into this database, a subscription works.
+    await write(source, 1)
+    await waitFor('the first row', () => value(agent, 'select true from public.notes'), { diagnose: server.logs })
+
+    await admin.query(createSlot, ['meridian_000000000000_000000000000'])
+    const skipsOrigins = programs.major >= 16
+    await write(source, 2)
+    await write(source, 11)
+    await waitFor('the subscription has failed', () => value(admin, 'select not subenabled from pg_subscription'))
+    expect(await value(agent, 'select max(tenant)::int from public.notes')).toBe(skipsOrigins ? 1 : 2)
+    const subjects = ['subscription feed', ...(skipsOrigins ? ['replication origin sink'] : [])]
+    expect(await uncopyableRowNotes(agent)).toEqual(subjects.map((subject) => expect.stringContaining(subject)))
+    const { findings } = (await check([agent])).databases[0]
+    expect(findings.map(({ subject }) => subject)).toEqual(expect.arrayContaining(subjects))
+
+    const [setup, reset] = [
+      `select pg_replication_origin_session_setup('sink')`,
+      'select pg_replication_origin_session_reset()',
+    ]
+    const insert = 'insert into notes values (3)'
+    for (const statements of [
+      [setup, insert, reset],
+      [insert, setup],
+      [setup, 'set local role app', insert],
+      [setup, 'set local session_replication_role = replica', insert],
+    ]) {
+      expect(await outcome(admin, statements.join(';')), statements.join()).toBe(skipsOrigins ? '0A000' : 'ok')
+      await admin.query(`${reset} where pg_replication_origin_session_is_setup()`)
+    }
+    expect(await outcome(admin, insert)).toBe('ok')
+  })
 
   it('admits every kind of write only while the shard is open', async () => {
     const { agent, app } = await fenced({ column: 'integer' })

@@ -1,0 +1,31 @@
+import type { Clock } from '@meridian/loop'
+import { messageOf } from '@meridian/topology'
+import type { Database } from '../db/connection.ts'
+import { writerFindings } from '../setup/check/replication-findings.ts'
+import { notValidWarnings } from '../setup/row-constraints.ts'
+import type { Session } from '../streams/session.ts'
+
+const POLL_EVERY_MS = 5_000
+
+/** Describes the subscriptions, replication origins and NOT VALID constraints that can keep rows from reaching a standby. */
+export async function uncopyableRowNotes(db: Database): Promise<string[]> {
+  const writers = await writerFindings(db)
+  return [
+    ...writers.map(({ subject, message }) => `the ${subject} ${message.replace(/\.$/, '')}`),
+    ...(await notValidWarnings(db)),
+  ]
+}
+
+/** Polls {@link uncopyableRowNotes} for the agent's status, because these objects can appear after `install`. */
+export class UncopyableRowWatch {
+  notes: readonly string[] = []
+
+  async run(session: Pick<Session, 'forSteps'>, clock: Clock, signal: AbortSignal): Promise<void> {
+    for (; ; await clock.sleep(POLL_EVERY_MS, signal)) {
+      this.notes = await session.forSteps.use(uncopyableRowNotes).catch((error: unknown) => {
+        signal.throwIfAborted()
+        return [`the subscriptions and constraints cannot be checked: ${messageOf(error)}`]
+      })
+    }
+  }
+}

@@ -1,0 +1,72 @@
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteTable } from '../db/quoting.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import { HAS_TENANT } from '../stored/sql/child-sql.ts'
+
+// A stored row can violate a constraint, as after `ADD CHECK (balance >= 0) NOT VALID`. PostgreSQL checks each row that it
+// inserts, so no other database can copy such a row.
+
+/** A CHECK or NOT NULL constraint of a table, of one of its partitions, or of a domain that its columns contain. */
+export interface RowConstraint {
+  readonly name: string
+  readonly isValidated: boolean
+  /** A condition for the rows of the table that violate it. It also works in another database with the same table. */
+  readonly violation: string
+}
+
+const IS_CHECKED = `conname <> '${HAS_TENANT}' and to_jsonb(k) ->> 'conenforced' is distinct from 'false'`
+
+/**
+ * SQL for the common table expressions `part` and `contained`: the partitions of some tables, and the user-defined types that
+ * their columns contain at any depth. `query` selects the values of that type from one row. It locks no table.
+ */
+const withContents = (tables: string): string => `
+with recursive part (oid) as (
+  ${tables} union select inhrelid from part join pg_inherits on inhparent = part.oid
+), contained (type, query) as (
+  select atttypid, format('select %I as value', attname) from pg_attribute where attrelid in (${tables}) and attnum > 0 and atttypid >= 16384
+  union select inner_type, format(form, query, field) from contained join pg_type t on t.oid = type, lateral (
+    values (typbasetype, '%s', null::name), (typelem, 'select unnest(value) as value from (%s) v', null)
+    union all select atttypid, 'select (value).%2$I as value from (%1$s) v where num_nulls(value) = 0', attname
+      from pg_attribute where attrelid = typrelid and attnum > 0
+    union all select rngtypid, 'select unnest(value) as value from (%s) v', null from pg_range where rngmultitypid = t.oid
+    union all select rngsubtype, 'select %2$I(value) as value from (%1$s) v where num_nulls(%2$I(value)) = 0', unnest('{lower,upper}'::name[])
+      from pg_range where rngtypid = t.oid
+  ) inside (inner_type, form, field) where inner_type >= 16384
+)`
+
+const CONSTRAINTS_SQL = `${withContents('select $1::regclass::oid')}
+select conname as name, convalidated as "isValidated", concat(
+    case contype when 'c' then format('not (%s)', pg_get_expr(conbin, conrelid))
+      else (select format('num_nulls(%I) > 0', attname) from pg_attribute where attrelid = conrelid and attnum = conkey[1]) end,
+    case when conrelid <> $1::regclass then format(' and tableoid in (select relid from pg_partition_tree(to_regclass(%L)))', conrelid::regclass) end
+  ) as violation
+from part join pg_constraint k on conrelid = part.oid
+where (contype = 'c' or contype = 'n' and not convalidated) and coninhcount = 0 and ${IS_CHECKED}
+union all
+select conname, convalidated, format('exists (select from (%s) v where not (%s))', query, pg_get_expr(conbin, 0))
+from contained join pg_constraint on contypid = type where contype = 'c' order by 1`
+
+/** Reads the constraints that stored rows may violate. A validated CHECK is one of them, because it may call a function such as `now()`. */
+export const readRowConstraints = (db: Database, table: QualifiedName): Promise<RowConstraint[]> =>
+  rows<RowConstraint>(db, CONSTRAINTS_SQL, [quoteTable(table)])
+
+const NOT_VALID_SQL = `${withContents('select relation::oid from meridian.listed_table where tenant_column is not null')}
+select quote_ident(conname) as name, case contypid when 0 then 'TABLE' else 'DOMAIN' end as kind,
+  case contypid when 0 then conrelid::regclass::text else contypid::regtype::text end as subject
+from pg_constraint k where not convalidated and contype in ('c', 'n') and coninhcount = 0 and ${IS_CHECKED}
+  and (conrelid in (table part) or contypid in (select type from contained)) order by 3, 1`
+
+/** Describes each NOT VALID constraint that applies to replicated rows, with the remedy. It reads only the catalog. */
+export async function notValidWarnings(db: Database): Promise<string[]> {
+  const found = await db.query<Record<'name' | 'kind' | 'subject', string>>({
+    name: 'meridian not valid',
+    text: NOT_VALID_SQL,
+  })
+  return found.rows.map(
+    ({ name, kind, subject }) =>
+      `the constraint ${name} of ${subject} is NOT VALID, and no standby can copy a row that violates it. ` +
+      `Correct such rows (\`meridian postgres check\` finds them), and run in every region: ALTER ${kind} ${subject} VALIDATE CONSTRAINT ${name}`,
+  )
+}
