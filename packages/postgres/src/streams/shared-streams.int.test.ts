@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { A, B, C, startPool } from '../../test/played-pool.ts'
 import { rows, value } from '../db/connection.ts'
@@ -5,8 +6,11 @@ import { steadyPublication } from '../stored/names.ts'
 import { filterFor, markOf, steadyFrom } from '../stored/state-queries.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
+import { parseMessage } from './lost/pgoutput.ts'
+import { refusedCopies } from './plan/copy-index.ts'
 import { blockingWriter } from './plan/writers.ts'
 import { recopy } from './proof/recopy.ts'
+import { readmit } from './stall/readmit.ts'
 
 vi.setConfig({ testTimeout: 400_000 })
 let server: PostgresServer
@@ -29,6 +33,32 @@ const allHave = (pool: Pool, notes: string, sites = pool.sites) =>
 const copiesOf = (pool: Pool) => pool.sites.map((site) => site.count('copy-rows'))
 const slotsOf = (pool: Pool) =>
   pool.sites.flatMap((site) => site.facts().local.slots.map(({ name }) => name)).toSorted()
+
+/** Runs the manual's recipe for change data capture. @returns a function that lists the captured changes */
+async function captureChanges(site: Pool['a']): Promise<() => Promise<string>> {
+  const page = await readFile(new URL('../../../../docs/postgres/change-capture.md', import.meta.url), 'utf8')
+  const [publication, slot, read] = page
+    .matchAll(/^(?:CREATE|SELECT)[^;]+/gm)
+    .map(([sql]) => sql.replaceAll('capture', `capture_${site.self}`))
+  const consumer = await site.database.session('meridian')
+  for (const sql of [publication, slot]) await consumer.query(sql)
+  return async () => {
+    const hasFilter = server.programs.major >= 16
+    const changes: string[] = []
+    let hasOrigin = false
+    for (const { data } of await rows<{ data: Buffer }>(
+      consumer,
+      hasFilter ? read : read.replace(`, 'origin', 'none'`, ''),
+    )) {
+      const message = parseMessage(data)
+      hasOrigin = message.kind !== 'begin' && (hasOrigin || data.toString('ascii', 0, 1) === 'O')
+      if ('oid' in message && (hasFilter || !hasOrigin))
+        changes.push(message.after?.slice(0, 2).join(':') ?? message.kind)
+    }
+    await consumer.query('select pg_drop_replication_slot($1)', [`capture_${site.self}`])
+    return changes.join(' ')
+  }
+}
 
 it('cuts, moves, aborts and merges 300 ranges with the same six slots, also under repeatable read', async () => {
   await using pool = await startPool(
@@ -151,6 +181,7 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   const [, loses, idle, moving] = pool.layOut([1, 2, 3])
   pool.tell()
   await pool.settled()
+  const captures = await Promise.all(pool.sites.map(captureChanges))
   await a.sql('insert into notes select generate_series(0, 3), 1')
   await allHave(pool, '0:1 1:1 2:1 3:1')
   pool.link(A, B, false)
@@ -184,6 +215,27 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   ])
   // A range that lost nothing is not copied again.
   expect(await a.sql(untouched)).toEqual(before)
+  // Change data capture gets each write once, where it was made, and nothing of the new copies.
+  expect(await Promise.all(captures.map((read) => read()))).toEqual([
+    '0:1 1:1 2:1 3:1 0:2 1:2 3:2 1:3',
+    '1:4 2:4 3:4',
+    '',
+  ])
+
+  // A row that violates a NOT VALID constraint cannot be copied again, so its tenant keeps its old rows.
+  for (const { database } of pool.sites)
+    await (await database.connect()).query('alter table public.notes add check ((tenant, id) <> (3, 1)) not valid')
+  await recopy(await c.database.connect(), { shard: c.facts().assignments[3].shard, differs: false })
+  const refused = () => c.facts().local.copies.find(({ refusal }) => refusal)
+  await pool.until('the tenant is set aside', refused)
+  await b.sql('insert into notes values (4, 1)')
+  await allHave(pool, await notesOf(b), [c])
+  expect(refused()).toMatchObject({ state: 'sealed', refusal: { tenant: '3' } })
+  await b.sql('delete from notes where (tenant, id) = (3, 1)')
+  const sides = { db: await c.database.connect(), owner: await b.database.connect() }
+  const { local } = c.facts()
+  expect(await readmit({ ...sides, self: C, local, badRows: new Map() }, refusedCopies(local.copies))).toEqual(['3'])
+  await allHave(pool, await notesOf(b))
 })
 
 it('keeps its standbys behind a forgotten transaction of another database, and names that with a remedy', async () => {

@@ -102,7 +102,7 @@ export async function* pendingRows(
     }))
 }
 
-const rowOf = (names: readonly string[], values: Tuple): Row =>
+export const rowOf = (names: readonly string[], values: Tuple): Row =>
   new Map(names.flatMap((name, at) => (values[at] === undefined ? [] : [[name, values[at]] as const])))
 
 /** The column `data` of a query. Large rows come in small batches. */

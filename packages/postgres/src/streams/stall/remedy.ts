@@ -14,7 +14,8 @@ import type { BadRow, Sides } from './trial.ts'
 
 // These texts leave the region. So of a row's values they show only the key.
 
-const CONFLICTS = new Set(['23505', '23P01'])
+/** The SQLSTATEs of unique and exclusion constraints. */
+export const CONFLICTS = new Set(['23505', '23P01'])
 const CHECK_VIOLATION = '23514'
 export const NO_RIGHT = '42501'
 const ALIGN = 'Make the table at the standby as it is at the owner'
@@ -60,6 +61,11 @@ export async function explain(sides: Sides, local: DatabaseState, bad: BadRow): 
       cause: 'the standby has no partition for it',
       remedy: 'Create that as at the owner, and run `meridian postgres install`',
     }
+  if (await isNotValid(sides.owner, bad))
+    return {
+      cause: `${message}, which is NOT VALID`,
+      remedy: 'Correct the row at the owner, or drop the constraint in every region',
+    }
   if (code === NO_RIGHT) return { cause: message, remedy: '`meridian postgres check` prints the fix' }
   if (where?.includes('PL/pgSQL') === true)
     return {
@@ -81,6 +87,14 @@ export async function explain(sides: Sides, local: DatabaseState, bad: BadRow): 
   }
 }
 
+/** Whether the owner has the violated constraint too, and has not validated it. The error for NOT NULL names only the column. */
+async function isNotValid(owner: Database, { error }: BadRow): Promise<boolean> {
+  const sql = `select true from pg_constraint join pg_namespace n on n.oid = connamespace left join pg_class c on c.oid = conrelid
+    where not convalidated and nspname = $1 and relname is not distinct from $2
+      and (conname = $3 or contype = 'n' and conkey[1] = (select attnum from pg_attribute where attrelid = c.oid and attname = $4))`
+  return (await value(owner, sql, [error.schema, error.table, error.constraint, error.column])) === true
+}
+
 async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: BadRow): Promise<Explanation> {
   const columns = columnsOf(bad)
   const other = await conflictingRow(db, bad, columns)
@@ -99,7 +113,8 @@ async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: 
     return { cause: `${cause}, whose tenant is set aside`, remedy: 'Follow the remedy for that tenant', rival }
   if (holder?.state === 'leading' || (holder !== undefined && hasStream(holder)))
     return { cause, remedy: 'Give the latter another value, at its owner', rival }
-  const remedy = 'If that row is not needed, delete it there after `set session_replication_role = replica`'
+  const remedy =
+    "If that row is not needed, delete it there as the agent's role, after `set session_replication_role = replica`"
   return { cause: `${cause}, of a range that the standby does not follow`, remedy, rival }
 }
 

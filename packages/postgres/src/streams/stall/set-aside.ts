@@ -19,7 +19,7 @@ export interface Stop {
 }
 
 /** The class of SQLSTATE for a column or a right that is missing. */
-const OF_THE_TABLE = /^42/
+export const OF_THE_TABLE = /^42/
 
 /** Such a version can still be taken back. Then the stream goes on, and nothing has to be copied. */
 async function isBeforeGate(db: Database): Promise<boolean> {
@@ -85,7 +85,8 @@ function canLeaveOut({ kind, oldPublication }: Stream, { isSkippable, error }: B
   return isSkippable || (kind === 'temporary' && !OF_THE_TABLE.test(error.code ?? ''))
 }
 
-function beyondLimit({ copies }: DatabaseState, found: readonly BadRow[]): BadRow | undefined {
+/** Returns a row of a table that refuses rows of more tenants than can be set aside. */
+export function beyondLimit({ copies }: DatabaseState, found: readonly BadRow[]): BadRow | undefined {
   const tableOf = ({ change }: BadRow): string => formatTable(change.table)
   const tables = [...refusedCopies(copies).map(({ refusal }) => refusal.table), ...found.map(tableOf)]
   return found.find((bad) => tables.filter((each) => each === tableOf(bad)).length > ASIDE_MAX)

@@ -18,7 +18,7 @@ export async function claim({ db, local }: StepContext, steps: readonly ActionOf
     throw new MeridianError(
       'CONFIG_INVALID',
       `the table ${table} has rows of this range that no stream has brought here. If they are not needed, delete them ` +
-        'after `set session_replication_role = replica`',
+        "as the agent's role, after `set session_replication_role = replica`",
     )
   }
   await durably(db, () => storeCopies(db, local, claimed))
@@ -31,10 +31,12 @@ export async function released<C extends Copy>({ isReleased }: StepContext, copi
   return found
 }
 
-export async function forget({ db, local }: StepContext, copies: readonly Copy[]): Promise<void> {
+export async function forget({ db, local, log }: StepContext, copies: readonly Copy[]): Promise<void> {
   // Before the first global row goes, it must be known that no tenant may open here. The next plan comes back.
   const home = stillWhole(local, copies)
   if (home !== undefined) return durably(db, () => storeCopies(db, local, [emptied(local, home)]))
-  await purge(db, copies)
+  const tables = await purge(db, copies)
+  if (tables.length > 0)
+    log.warn({ tables }, 'statistics keep values of deleted rows. Run ANALYZE when these tables have new rows')
   await durably(db, () => storeCopies(db, local, copies.map(keysOf)))
 }

@@ -1,7 +1,9 @@
+import { union } from '../../db/key-sets.ts'
 import { quoteName } from '../../db/quoting.ts'
 import { closeShards, removeShards } from '../../stored/fence/fence.ts'
 import { releaseForced } from '../../stored/fence/forced.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
+import { streamsFor } from '../home/home-copy.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
 import type { Action, ActionOf } from '../plan/step.ts'
@@ -17,6 +19,7 @@ import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
 import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
+import { tryCopy } from './trial-copy.ts'
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
 
@@ -50,7 +53,11 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
       steps[0].isHome,
     ),
   async 'replace-copy'(context, steps) {
-    await awaitCopyStart(context, await context.connectTo(steps[0].peer))
+    const source = await context.connectTo(steps[0].peer)
+    // Global rows need no trial, because one transaction replaces them.
+    const tenants = steps.flatMap(({ copy }) => streamsFor(context.local, copy)).filter(({ isHome }) => !isHome)
+    if (!(await tryCopy(context, source, union(each(tenants, 'on'))))) return
+    await awaitCopyStart(context, source)
     await abandon(context.db, context.local, each(steps, 'copy'))
   },
   'seal-copy': ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),

@@ -1,6 +1,6 @@
 import { silentLogger, systemClock as clock } from '@meridian/loop'
 import { waitFor } from '@meridian/testkit'
-import { keyBytes, nodeId, spanOfTenant } from '@meridian/topology'
+import { EVERY_KEY, keyBytes, nodeId, parseShardId, spanOfTenant } from '@meridian/topology'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { connect, rows, value } from '../../db/connection.ts'
@@ -8,6 +8,8 @@ import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import { install } from '../../setup/install/install.ts'
+import { notValidWarnings } from '../../setup/row-constraints.ts'
+import { ALL_ROWS } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
 import { OWN_MARK } from '../../stored/sql/mark-sql.ts'
 import type { FilledCopy } from '../../stored/state.ts'
@@ -17,6 +19,8 @@ import type { PostgresServer } from '../../testing/index.ts'
 import { ODD_SCHEMA } from '../../testing/odd-schema.ts'
 import { compareCopies } from '../proof/compare-copy.ts'
 import type { StepContext } from './context.ts'
+import { storeCopies, voided } from './copies.ts'
+import { publish } from './publications.ts'
 import { purge, tableWithRows } from './purge.ts'
 import { makeStream, start } from './streams.ts'
 
@@ -50,6 +54,7 @@ async function pairOf(schema: string, fill: string, file: object = {}, keyType: 
       connectTo: async (_, options): Promise<Database> => (options ? connect(source.address(), options) : owner),
     }) as StepContext
   return {
+    source,
     owner,
     db,
     /** @returns who copies the rows */
@@ -146,5 +151,97 @@ it.each([
     )
     expect((await readRows()) - before).toBeLessThan(500)
     expect(await value(owner, 'select count(*)::int from public.notes')).toBe(20_000)
+  },
+)
+
+it('keeps the old rows of each tenant that a new copy would refuse', async () => {
+  const { owner, db, copy } = await pairOf(
+    `create domain size as int; create domain height as size; create type box2 as (sides height[]); create type sizes as range (subtype = size);
+     create function allowed(int) returns boolean return true;
+     create table notes (tenant bigint, id int, body text, n int default 1 check (allowed(n)), value box2, spans sizes_multirange,
+       primary key (tenant, id)) partition by list (id);
+     create table first partition of notes for values in (1); create table rest partition of notes default`,
+    '',
+  )
+  const hasNotNull = server.programs.major >= 18
+  for (const each of [owner, db])
+    await each.query(`set local session_replication_role = replica; set local search_path = public;
+      insert into notes (tenant, id, n) values (1, 1, -1), (2, 1, 7), (3, 1, 13), (6, 1, null), (7, 2, 7), (8, 1, 8);
+      insert into notes (tenant, id, value, spans) values (4, 1, '("{1,-1}")', null), (5, 1, null, '{[-1,)}');
+      alter table notes add constraint covered check (n >= 0) not valid; alter table first add constraint lucky check (n <> 7) not valid;
+      create or replace function allowed(int) returns boolean return $1 <> 13;
+      alter domain size add constraint sized check (value > 0) not valid;
+      alter table notes add constraint given ${hasNotNull ? 'not null n' : 'check (n is not null)'} not valid`)
+  expect((await notValidWarnings(db)).map((text) => text.split(' ').at(-1))).toEqual([
+    'lucky',
+    'covered',
+    'given',
+    'sized',
+  ])
+  await publish(owner, ALL_ROWS)
+  const before = await textOf(db, 'notes x')
+  const refusals = async (): Promise<string[]> => {
+    await storeCopies(db, await observe(db), [voided({ ...EVERY_KEY, shard: parseShardId('1.0') })])
+    await copy(...'1 2 3 4 5 6 7 8'.split(' '))
+    expect(await textOf(db, 'notes x')).toEqual(before)
+    return (await observe(db)).copies.flatMap(({ refusal }) =>
+      refusal ? refusal.tenant + (refusal.text.includes('NOT VALID') ? ' not valid' : '') : [],
+    )
+  }
+  const violating = ['1 not valid', '2 not valid', '3', '4 not valid', '5 not valid', '6 not valid']
+  await db.query('create unique index only_here on public.rest (n) where tenant = 8')
+  await owner.query('insert into public.notes values (8, 2), (8, 3)')
+  expect(await refusals()).toEqual([...violating, '8'])
+  // Of a large copy, only the rows that violate a constraint are tried.
+  await owner.query(
+    `delete from public.rest where tenant = 8; insert into public.notes values (7, 3, repeat('x', 34000000))`,
+  )
+  expect(await refusals()).toEqual(violating)
+})
+
+it.each(['meridian', 'postgres'] as const)(
+  'leaves no value of a purged tenant in any statistics, as the role %s',
+  async (role) => {
+    const tables = ['notes', 'emptied', 'parts', 'lone', 'earlier']
+    const fill = (table: string, tenants: string): string => `
+    create index on ${table} (lower(body)); create statistics ${table}_pairs (mcv) on tenant, body, upper(body) from ${table};
+    comment on statistics ${table}_pairs is 'it''s kept';
+    insert into ${table} select t, n, v, v, array[v], v::tsvector
+      from unnest(array[${tenants}]) t, generate_series(1, 30) n, concat(case t when 2 then 'secret' else 'open' end, n % 20) v;
+    analyze ${table};`
+    const { source } = await pairOf(
+      `${NOTES}; alter table notes add "$$ %s" text, add tags text[], add words tsvector;
+     create table emptied (like notes including all); create table earlier (like notes including all);
+     create table parts (like notes including all) partition by list (tenant);
+     create table part1 partition of parts for values in (1); create table part2 partition of parts for values in (2);
+     create table lone (like notes including all) partition by list (id);
+     create table lone1 partition of lone for values in (1, 2); create table lone2 partition of lone default`,
+      `${tables.map((table) => fill(table, ['emptied', 'lone'].includes(table) ? '2' : '1, 2')).join('')}
+     delete from earlier where tenant = 2; alter table notes alter "$$ %s" set statistics 0`,
+      { tables },
+    )
+    const admin = await source.connect('postgres')
+    const holding = (text: string) =>
+      value<string[]>(
+        admin,
+        `select array(select tablename::text from pg_stats s where s::text ~* $1 union select statistics_name from pg_stats_ext s where s::text ~* $1
+        union select statistics_name from pg_stats_ext_exprs s where s::text ~* $1)`,
+        [`${text}\\d`],
+      )
+    const definitions = `select pg_get_statisticsobjdef(oid), stxowner, stxstattarget, obj_description(oid) from pg_statistic_ext
+    union all select attname, attrelid, attstattarget, '' from pg_attribute where attrelid = 'public.notes'::regclass order by 1`
+    const before = await rows(admin, definitions)
+    expect(await holding('secret')).toEqual(
+      expect.arrayContaining([...tables, 'part2', 'emptied_lower_idx', 'lone_pairs']),
+    )
+    expect(await purge(await source.connect(role), [spanOfTenant('bigint', '2')])).toEqual([])
+    expect(await holding('secret')).toEqual([])
+    expect(await holding('open')).toEqual(
+      expect.arrayContaining(['notes', 'notes_pairs', 'notes_lower_idx', 'parts', 'part1']),
+    )
+    expect([await rows(admin, definitions), await tableWithRows(admin, [spanOfTenant('bigint', '2')])]).toEqual([
+      before,
+      undefined,
+    ])
   },
 )

@@ -6,6 +6,7 @@ import type { Client, QueryArrayResult } from 'pg'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
 import { temporaryPublication } from '../../stored/names.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
@@ -24,28 +25,44 @@ const LIMITS = `set local lock_timeout = '1s'; set local statement_timeout = ${T
 const PARAMETERS_MAX = 10_000
 const AS_TEXT = { getTypeParser: () => String }
 
-/** Names are quoted. Values are as PostgreSQL prints them. */
+/** The rows of one table, with values as PostgreSQL prints them. `name` and `columns` are quoted for SQL. */
 export interface SmallTable {
+  readonly table: QualifiedName
+  readonly columnNames: readonly string[]
   readonly name: string
   readonly columns: string
   readonly rows: readonly (readonly (string | null)[])[]
 }
 
-const publishedSql = (publication: string): string => `
-  select name, columns, count, format('from %s where %s', name, rowfilter) as source
+/** A condition that replaces the publication's row filter for one table. */
+export interface TableFilter extends QualifiedName {
+  readonly condition: string
+}
+
+function conditionSql(filters: readonly TableFilter[]): string {
+  const cases = filters.map(
+    ({ schema, name, condition }) =>
+      `when schemaname = ${quoteText(schema)} and tablename = ${quoteText(name)} then ${quoteText(condition)}`,
+  )
+  return cases.length === 0 ? 'rowfilter' : `case ${cases.join(' ')} else 'false' end`
+}
+
+const publishedSql = (publication: string, filters: readonly TableFilter[]): string => `
+  select name, columns, count, format('from %s where %s', name, ${conditionSql(filters)}) as source,
+    json_build_object('table', json_build_object('schema', schemaname, 'name', tablename), 'columnNames', names) as unquoted
   from pg_publication_tables, format('%I.%I', schemaname, tablename) name, lateral (
-    select string_agg(quote_ident(attname), ',') as columns, count(*) from pg_attribute
+    select string_agg(quote_ident(attname), ',') as columns, json_agg(attname) as names, count(*) from pg_attribute
     where attrelid = name::regclass and attname = any(attnames) and attgenerated = '') sent
   where pubname = ${quoteText(publication)}`
 
 /** Stops at the first row that is too much. Each rollback frees the locks of a table, which may have many partitions. */
-const weighSql = (publication: string): string => `
+const weighSql = (published: string): string => `
 declare
   sent record;
   bytes bigint;
   total bigint := 0;
 begin
-  for sent in ${publishedSql(publication)} loop
+  for sent in ${published} loop
     begin
       for bytes in execute format('select octet_length(row(%s)::text) %s', sent.columns, sent.source) loop
         total := total + bytes + ${BYTES.row} + ${BYTES.value} * sent.count;
@@ -66,17 +83,23 @@ async function selected(db: Database, statements: readonly string[]): Promise<st
     .flatMap(({ command, rows }) => (command === 'SELECT' ? [rows] : []))
 }
 
-/** Two round trips for any number of tables. Undefined: there are too many rows. */
-async function readRows(
+/**
+ * Reads the rows of a publication in two round trips, for any number of tables. Call it in a transaction, which it ends.
+ *
+ * @returns undefined if there are too many rows. The transaction then stays open
+ */
+export async function readRows(
   { local: { schema } }: StepContext,
   sender: Database,
   publication: string,
+  filters: readonly TableFilter[] = [],
 ): Promise<SmallTable[] | undefined> {
+  const published = publishedSql(publication, filters)
   const [tables = []] = await selected(sender, [
     LIMITS,
     NO_SCAN,
-    `do ${quoteText(weighSql(publication))}`,
-    `${publishedSql(publication)} and current_setting('meridian.is_small', true) = 'on'`,
+    `do ${quoteText(weighSql(published))}`,
+    `${published} and current_setting('meridian.is_small', true) = 'on'`,
   ])
   if (tables.length === 0) return undefined
   const found = await selected(sender, [
@@ -87,7 +110,12 @@ async function readRows(
     `select from meridian.schema where freezes = ${schema.freezes} and expanded + completed = ${schema.level}`,
   ])
   if (found.at(-1)?.length !== 1) throw new MeridianError('UNAVAILABLE', 'the source has another schema')
-  return tables.map(([name = '', columns = ''], at) => ({ name, columns, rows: found[at] ?? [] }))
+  return tables.map(([name = '', columns = '', , , unquoted = ''], at) => ({
+    ...(JSON.parse(unquoted) as Pick<SmallTable, 'table' | 'columnNames'>),
+    name,
+    columns,
+    rows: found[at] ?? [],
+  }))
 }
 
 /** Only the code is logged: the message of a database may hold a value. */

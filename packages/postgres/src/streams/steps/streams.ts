@@ -7,6 +7,7 @@ import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { idOfStream, newId, publicationOf, streamName, temporaryPublication } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
+import { announceWriteSql, withCopyOrigin } from '../../stored/own-writes.ts'
 import { dropSlot, dropSubscription, stopSubscription } from '../../stored/remove-streams.ts'
 import { ASSERT_GUARDED } from '../../stored/sql/changes-sql.ts'
 import { lacksFilledSql } from '../../stored/sql/migration-sql.ts'
@@ -21,11 +22,12 @@ import { changeCopies, storeCopies } from './copies.ts'
 import { appliedLsn, detached, givenUp, reachedBy, sealed } from './detach.ts'
 import { awaitCopyStart } from './outlast.ts'
 import { narrow, publishAt } from './publications.ts'
-import { purge, tableWithRows } from './purge.ts'
+import { deleteRows, tableWithRows } from './purge.ts'
 import { createSlot } from './slots.ts'
 import { createSlotWithRows, insertRows, leaveToPostgres, openSender } from './small-copy.ts'
 import { reconnect, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
+import { tryCopy } from './trial-copy.ts'
 
 const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
   address: addressOf(node),
@@ -62,8 +64,9 @@ export async function makeStream(
     context.connectTo(source),
     bringsTenants && !replaces ? openSender(context, source) : undefined,
   ])
+  if (replaces && !(await tryCopy(context, other, keys, kind === 'fetch'))) return
   if (replaces) await awaitCopyStart(context, other)
-  if (copies) await (isHome ? narrow : purge)(db, keys)
+  if (copies) await (isHome ? narrow : deleteRows)(db, keys)
   const sender = replaces ? await openSender(context, source) : early
   for (const end of [db, other]) await pinStreamSettings(end)
   if (copies)
@@ -97,11 +100,14 @@ export async function makeStream(
   const begin = (fill?: () => Promise<void>): Promise<void> => {
     const work = async (): Promise<void> => {
       await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !fill, twin })
+      if (fill) await db.query(announceWriteSql('copy'))
       await fill?.()
       await storeStream(db, stream)
       await storeCopies(db, local, originals.map(copyOf))
     }
-    return durably(db, work, fill ? { session_replication_role: 'replica' } : {})
+    return fill
+      ? withCopyOrigin(db, () => durably(db, work, { session_replication_role: 'replica' }))
+      : durably(db, work)
   }
   try {
     if (snapshot) {
