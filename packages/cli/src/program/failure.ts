@@ -20,6 +20,8 @@ export interface Failure {
  * @param command the command whose help explains correct use: `meridian range split`
  */
 export function failureOf(error: unknown, command: string): Failure | undefined {
+  // If the clean-up after a failure fails too, the first failure is the one that the user must see.
+  if (error instanceof SuppressedError) return failureOf(error.suppressed, command)
   if (error instanceof CommanderError) return usageFailure(error, command)
   const stack = error instanceof Error ? error.stack : undefined
   if (isMeridianError(error)) {
