@@ -122,6 +122,15 @@ export const WITH_PARTITIONS = `(
     lateral (select top.oid as part union select relid::oid from pg_partition_tree(top.oid)) parts
   where place.nspname = $1 and top.relname = $2)`
 
+/**
+ * A query for the OIDs of relations. Unlike `to_regclass`, it needs no right on their schemas.
+ *
+ * @param names SQL for an array of names as `quoteTable` writes them
+ */
+export const oidsOf = (names: string): string => `
+  select found.oid from unnest(${names}) given (name), parse_ident(given.name) parts, pg_class found, pg_namespace place
+  where place.oid = found.relnamespace and place.nspname = parts[1]::name and found.relname = parts[2]::name`
+
 const COLUMNS = `
   select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,
@@ -185,7 +194,7 @@ export function readRelations(db: Database, only?: readonly QualifiedName[]): Pr
      from pg_class c join pg_namespace n on n.oid = c.relnamespace join pg_roles r on r.oid = c.relowner
      where c.relkind in ('r', 'p', 'v', 'm', 'f') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
        and (n.nspname <> 'meridian' or $1::text[] is not null)
-       and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (select to_regclass(unnest($1::text[]))))
+       and ($1::text[] is null or coalesce(pg_partition_root(c.oid), c.oid) in (${oidsOf('$1::text[]')}))
      order by 1, 2`,
     [only?.map(quoteTable)],
   )

@@ -13,6 +13,7 @@ import type { Finding } from './finding.ts'
 import { identityFindings } from './identity-findings.ts'
 import { indexFindings } from './index-findings.ts'
 import { publicationFindings, readPublications } from './publications.ts'
+import { schemaUsageFindings } from './schema-usage-findings.ts'
 
 const KEY_TYPES = new Map<string | null, KeyType>([
   ['int2', 'bigint'],
@@ -79,6 +80,8 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
+  const closedSchemas = await schemaUsageFindings(db, table, role)
+  found.push(...closedSchemas)
   const isLocal = parts.every(({ kind }) => kind !== 'f')
   const isReadable = isLocal && table.isReadable
   const isPending = table.via?.isPending === true
@@ -94,7 +97,9 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
     ...(isReadable && !getsIndex ? await indexFindings(db, table) : []),
     ...publicationFindings(table, publications),
     ...(await uniqueFindings(db, table)),
-    ...(isLocal && parts.every((part) => part.isReadable) ? await rowFindings(db, table) : []),
+    ...(isLocal && closedSchemas.length === 0 && parts.every((part) => part.isReadable)
+      ? await rowFindings(db, table)
+      : []),
     ...table.columns
       .filter(({ builtIn, type }) => builtIn === 'oid' || /(^|\.)lo$/.test(type))
       .map(({ name }) => {
@@ -164,6 +169,10 @@ export async function accessFindings(db: Database, table: Relation, role: string
     found.push(
       refused('rights', subject, `cannot be read by ${role}.`, ...grants.map((each) => `grant ${each} to ${agent}`)),
     )
+  }
+  if (!table.owned && (await value(db, `select has_schema_privilege($1, 'usage')`, [table.schema])) !== true) {
+    const grant = `grant usage on schema ${quoteName(table.schema)} to ${agent}`
+    found.push(refused('rights', subject, `is in a schema that ${role} may not use.`, grant))
   }
   return found.map((each) => needing(each, 'superuser'))
 }
