@@ -22,13 +22,13 @@ it('rolls out parameters of PostgreSQL, halts at a canary that fails, and goes b
     'problem at all targets: work_mem: must be a number',
   )
   const first =
-    'values: { work_mem: 8MB, max_connections: 120 }\nregions: { eu: { work_mem: 16MB, max_connections: null } }'
+    'values: { work_mem: 8MB, max_connections: 150 }\nregions: { eu: { work_mem: 16MB, max_connections: null } }'
   expect(await shop.run('apply', first)).toContain(
     'warning at us-pg: max_connections: takes effect at the next restart',
   )
   expect(await shop.status()).toEqual([
     'eu-pg v1 done work_mem=16MB',
-    'us-pg v1 done max_connections=100(pending-restart) work_mem=8MB',
+    'us-pg v1 done max_connections=124(pending-restart) work_mem=8MB',
   ])
   expect(await shop.run('apply', first)).toContain('nothing to do')
 

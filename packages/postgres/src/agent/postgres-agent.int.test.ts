@@ -1,5 +1,7 @@
 import { checkNode, PlayedRegion } from '@meridian/agent/node-check'
 import { silentLogger, systemClock } from '@meridian/loop'
+import { TenantRowsServiceDefinition } from '@meridian/protocol'
+import { ChannelPool, clientOf } from '@meridian/rpc'
 import { freePort, waitFor } from '@meridian/testkit'
 import { codeOf, nodeId, poolName, zoneId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -20,8 +22,8 @@ let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
 afterAll(() => server[Symbol.asyncDispose]())
 
-async function installed(name: string): Promise<TestDatabase> {
-  const database = await server.createDatabase(
+async function installed(name: string, on = server): Promise<TestDatabase> {
+  const database = await on.createDatabase(
     name,
     'create table notes (tenant text, id serial, primary key (tenant, id))',
   )
@@ -80,6 +82,40 @@ it('keeps every rule of the contract for data planes', async () => {
   })
   const unkept = findings.filter(({ verdict }) => verdict !== 'kept').map(({ rule, seen }) => `${rule}: ${seen}`)
   expect(unkept).toEqual(['N14: it does not declare the ability load'])
+})
+
+it('connects through reserved slots while an application has all others, and else names the cause', async () => {
+  await using small = await startPostgres({ settings: { max_connections: '34' } })
+  await using region = await PlayedRegion.listen('127.0.0.1:0')
+  const database = await installed('full', small)
+  const [db, admin] = [await database.connect(), await database.session('postgres')]
+  const fill = async (role?: 'postgres'): Promise<void> => {
+    for (;;) await database.session(role)
+  }
+  await expect(fill()).rejects.toThrow('connection slots')
+  await using pool = new ChannelPool({})
+  const describe = ({ address }: PostgresAgent) =>
+    clientOf(TenantRowsServiceDefinition, pool.channel(address)).describeTables({}, { timeoutMs: 5_000 })
+  {
+    await using agent = await start(database, region)
+    const { breaches } = await waitFor('the agent answers', () => describe(agent))
+    expect(breaches).toContainEqual(expect.stringContaining('used up max_connections'))
+  }
+  const sessions = `select count(*)::int from pg_stat_activity where application_name = 'meridian agent'`
+  await waitFor('its sessions have ended', async () => (await value(admin, sessions)) === 0)
+  await expect(fill('postgres')).rejects.toThrow('too many clients')
+  await using agent = await start(database, region)
+  await noted(agent, 'too many clients')
+  await expect(describe(agent)).rejects.toMatchObject({ details: { reason: 'too-many-connections' } })
+
+  if (small.programs.major < 16) return
+  await admin.query(`revoke pg_use_reserved_connections from meridian; alter role meridian connection limit 5;
+    alter database "full" connection limit 20`)
+  const fixes = async (): Promise<string[] | undefined> =>
+    (await check([db])).databases[0]?.findings.flatMap(({ code, fix }) => (code === 'connections' ? fix : []))
+  expect(await fixes()).toHaveLength(3)
+  for (const fix of (await fixes()) ?? []) await admin.query(fix)
+  expect(await fixes()).toEqual([])
 })
 
 it('is the only agent of its database, under one id', async () => {

@@ -44,6 +44,8 @@ export class PostgresAgent implements AsyncDisposable {
   /** The session before. */
   #last: Session | undefined
   #trouble = 'the agent has not reached its database yet'
+  /** The details of the error that ended the last session, or the last attempt to begin one. */
+  #troubleDetails: MeridianError['details'] = {}
   /** When it last found that another agent has the database. */
   #waitedMs = -Infinity
   /** Ends the session that runs, or the wait for one. */
@@ -135,7 +137,9 @@ export class PostgresAgent implements AsyncDisposable {
 
   #current(): AgentRun {
     if (this.#run?.life !== undefined) return this.#run
-    throw new MeridianError('UNAVAILABLE', this.status().notes[0] ?? this.#trouble)
+    const { reason } = this.#troubleDetails
+    const details = reason === undefined || this.#run !== undefined ? {} : { reason }
+    throw new MeridianError('UNAVAILABLE', this.status().notes[0] ?? this.#trouble, { details })
   }
 
   async #start(): Promise<void> {
@@ -183,6 +187,7 @@ export class PostgresAgent implements AsyncDisposable {
       if (failures === 0 || trouble !== this.#trouble)
         log.warn({ database: formatAddress(database), reason: messageOf(error) }, 'no session with the database')
       this.#trouble = trouble
+      this.#troubleDetails = isMeridianError(error) ? error.details : {}
       await clock.sleep(backoffMs(RECONNECT, failures, Math.random), signal)
     }
   }
@@ -191,6 +196,7 @@ export class PostgresAgent implements AsyncDisposable {
     const { clock, log } = this.#config
     if (this.#waitedMs === -Infinity) log.info({}, 'waiting: another agent runs for this database')
     this.#waitedMs = clock.nowMs()
+    this.#troubleDetails = {}
     this.#trouble = 'the agent waits for another agent, and its database does not answer'
   }
 

@@ -10,6 +10,7 @@ import {
 import { TenantRowsServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
+import { fullServerLines } from '../db/connection-slots.ts'
 import type { Database } from '../db/connection.ts'
 import { keysOfSpan } from '../db/keys.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
@@ -50,8 +51,9 @@ export function tenantService(current: () => AgentRun): Service {
       const cascades = await session.forSteps.use(stuckLines).catch(failed)
       const { keyspace } = session.state
       const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)
+      const full = await session.forSteps.use(fullServerLines).catch(failed)
       const forced = await ordersKnownTo(current()).catch(failed)
-      return { keyspace, ...tables, forced, breaches: [...breaches, ...cascades, ...unchecked] }
+      return { keyspace, ...tables, forced, breaches: [...full, ...breaches, ...cascades, ...unchecked] }
     },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {

@@ -35,7 +35,7 @@ async function connect(): Promise<void> {
   ;[db, admin] = [await server.database('shop').connect(), await server.database('shop').connect('postgres')]
 }
 beforeAll(async () => {
-  server = await startPostgres()
+  server = await startPostgres({ settings: { max_connections: '100' } })
   await server.createDatabase('shop', 'create table notes (tenant text primary key)')
   await connect()
   await install(db, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] }), { keyType: 'text' })

@@ -1,4 +1,6 @@
-import { isMeridianError, poolCan, poolObjection } from '@meridian/topology'
+import { isMeridianError, nodesIn, poolCan, poolObjection } from '@meridian/topology'
+import { TenantRowsServiceDefinition } from '@meridian/protocol'
+import { clientOf } from '@meridian/rpc'
 import type { ForcedOpenOrder, GlobalTables } from '@meridian/protocol'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { agentIn } from '../tenants/ask-owners.ts'
@@ -39,6 +41,26 @@ export async function tablesIn(
   } catch (error) {
     if (isMeridianError(error, 'VERSION_MISMATCH')) return NONE
     throw error
+  }
+}
+
+/** Whether the database refuses its agent a connection slot. Such an agent soon counts as down, but it still answers. */
+export async function isAgentLockedOut(
+  { nodesOf, pool }: AskParts,
+  region: RegionId,
+  range: RangeDescriptor,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const node = nodesIn(nodesOf(region) ?? [], range).find(({ duty }) => duty !== 'decommissioned')
+  if (node === undefined) return false
+  try {
+    await clientOf(TenantRowsServiceDefinition, pool.channel(node.address)).describeTables(
+      {},
+      { timeoutMs: ASK_MS, signal },
+    )
+    return false
+  } catch (error) {
+    return isMeridianError(error) && error.details['reason'] === 'too-many-connections'
   }
 }
 

@@ -4,7 +4,7 @@ import { impairment } from '../region-health/impairments.ts'
 import type { Impairment } from '../region-health/impairments.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { standbyOf } from '../tenants/list-tenants.ts'
-import { databasesOf, hasGlobalRows, tablesIn } from './database-tables.ts'
+import { databasesOf, hasGlobalRows, isAgentLockedOut, tablesIn } from './database-tables.ts'
 import type { DatabaseTables } from './database-tables.ts'
 import { auditOrders, forcedFindings } from './forced-open.ts'
 import { copyRemedy, regionsWithoutHome } from './home-copies.ts'
@@ -12,6 +12,9 @@ import { copyRemedy, regionsWithoutHome } from './home-copies.ts'
 const LOOK_EVERY_MS = 10_000
 const NAMES_CHARS_MAX = 300
 const BREACH_CHARS_MAX = 1_000
+const LOCKED_OUT =
+  'the agent cannot connect, because max_connections or a CONNECTION LIMIT of its database is used up. ' +
+  'End sessions of the application, and reserve connections as `meridian postgres check` advises'
 
 type Told = ReadonlyMap<RegionId, DatabaseTables>
 /** Of a region's copy of the home. */
@@ -41,12 +44,13 @@ export class TableWatch {
         .keyspaces()
         .flatMap((keyspace) => globalView.ranges.get(keyspace, EMPTY_KEY) ?? [])
       const pooled = firsts.filter(({ pool }) => pool !== undefined)
-      const asked = pooled.map(async (first) => [first.keyspace, await this.#ask(first, signal)] as const)
+      const lockedOut: Impairment[] = []
+      const asked = pooled.map(async (first) => [first.keyspace, await this.#ask(first, lockedOut, signal)] as const)
       this.#told = new Map(await Promise.all(asked))
       const withGlobalRows = pooled.filter(({ keyspace }) => isGlobal(this.#told.get(keyspace)))
       if (withGlobalRows.length > 0) await copies.refresh?.(withGlobalRows, signal)
       const stateOf: StateOf = (first, region) => standbyOf(this.#server, first, region).state
-      this.#findings = [...this.#told].flatMap(([keyspace, told]) => [
+      const ofTables = [...this.#told].flatMap(([keyspace, told]) => [
         ...forcedFindings(
           keyspace,
           [...told.values()].flatMap(({ forced }) => forced),
@@ -54,6 +58,7 @@ export class TableWatch {
         ),
         ...findingsOf(globalView.ranges.list(keyspace), told, stateOf),
       ])
+      this.#findings = [...lockedOut, ...ofTables]
       await this.#audit(signal)
     }
   }
@@ -70,12 +75,18 @@ export class TableWatch {
     }
   }
 
-  /** A silent database keeps its last answer. Other findings say that it is silent. */
-  async #ask(first: RangeDescriptor, signal: AbortSignal): Promise<Told> {
+  /**
+   * A silent database keeps its last answer. Other findings say that it is silent.
+   *
+   * @param lockedOut receives a finding for each database that has no connection slot for its agent
+   */
+  async #ask(first: RangeDescriptor, lockedOut: Impairment[], signal: AbortSignal): Promise<Told> {
     const answers = databasesOf(this.#server, first).map(async (region) => {
-      const told = await tablesIn(this.#server, region, first, signal).catch(() =>
-        this.#told.get(first.keyspace)?.get(region),
-      )
+      const told = await tablesIn(this.#server, region, first, signal).catch(async () => {
+        if (await isAgentLockedOut(this.#server, region, first, signal))
+          lockedOut.push(impairment('connections-full', `${first.keyspace} in ${region}: ${LOCKED_OUT}`))
+        return this.#told.get(first.keyspace)?.get(region)
+      })
       return told === undefined ? [] : [[region, told] as const]
     })
     return new Map((await Promise.all(answers)).flat())

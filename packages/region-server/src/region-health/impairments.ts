@@ -41,6 +41,7 @@ export const IMPAIRMENTS = {
   'duty-failing': ['warning', runbook('dutyfailing')],
   'takeovers-paused': ['warning', runbook('takeoverspaused')],
   'rollout-halted': ['warning', runbook('rollouthalted')],
+  'connections-full': ['warning', 'postgres/providers.md#reserved-connections'],
   'table-unlisted': ['warning', 'postgres/tables.md#kinds'],
   'table-changed': ['warning', 'postgres/tables.md#what-the-agent-watches'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { chown, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { RESERVED_CONNECTIONS, reserveSettingOf } from '../connection-slots.ts'
 import { serverAccount } from './programs.ts'
 import type { PostgresPrograms } from './programs.ts'
 
@@ -10,6 +11,7 @@ import type { PostgresPrograms } from './programs.ts'
 const SETTINGS: Readonly<Record<string, string>> = {
   listen_addresses: '127.0.0.1',
   unix_socket_directories: '',
+  max_connections: String(100 + RESERVED_CONNECTIONS),
   wal_level: 'logical',
   max_replication_slots: '64',
   max_wal_senders: '64',
@@ -99,7 +101,13 @@ export function serverSettings(
   port: number,
   more: Readonly<Record<string, string>> = {},
 ): string {
-  const all = { ...SETTINGS, ...(major >= 18 ? { max_active_replication_origins: '64' } : {}), port, ...more }
+  const all = {
+    ...SETTINGS,
+    [reserveSettingOf(major)]: RESERVED_CONNECTIONS,
+    ...(major >= 18 ? { max_active_replication_origins: '64' } : {}),
+    port,
+    ...more,
+  }
   return Object.entries(all)
     .map(([name, text]) => `${name} = '${String(text).replaceAll(/['\\]/g, '$&$&')}'\n`)
     .join('')

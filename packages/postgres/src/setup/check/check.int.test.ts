@@ -166,12 +166,19 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
     const database = await server.createDatabase('rights', 'create table a (t int primary key)')
     const superuser = await database.connect('postgres')
     await superuser.query(`alter system set max_slot_wal_keep_size = -1`)
+    const reserve = programs.major < 16 ? 'superuser_reserved_connections' : 'reserved_connections'
+    await superuser.query(`alter system set ${reserve} = 3`)
     await superuser.query(`alter system set wal_level = replica`)
     await server.stop()
     await server.start()
     const [before] = (await check([await database.connect('app')], file(['a']))).databases
     expect(named(before?.findings)).toEqual(['rights a', 'rights role app', 'setting wal_level'])
-    expect(named(before?.findings, 'warning')).toEqual(['setting max_slot_wal_keep_size'])
+    expect(named(before?.findings, 'warning')).toEqual([
+      ...(programs.major < 16 ? [] : ['connections role app']),
+      'setting max_connections',
+      'setting max_slot_wal_keep_size',
+      `setting ${reserve}`,
+    ])
     await fix(await database.connect('postgres'), before?.findings)
     const app = await database.connect('app')
     expect(named((await check([app], file(['a']))).databases[0]?.findings)).toEqual(['setting wal_level'])

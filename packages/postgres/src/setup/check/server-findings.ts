@@ -1,8 +1,10 @@
+import { RESERVED_CONNECTIONS, reserveSettingOf } from '../../db/connection-slots.ts'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { MAJOR_MIN } from '../../db/local/programs.ts'
 import { otherManager, providerOf } from '../../db/providers.ts'
 import type { Provider } from '../../db/providers.ts'
+import { connectionFindings, WITHOUT_CONNECTION } from './connection-findings.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { ownerFinding, roleFindings } from './role-findings.ts'
@@ -42,9 +44,10 @@ export async function serverFindings(db: Database): Promise<Finding[]> {
   const [provider, major] = [await providerOf(db), await majorOf(db)]
   return [
     ...versionFindings(major),
-    ...(await settingFindings(db, provider)),
+    ...(await settingFindings(db, major, provider)),
     ...(await replicaFindings(db)),
     ...(await roleFindings(db, major, provider)),
+    ...(await connectionFindings(db)),
   ]
 }
 
@@ -56,7 +59,7 @@ export function versionFindings(major: number): Finding[] {
 export const majorOf = async (db: Database): Promise<number> =>
   Math.floor(Number(await value(db, 'show server_version_num')) / 10_000)
 
-async function settingFindings(db: Database, provider: Provider | undefined): Promise<Finding[]> {
+async function settingFindings(db: Database, major: number, provider: Provider | undefined): Promise<Finding[]> {
   const all = await rows<Record<'name' | 'setting' | 'context' | 'source', string>>(
     db,
     'select name, setting, context, source from pg_settings',
@@ -87,6 +90,22 @@ async function settingFindings(db: Database, provider: Provider | undefined): Pr
   for (const name of CAPACITIES.filter((each) => number(each) < CAPACITY.wanted)) {
     const why = `is ${number(name)}, and each other database needs up to seven while ranges are copied.`
     change(number(name) < CAPACITY.least ? refused : warning, name, CAPACITY.advised, why)
+  }
+  const reserve = reserveSettingOf(major)
+  const lacking = RESERVED_CONNECTIONS - number(reserve)
+  if (lacking > 0) {
+    // The limit comes first, because a server whose reserve exceeds its limit does not start.
+    const grows = `should grow with ${reserve}, so that applications keep their number of connections.`
+    change(warning, 'max_connections', number('max_connections') + lacking, grows)
+    const why = `is ${number(reserve)}, so applications can take the connections that the agent needs. ${WITHOUT_CONNECTION}`
+    // If no fix can raise the limit, the reserve takes slots from applications, and a person must decide.
+    const reviewed: typeof warning = (...given) => needing(warning(...given), 'review')
+    change(
+      settings.get('max_connections')?.source === 'command line' ? reviewed : warning,
+      reserve,
+      RESERVED_CONNECTIONS,
+      why,
+    )
   }
   if (number('max_sync_workers_per_subscription') === 0)
     change(refused, 'max_sync_workers_per_subscription', 2, 'is 0, so no first copy starts.')

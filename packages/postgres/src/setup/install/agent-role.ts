@@ -1,3 +1,4 @@
+import { RESERVED_ROLE } from '../../db/connection-slots.ts'
 import type { Provider } from '../../db/providers.ts'
 import { quoteName } from '../../db/quoting.ts'
 
@@ -52,6 +53,8 @@ export function agentRights(major: number, role: string, database: string, provi
   ]
 }
 
-/** The statements for all of {@link agentRights}. */
-export const agentGrants = (major: number, role: string, database: string): string[] =>
-  agentRights(major, role, database).map(({ grant }) => grant)
+/** The statements for all of {@link agentRights}, and for the use of reserved connections. */
+export const agentGrants = (major: number, role: string, database: string): string[] => [
+  ...agentRights(major, role, database).map(({ grant }) => grant),
+  ...(major < 16 ? [] : [`grant ${RESERVED_ROLE} to ${quoteName(role)}`]),
+]
