@@ -152,6 +152,22 @@ describe('schema run', () => {
     expect(await shop.everywhere('select count(more) from big')).toEqual(['2', '2'])
   })
 
+  it('interleaves sequences of no column, also if they descend, cycle or get a new increment', async () => {
+    await shop.migrate(`begin; create sequence numbers; create sequence down increment -1;
+      create sequence wheel maxvalue 64 cycle; commit;`)
+    const generate = async (name: string, count: number): Promise<unknown[]> =>
+      (
+        await shop.everywhere(`select string_agg(nextval('${name}')::text, ' ') from generate_series(1, ${count})`)
+      ).toSorted()
+    expect(await generate('down', 2)).toEqual(['-32 -48', '-47 -63'])
+    expect(await generate('wheel', 4)).toEqual(['32 48 64 16', '33 49 1 17'])
+    await shop.regions.us.sql(`select nextval('numbers') from generate_series(1, 500)`)
+    await shop.migrate(`begin; alter sequence numbers increment 50; alter sequence down restart; commit;`)
+    expect(await generate('numbers', 1)).toEqual(['8976', '9027'])
+    expect(await generate('down', 1)).toEqual(['-64', '-79'])
+    expect((await shop.psql('create sequence tiny maxvalue 4 cycle;')).stderr).toContain('too few values to share')
+  })
+
   it('has left the sequences of the fence alone', async () => {
     const altered = `select count(*) from pg_sequences where schemaname = 'meridian' and increment_by <> 1`
     expect(await shop.everywhere(altered)).toEqual(['0', '0'])

@@ -4,7 +4,8 @@ import type { NodeId } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import type { Peer } from '../stored/peers.ts'
-import { SEQUENCE_STEP } from '../stored/sql/sequence-sql.ts'
+import { overlaps } from '../stored/sequence-layout.ts'
+import type { Progression } from '../stored/sequence-layout.ts'
 import { askPeer } from './ask-peer.ts'
 
 /** How often the offsets of another database are read, ms. */
@@ -14,15 +15,17 @@ const ANSWER_MS_MAX = 5_000
 /** Makes another database go on above what has strayed here. It returns the offsets there. */
 const EXCHANGE = `
 with passed as (
-  update meridian.course set reached = value + 1 from unnest($1::text[], $2::numeric[]) strayed (name, value)
-  where sequence::text = name and reached <= value)
-select sequence::text as name, (remainder % ${SEQUENCE_STEP})::int as offset from meridian.course`
+  update meridian.course set reached = value + sign(step::numeric) from unnest($1::text[], $2::numeric[]) strayed (name, value)
+  where sequence::text = name and (value - reached) * step >= 0)
+select sequence::text as name, step, remainder from meridian.course`
 
 /** See `meridian.course`. */
 export interface Course {
   readonly name: string
-  /** Null until a course is recorded. */
-  readonly ownOffset: number | null
+  /** The recorded increment. Null until the agent has recorded the sequence. */
+  readonly step: string | null
+  /** The remainder of this database's values, modulo `step`. Null until the agent has recorded the present increment. */
+  readonly remainder: string | null
   readonly strayed: string | null
 }
 
@@ -36,7 +39,7 @@ interface Exchange {
   /** What was told. */
   readonly own: string
   readonly atMs: number
-  readonly offsets: ReadonlyMap<string, number>
+  readonly offsets: ReadonlyMap<string, Progression>
 }
 
 /** Knows the offsets of the sequences of other databases, and tells those what has strayed here. */
@@ -49,24 +52,30 @@ export class PeerOffsets {
     this.#options = options
   }
 
-  peerAt(name: string, offset: number | null): NodeId | undefined {
-    return [...this.#exchanges].find(
-      ([node, { offsets }]) => this.#options.peers.has(node) && offsets.get(name) === offset,
-    )?.[0]
+  /** A peer whose values of the sequence overlap those that have the increment `step` and include `value`. */
+  overlappingPeer(name: string, step: string | null, value: string | null): NodeId | undefined {
+    return this.#options.peers.keys().find((node) => this.#overlapsAt(node, name, step, value) === true)
+  }
+
+  /** @returns undefined while the values of either database are unknown */
+  #overlapsAt(node: NodeId, name: string, step: string | null, value: string | null): boolean | undefined {
+    const theirs = this.#exchanges.get(node)?.offsets.get(name)
+    if (theirs === undefined || step === null || value === null) return undefined
+    return overlaps(theirs, { step: BigInt(step), next: BigInt(value) })
   }
 
   /** Starts the exchanges that are due. After a failure, the next call tries again. */
   ask(courses: readonly Course[], signal: AbortSignal, ageMsMax: typeof ASK_EVERY_MS = ASK_EVERY_MS): void {
     const { peers, clock } = this.#options
-    const known = courses.filter(({ ownOffset }) => ownOffset !== null)
-    const own = JSON.stringify(known.map(({ name, ownOffset, strayed }) => [name, ownOffset, strayed]))
+    const known = courses.filter(({ remainder }) => remainder !== null)
+    const own = JSON.stringify(known.map(({ name, step, remainder, strayed }) => [name, step, remainder, strayed]))
     for (const [node, { address, state }] of peers) {
       const last = this.#exchanges.get(node)
-      const isCalm = known.every(({ name, ownOffset }) => (last?.offsets.get(name) ?? ownOffset) !== ownOffset)
+      const isCalm = known.every(({ name, step, remainder }) => this.#overlapsAt(node, name, step, remainder) === false)
       const isFresh = last?.own === own && clock.nowMs() < last.atMs + ageMsMax[isCalm ? 'calm' : 'troubled']
       if (known.length === 0 || isFresh || typeof state !== 'object' || this.#asking.has(node)) continue
       const keep = (theirs: Exchange['offsets'] | undefined): void => {
-        const offsets = theirs ?? last?.offsets ?? new Map<string, number>()
+        const offsets = theirs ?? last?.offsets ?? new Map<string, Progression>()
         this.#exchanges.set(node, { own: theirs === undefined ? '' : own, atMs: clock.nowMs(), offsets })
         this.#asking.delete(node)
       }
@@ -90,11 +99,11 @@ export class PeerOffsets {
   ): Promise<Exchange['offsets'] | undefined> {
     const { clock, log } = this.#options
     const strayed = courses.filter((each) => each.strayed !== null)
-    const exchange = (db: Database): Promise<{ name: string; offset: number }[]> =>
+    const exchange = (db: Database): Promise<Record<'name' | 'step' | 'remainder', string>[]> =>
       rows(db, EXCHANGE, [strayed.map(({ name }) => name), strayed.map((each) => each.strayed)])
     try {
       const theirs = await askPeer(address, exchange, ANSWER_MS_MAX, signal)
-      return new Map(theirs.map(({ name, offset }) => [name, offset]))
+      return new Map(theirs.map(({ name, step, remainder }) => [name, { step: BigInt(step), next: BigInt(remainder) }]))
     } catch (error) {
       log.debug({ peer: node, reason: messageOf(error) }, 'sequences not compared')
       await clock.sleep(ASK_EVERY_MS.troubled, signal).catch(() => {})

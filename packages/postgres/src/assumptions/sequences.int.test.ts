@@ -4,6 +4,7 @@ import { nodeId } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { value } from '../db/connection.ts'
 import { tablesFile } from '../db/tables-file.ts'
+import { check } from '../setup/check/check.ts'
 import { install } from '../setup/install/install.ts'
 import { startPostgres } from '../testing/index.ts'
 import { SequenceWatch } from './sequences.ts'
@@ -38,7 +39,7 @@ async function startTwins() {
       await look()
       return await value(db, `select meridian.next_of('public.notes_id_seq')::int % 16`)
     }
-    return { look, setTo }
+    return { db, database: own, look, setTo }
   }
   const [first, second] = [await create(), await create()]
   const twins = [await watched(first, second), await watched(second, first)]
@@ -59,4 +60,43 @@ it('holds a sequence to the offset of its fix from the look that accepts it', as
   const [, eu] = await startTwins()
   expect(await eu.setTo(2)).toBe(2)
   expect(await eu.setTo(33)).toBe(2)
+})
+
+it('reports sequences that were made by hand, accepts their fixes, and then keeps their offsets', async () => {
+  const twins = await startTwins()
+  const [us, eu] = twins
+  for (const [at, { db }] of twins.entries())
+    await db.query(`create sequence public.bare; create sequence public.down increment -1;
+      create sequence public.pooled increment 816 start ${at + 1};
+      create sequence public.wheel increment 16 start ${at + 2} maxvalue 100 cycle;
+      create table public.jobs (id serial); create temporary sequence scratch`)
+  const reported = async (): Promise<string> => {
+    await eu.look()
+    return [...(await us.look()).matchAll(/the sequence (\S+)/g)].map(([, name]) => name).join(' ')
+  }
+  await waitFor('all are reported', async () => (await reported()) === 'bare down notes_id_seq pooled wheel')
+  for (const [at, { findings }] of (await check([us.db, eu.db])).databases.entries())
+    for (const { fix } of findings.filter(({ code }) => code === 'sequence')) await twins[at].db.query(fix.join())
+  await waitFor('none is reported', async () => (await reported()) === '')
+
+  const next = (name: string) => value<number>(eu.db, `select nextval('public.${name}')::int`)
+  expect([await next('bare'), await next('down'), await next('pooled')]).toEqual([33, -47, 1684])
+  await eu.look()
+  await eu.db.query(`alter sequence public.bare restart; select setval('public.down', -5)`)
+  await eu.look()
+  expect([await next('bare'), await next('down')]).toEqual([65, -79])
+  const cycle = []
+  for (let count = 0; count < 7; count++) {
+    cycle.push(await next('wheel'))
+    expect(await eu.look()).toBe('')
+  }
+  expect(cycle).toEqual([35, 51, 67, 83, 99, 3, 19])
+  expect(await value(eu.db, 'select array_agg(name order by name) from meridian.id_sequences()')).toEqual([
+    'public.bare',
+    'public.notes_id_seq',
+    'public.pooled',
+  ])
+
+  await (await us.database.session('postgres')).query('create schema closed; create sequence closed.ids')
+  expect(await reported()).toBe('closed.ids')
 })

@@ -3,7 +3,7 @@ import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { SEQUENCE_ASSUMPTIONS, shownName } from '../stored/assumptions.ts'
 import { durably } from '../stored/durably.ts'
-import { SEQUENCE_FEEDS, SEQUENCE_STEP } from '../stored/sql/sequence-sql.ts'
+import { IS_READABLE, SEQUENCE_STEP, WATCHED_SEQUENCES } from '../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import { IdFollower } from '../streams/ids/follow-ids.ts'
 import type { Session } from '../streams/session.ts'
@@ -12,29 +12,40 @@ import { PeerOffsets } from './peer-offsets.ts'
 import type { Course, PeerOffsetsOptions } from './peer-offsets.ts'
 
 interface Sequence extends Course {
+  /** The sequence's name for messages. */
   readonly shown: string
-  /** It feeds a tenant table or a global one. */
-  readonly isCopied: boolean
+  /** False if the sequence only fills columns of shared tables. */
+  readonly mustBeInterleaved: boolean
   readonly isInterleaved: boolean
-  /** Of its next value, modulo the step of all databases. */
-  readonly offset: number
+  /** The sequence's present increment. */
+  readonly increment: string
+  /** The sequence's next value. Null if the agent may not read it. */
+  readonly next: string | null
+  /** The sequence has its recorded increment and remainder, and has not gone back. Also true if nothing is recorded. */
   readonly isOnCourse: boolean
+  /** The sequence cycles, and begins again at a value that is not one of this database's. */
+  readonly losesOffset: boolean
 }
 
-const modulo = (value: string, step: string | bigint): string => `((${value} % ${step} + ${step}) % ${step})`
+const SEE_CHECK = '`meridian postgres check` prints the fix'
 
-/** It records how far each has come, and the course of one that has none, or another step. */
-const LOOK = `
-with feeds as (${SEQUENCE_FEEDS}
-), used as materialized (
-  select seqrelid, seqincrement, bool_or(tenant_column is not null) as is_copied
-  from feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence group by 1, 2
+/** SQL for the remainder of a division, with the sign of `step`. */
+const modulo = (value: string, step: string | bigint): string => `((${value} % ${step} + ${step}) % ${step})`
+/** SQL for the value that comes later in the direction of the column `step`. It ignores a NULL. */
+const later = (a: string, b: string): string =>
+  `case when step > 0 then greatest(${a}, ${b}) else least(${a}, ${b}) end`
+
+/** Reads the sequences and records their progress. An interleaved sequence that is new, or has a new increment, gets its allocation. */
+const POLL = `
+with used as materialized (
+  select seqrelid, seqincrement, case when seqcycle then case when seqincrement > 0 then seqmin else seqmax end end as cycle_start,
+    bool_or(tenant_column is not null or relation is null) as must_be_interleaved
+  from (${WATCHED_SEQUENCES}) watched join pg_sequence on seqrelid = sequence group by 1, 2, 3
 ), present as materialized (
-  select *, meridian.next_of(seqrelid) as next, seqincrement > 0 and seqincrement % ${SEQUENCE_STEP} = 0 as is_interleaved
-  from used where has_sequence_privilege(seqrelid, 'select')
+  select *, case when ${IS_READABLE} then meridian.next_of(seqrelid) end as next, seqincrement % ${SEQUENCE_STEP} = 0 as is_interleaved from used
 ), judged as (
-  select *, is_interleaved and step is distinct from seqincrement as is_new,
-    step = seqincrement and ${modulo('next', 'step')} = remainder and next >= reached as is_on_course
+  select *, next is not null and is_interleaved and step is distinct from seqincrement as is_new,
+    step = seqincrement and ${modulo('next', 'step')} = remainder and (cycle_start is not null or (next - reached) * step >= 0) as is_on_course
   from present left join meridian.course on sequence = seqrelid
 ), forgotten as (
   delete from meridian.course where sequence not in (select seqrelid from used)
@@ -42,34 +53,37 @@ with feeds as (${SEQUENCE_FEEDS}
   insert into meridian.course select seqrelid, seqincrement, ${modulo('next', 'seqincrement')}, next from judged where is_new
   on conflict (sequence) do update set (step, remainder, reached) = (excluded.step, excluded.remainder, excluded.reached)
 ), advanced as (
-  update meridian.course set reached = next from judged where course.sequence = seqrelid and is_on_course and next > course.reached
+  update meridian.course set reached = next from judged where course.sequence = seqrelid and is_on_course
+    and next <> course.reached and (cycle_start is not null or (next - course.reached) * course.step > 0)
 )
-select seqrelid::regclass::text as name, ${shownName('c')} as shown, is_copied as "isCopied", is_interleaved as "isInterleaved",
-  ${modulo('next', SEQUENCE_STEP)}::int as offset, case when not is_new then remainder % ${SEQUENCE_STEP} end::int as "ownOffset",
-  is_new or is_on_course is not false as "isOnCourse", strayed::text
+select seqrelid::regclass::text as name, ${shownName('c')} as shown, must_be_interleaved as "mustBeInterleaved",
+  is_interleaved as "isInterleaved", seqincrement as increment, next, step, case when not is_new then remainder end as remainder,
+  is_new or is_on_course is not false as "isOnCourse", ((next - cycle_start) % seqincrement <> 0) is true as "losesOffset", strayed::text
 from judged join pg_class c on c.oid = seqrelid order by 1`
 
-/** Puts a sequence back on its course, above all that it has drawn. */
-function mend(db: Database, name: string): Promise<void> {
+/** Returns a sequence to its recorded increment and remainder. Unless it cycles, it continues beyond all values that it has generated. */
+function repair(db: Database, name: string): Promise<void> {
   const read = `select step, seqincrement = step as "hasStep", ${modulo('meridian.next_of(sequence)', 'step')} = remainder as "hasOffset"
     from meridian.course join pg_sequence on seqrelid = sequence where sequence = $1::regclass for update of course`
-  const set = `update meridian.course set strayed = greatest(strayed, case when $2 then next end),
-      reached = setval(sequence, (greatest(next, reached) + ${modulo('(remainder - greatest(next, reached))', 'step')})::bigint)
-    from meridian.next_of($1::regclass) next where sequence = $1::regclass`
+  const floor = later('next', 'case when not seqcycle then reached end')
+  const set = `update meridian.course set strayed = ${later('strayed', 'case when $2 and not seqcycle then next end')},
+      reached = setval(sequence, (${floor} + ${modulo(`(remainder - ${floor})`, 'step')})::bigint)
+    from meridian.next_of($1::regclass) next, pg_sequence where sequence = $1::regclass and seqrelid = sequence`
   const work = async (): Promise<void> => {
-    const [course] = await rows<{ step: string; hasStep: boolean; hasOffset: boolean }>(db, read, [name])
-    if (course === undefined) return
-    const { step, hasStep, hasOffset } = course
-    // This holds back `nextval`, but waits for the transaction of a bulk load. A value at another offset cannot be drawn twice here.
+    const [found] = await rows<{ step: string; hasStep: boolean; hasOffset: boolean }>(db, read, [name])
+    if (found === undefined) return
+    const { step, hasStep, hasOffset } = found
+    // ALTER SEQUENCE blocks `nextval`, but has to wait for the transaction of a bulk load. A sequence at another offset does not
+    // need the lock, because `setval` cannot make it repeat one of those values.
     if (hasOffset || !hasStep) await db.query(`alter sequence ${name} increment by ${BigInt(step)}`)
     await db.query(set, [name, !hasStep || !hasOffset])
   }
   return durably(db, work, { lock_timeout: LOCK_TIMEOUT })
 }
 
-/** Makes the present values of a sequence its course, if it still has the offset that was judged. */
+/** Records the present remainder of a sequence as its allocation, if that is still the remainder of the value `$2`. */
 const ACCEPT = `update meridian.course set (remainder, reached) = (${modulo('next', 'step')}, next)
-  from meridian.next_of($1::regclass) next where sequence = $1::regclass and ${modulo('next', SEQUENCE_STEP)} = $2`
+  from meridian.next_of($1::regclass) next where sequence = $1::regclass and (next - $2::numeric) % step = 0`
 
 export interface SequenceWatchOptions extends PeerOffsetsOptions {
   readonly session: Pick<Session, 'forSteps'>
@@ -101,25 +115,30 @@ export class SequenceWatch {
   async look(signal: AbortSignal): Promise<void> {
     const { session, peers, log } = this.#options
     const { rows: sequences } = await session.forSteps.use((db) =>
-      transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: LOOK }), { lock_timeout: '1s' }),
+      transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: POLL }), { lock_timeout: '1s' }),
     )
     // Since it was last asked, another database may have taken the offset that seems free.
     if (sequences.some((each) => this.#isFixed(each))) await this.#offsets.refresh(sequences, signal)
     const notes: string[] = []
     for (const sequence of sequences) {
-      const { name, shown, isCopied, isInterleaved, offset, ownOffset, isOnCourse } = sequence
+      const { name, shown, isInterleaved, next, step, remainder, isOnCourse, losesOffset } = sequence
       const note = (text: string): void => void notes.push(`the sequence ${shown} ${text}`)
-      const twin = this.#offsets.peerAt(name, ownOffset)
-      if (isOnCourse) {
+      const twin = this.#offsets.overlappingPeer(name, step, remainder)
+      const mustDiffer = sequence.mustBeInterleaved && peers.size > 0
+      if (next === null) {
+        if (mustDiffer) note(`cannot be read by the agent, and may repeat the values of other regions. ${SEE_CHECK}`)
+      } else if (isOnCourse) {
         if (twin !== undefined) note(SEQUENCE_ASSUMPTIONS.ownOffset(twin))
-        else if (!isInterleaved && isCopied && peers.size > 0) note(SEQUENCE_ASSUMPTIONS.interleaved)
+        else if (mustDiffer && !isInterleaved) note(SEQUENCE_ASSUMPTIONS.interleaved)
+        else if (mustDiffer && losesOffset)
+          note(`will repeat the values of another region when its cycle begins again. ${SEE_CHECK}`)
       } else if (this.#isFixed(sequence)) {
         await session.forSteps.use((db) =>
-          transaction(db, () => db.query(ACCEPT, [name, offset]), { lock_timeout: LOCK_TIMEOUT }),
+          transaction(db, () => db.query(ACCEPT, [name, next]), { lock_timeout: LOCK_TIMEOUT }),
         )
       } else {
         await session.forSteps
-          .use((db) => mend(db, name))
+          .use((db) => repair(db, name))
           .then(
             () => log.warn({ sequence: shown }, 'a sequence was moved on, past the values of other regions'),
             (error: unknown) => note(SEQUENCE_ASSUMPTIONS.onCourse(messageOf(error))),
@@ -132,9 +151,10 @@ export class SequenceWatch {
     this.notes = notes
   }
 
-  /** It has left an offset that another database has too, for a free one. */
-  #isFixed({ name, isOnCourse, isInterleaved, offset, ownOffset }: Sequence): boolean {
-    const isTaken = (each: number | null): boolean => this.#offsets.peerAt(name, each) !== undefined
-    return !isOnCourse && isInterleaved && isTaken(ownOffset) && !isTaken(offset)
+  /** Whether somebody has moved the sequence from an offset that a peer shares to a free one, as the fix of `check` does. */
+  #isFixed({ name, isOnCourse, isInterleaved, increment, next, step, remainder }: Sequence): boolean {
+    if (isOnCourse || !isInterleaved) return false
+    const wasShared = this.#offsets.overlappingPeer(name, step, remainder) !== undefined
+    return wasShared && this.#offsets.overlappingPeer(name, increment, next) === undefined
   }
 }

@@ -8,8 +8,10 @@ export interface Before {
   readonly tables: Readonly<Partial<Record<string, readonly [number, number, boolean, number]>>>
   /** The number of each tenant column. */
   readonly tenants: Readonly<Partial<Record<string, number>>>
-  /** The next value and the step of each sequence. */
-  readonly sequences: Readonly<Partial<Record<string, readonly [string, string]>>>
+  /** The next value, the increment and the quoted name of each sequence. */
+  readonly sequences: Readonly<Partial<Record<string, readonly [string, string, string]>>>
+  /** By the quoted name of a sequence, its furthest next value in any database. The login adds this before it settles. */
+  readonly sequenceFloors?: Readonly<Record<string, string>> | undefined
   /** Our triggers that run only for copied rows. */
   readonly replicaTriggers: readonly number[]
   /** The publications that nobody but the agent has changed. */
@@ -66,7 +68,7 @@ select json_build_object(
              from pg_class where oid > 16383 and relkind in ('r', 'p')),
   'tenants', (select coalesce(json_object_agg(attrelid, attnum), '{}')
               from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column),
-  'sequences', (select coalesce(json_object_agg(seqrelid, array[meridian.next_of(seqrelid)::text, seqincrement::text]), '{}') from ${OWN_SEQUENCES}),
+  'sequences', (select coalesce(json_object_agg(seqrelid, array[meridian.next_of(seqrelid)::text, seqincrement::text, seqrelid::regclass::text]), '{}') from ${OWN_SEQUENCES}),
   'replicaTriggers', array(select oid::int8 from pg_trigger where tgenabled = 'R'),
   'untouched', array(select name from meridian.stamp where own = meridian.stamp_of(name)));
 ${publishSql(false)}`)}`

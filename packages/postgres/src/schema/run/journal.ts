@@ -20,6 +20,8 @@ export interface TransactionJournal {
   readonly decisions: readonly Decision[]
   /** The place of this database among all. */
   readonly offset: number
+  /** See `Before.sequenceFloors`. Journals of 0.6.0 lack this field. */
+  readonly sequenceFloors?: Readonly<Record<string, string>>
   /** Statements that give differing rows the values of the lead. */
   readonly patches: readonly string[]
   /** For each table that it wrote: its name, the statement for its digest, and the result in this database. */

@@ -122,7 +122,7 @@ export class MigrationRecovery {
         throw new MeridianError('UNAVAILABLE', error?.message ?? `a statement no longer fails with ${code}`)
     }
     await wire.use(async (db) => {
-      await settle(db, before, journal.decisions, journal.offset)
+      await settle(db, { ...before, sequenceFloors: journal.sequenceFloors }, journal.decisions, journal.offset)
       for (const patch of journal.patches) await db.query(patch)
       // The others have committed, so there is no way back. The comparison of its copies finds these rows.
       for (const [table, sql, digest] of journal.digests)

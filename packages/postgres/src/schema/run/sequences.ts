@@ -1,7 +1,8 @@
 import { MeridianError } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { SEQUENCE_STEP } from '../../setup/check/sequence-findings.ts'
+import { directionOf, furthest, modulo } from '../../stored/sequence-layout.ts'
+import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { interleave } from '../apply/target/sequences.ts'
 import { OWN_SEQUENCES } from './enter.ts'
 import type { Before } from './enter.ts'
@@ -12,10 +13,22 @@ import type { Before } from './enter.ts'
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
 
-const readAltered = (db: Database): Promise<{ oid: string; name: string; next: string; step: string }[]> =>
+/** Computes {@link Before.sequenceFloors} from the readings of all databases. */
+export function sequenceFloorsOf(all: readonly Before[]): Record<string, string> {
+  const floors: Record<string, string> = {}
+  const readings = all.flatMap(({ sequences }) => Object.values(sequences)).filter((each) => each !== undefined)
+  for (const [next, step, name] of readings)
+    floors[name] = String(furthest(BigInt(step), [BigInt(next), BigInt(floors[name] ?? next)]))
+  return floors
+}
+
+type Altered = Record<'oid' | 'name' | 'next' | 'step' | 'min' | 'max', string> & { cycles: boolean }
+
+const readAltered = (db: Database): Promise<Altered[]> =>
   rows(
     db,
-    `select seqrelid::text as oid, seqrelid::regclass::text as name, meridian.next_of(seqrelid)::text as next, seqincrement::text as step
+    `select seqrelid::text as oid, seqrelid::regclass::text as name, meridian.next_of(seqrelid)::text as next, seqincrement::text as step,
+       seqmin as min, seqmax as max, seqcycle as cycles
      from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
   )
 
@@ -40,16 +53,22 @@ export async function returnSequences(db: Database, before: Before, offset: numb
     const old = before.sequences[oid]
     if (old === undefined) return []
     const [own, step, next] = [BigInt(old[0]), BigInt(old[1]), BigInt(now.next)]
-    if (step < 0n) return []
-    const stride = step % SEQUENCE_STEP === 0n && now.step === old[1] ? step : 1n
-    const wanted = next <= own ? own : own + ((next - own + stride - 1n) / stride) * stride
+    const stride = step % SEQUENCE_STEP === 0n && now.step === old[1] ? step : directionOf(step)
+    const ownValueFrom = (floor: bigint): bigint => floor + modulo(own - floor, stride)
+    const ahead = ownValueFrom(furthest(step, [own, next]))
+    const wraps = now.cycles && (ahead < BigInt(now.min) || ahead > BigInt(now.max))
+    const wanted = wraps ? ownValueFrom(BigInt(step < 0n ? now.max : now.min)) : ahead
     return wanted === next ? [] : [[name, String(wanted)] as const]
   })
   if (statements.length > 0) await db.query(lendSql(statements))
-  // One whose step has changed needs its offset anew.
+  // A sequence with a new increment gets a new offset, which another database may have used. So it continues beyond all of them.
   const kept = Object.keys(before.sequences).filter(
     (oid) => !changed.some((each) => each.oid === oid && each.step !== before.sequences[oid]?.[1]),
   )
-  await interleave(db, offset, kept.map(Number))
+  const floors = changed.flatMap(({ oid }) => {
+    const floor = before.sequenceFloors?.[before.sequences[oid]?.[2] ?? '']
+    return floor === undefined ? [] : [[oid, BigInt(floor)] as const]
+  })
+  await interleave(db, offset, kept.map(Number), new Map(floors))
   return changed.length > 0
 }

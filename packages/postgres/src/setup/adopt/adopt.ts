@@ -1,8 +1,10 @@
+import { RESERVED_ROLE } from '../../db/connection-slots.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName } from '../../db/quoting.ts'
 import { check } from '../check/check.ts'
 import type { Checked } from '../check/check.ts'
+import type { Finding } from '../check/finding.ts'
 import { streamFindings } from '../check/stream-findings.ts'
 import { ddlGuardStep, hasDdlGuard } from '../install/ddl-guard.ts'
 import { install } from '../install/install.ts'
@@ -39,6 +41,7 @@ export async function adoptDatabases(
     const members: (Member & { own: Database })[] = []
     for (const member of await findMembers(adoption, connections)) {
       await letAgentIn(member)
+      await grantReservedConnections(member)
       members.push({ ...member, own: await connections.to(member.agent) })
     }
     const { addresses, signal, tables, lockTimeoutMs, onProgress } = adoption
@@ -49,11 +52,17 @@ export async function adoptDatabases(
       ...sortFindings(checked[at]?.findings ?? [], member, adoption),
     }))
     const before = fixed.size
+    // A sequence is interleaved in the source first. The other databases can then continue right after its last value.
+    const ofSource = all.find(({ member }) => member.name === plan.source)?.fixes ?? []
+    const waitsForSource = (finding: Finding): boolean =>
+      finding.code === 'sequence' &&
+      !ofSource.includes(finding) &&
+      ofSource.some(({ code, subject }) => code === finding.code && subject === finding.subject)
     for (const { member, fixes } of round < ROUNDS_MAX ? all : []) {
       for (const finding of fixes) {
         // The fix of a setting stays until the restart.
         const key = JSON.stringify([member.name, finding.fix])
-        if (fixed.has(key)) continue
+        if (fixed.has(key) || waitsForSource(finding)) continue
         fixed.add(key)
         // In the first round, the agent may still lack the rights of the owner.
         const isForAdmin = member.isAdministered && (round === 1 || finding.fixNeeds.includes('superuser'))
@@ -102,6 +111,13 @@ async function prepare(adoption: Adoption, sourceName: string, report: Report): 
 async function letAgentIn({ db, agent }: Member): Promise<void> {
   if (await value(db, `select has_database_privilege($1, current_database(), 'connect')`, [agent.user])) return
   await db.query(`grant connect on database ${quoteName(agent.database)} to ${quoteName(agent.user)}`)
+}
+
+/** Some managed services do not let their administrator grant this role. `check` then goes on warning of it. */
+async function grantReservedConnections({ db, agent }: Member): Promise<void> {
+  const isDue = `select pg_has_role(oid, 'usage with admin option') and not pg_has_role($1, oid, 'usage') from pg_roles where rolname = $2`
+  if (await value(db, isDue, [agent.user, RESERVED_ROLE]))
+    await db.query(`grant ${RESERVED_ROLE} to ${quoteName(agent.user)} with inherit true`)
 }
 
 async function installAll(

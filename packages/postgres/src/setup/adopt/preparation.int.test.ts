@@ -50,6 +50,7 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
        create trigger meridian_of_theirs before insert on plans execute function forbid(); alter table plans enable always trigger meridian_of_theirs;
        create table cache (id serial, body oid); insert into cache (body) values (lo_from_bytea(0, 'secret'));
        create materialized view totals as select count(*)::int as n from orders; create publication feed for table users;
+       create sequence numbers; select setval('numbers', 100);
        create table jobs (command text); insert into jobs values ('send mails'); analyze`,
     )
     await (
@@ -72,6 +73,8 @@ describe.each(findPostgres())('what another region gets, on PostgreSQL $major', 
     ])
     for (const adoption of [two, adoptionOf(databases, lists)])
       expect(await adoptDatabases(adoption, { source: name }, () => {})).toEqual({ obstacles: [], restarts: [] })
+    const numbers = databases.map(async (each) => value(await each.connect(), `select nextval('public.numbers')::int`))
+    expect(await Promise.all(numbers)).toEqual([128, 145, 162])
     const counts = 'orders users cache pg_largeobject_metadata pg_user_mapping pg_publication plans prices'.split(' ')
     for (const database of databases.slice(1)) {
       const db = await database.session('postgres')

@@ -265,8 +265,15 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
        alter domain size add constraint sized check (value > 0) not valid`,
     )
     const tables = file('templates tenants orphans notes parts hen egg ids old'.split(' '))
+    expect(await findingsOf(await database.connect(), tables)).toContainEqual(
+      expect.objectContaining({
+        subject: 'ids_pooled_seq',
+        message: expect.stringContaining('may take 50 ids'),
+        fixNeeds: ['review'],
+      }),
+    )
     const { ran, left } = await followAdvice([database], tables)
-    expect(ran).toEqual(['replica-identity'])
+    expect(ran).toEqual(['replica-identity', 'sequence'])
     expect(left.map(({ subject, message }) => `${subject}: ${message}`)).toEqual(
       [
         /^notes: .* warehouse. Let its column list include t, id/,
@@ -275,9 +282,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
         /^egg: .* cycle/,
         /^old: the row \(t\)=\(1\) breaks positive/,
         /^old: the row \(t\)=\(2\) breaks sized/,
-        /^ids_down_seq: .* count upwards/,
         /^ids_few_seq: .* Too few values/,
-        /^ids_pooled_seq: .* may take 50 ids/,
       ].map((pattern): unknown => expect.stringMatching(pattern)),
     )
     const admin = await database.session('postgres')
@@ -322,6 +327,92 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
         await value(from, 'insert into public.people default values returning id'),
       ])
     expect(await followAdvice(databases, tables)).toEqual({ ran: [], left: [] })
+  })
+
+  it('interleaves every kind of sequence, except those of local tables', async () => {
+    // For each sequence: its options, and how many ids the application takes for each value.
+    const kinds: Record<string, [string, number]> = {
+      bare: ['', 1],
+      cached: ['cache 20', 1],
+      owned: ['owned by notes.t', 1],
+      pooled: ['increment 50', 50],
+      pooled_round: ['increment 400', 400],
+      negative: ['minvalue -9999 start -5000', 1],
+      down: ['increment -1', 1],
+      down_pooled: ['increment -10 maxvalue 99999999', 10],
+      wheel: ['maxvalue 200 cycle', 1],
+      wheel_down: ['increment -1 minvalue 1 maxvalue 200 cycle', 1],
+    }
+    const databases = await pair(
+      'sequences',
+      `create table notes (t int primary key); create table jobs (id serial);
+       create function job_id() returns bigint language sql as $$ select nextval('public.jobs_id_seq') $$;
+       create sequence tiny maxvalue 4 cycle;
+       ${Object.entries(kinds)
+         .map(([name, [options]]) => `create sequence ${name} ${options}`)
+         .join(';')}`,
+    )
+    const tables = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['notes'], local: ['jobs'] })
+    const [one, two] = [await databases[0].connect(), await databases[1].connect()]
+    const generate = async (db: Database, name: string): Promise<number[]> =>
+      (await value<number[]>(db, `select array_agg(nextval('public.${name}')::int) from generate_series(1, 40)`)) ?? []
+    const earlier = new Map<string, number[]>()
+    for (const name of Object.keys(kinds)) earlier.set(name, await generate(one, name))
+    const { left } = await followAdvice(databases, tables)
+    expect(said(left, 'sequence')).toEqual(Array(2).fill(expect.stringMatching(/^refused tiny: .* OWNED BY/)))
+    for (const db of [one, two]) await db.query('alter sequence public.tiny owned by public.jobs.id')
+    expect(await followAdvice(databases, tables)).toEqual({ ran: [], left: [] })
+    for (const [name, [options, block]] of Object.entries(kinds)) {
+      const [here, there] = [await generate(one, name), await generate(two, name)]
+      const all = options.includes('cycle')
+        ? [...new Set(here), ...new Set(there)]
+        : [...(earlier.get(name) ?? []), ...here, ...there]
+      const gaps = all.toSorted((a, b) => a - b).map((id, at, sorted) => id - (sorted[at - 1] ?? -Infinity))
+      expect(Math.min(...gaps), name).toBeGreaterThanOrEqual(block)
+    }
+    expect(await generate(two, 'jobs_id_seq')).toContain(2)
+    expect(said(await findingsOf(one, tables), 'sequence-local')).toEqual([
+      expect.stringMatching(/jobs_id_seq.*job_id/),
+    ])
+
+    await install(one, tables, { keyType: 'bigint' })
+    await one.query('create sequence public.late')
+    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^refused late/)])
+    await one.query('update meridian.installation set version = version - 1')
+    expect(said(await findingsOf(one, tables), 'sequence')).toEqual([expect.stringMatching(/^warning late/)])
+  })
+
+  it('names the grants for every kind of object in a schema that the agent may not use', async () => {
+    const database = await server.createDatabase('closed')
+    const schemas = 'of_tenant of_child of_part of_global of_shared of_local of_target of_none of_ids of_type of_code'
+    await (
+      await database.session('postgres')
+    ).query(`create role tenant_owner; grant all on schema public to tenant_owner;
+      ${schemas
+        .split(' ')
+        .map((name) => `create schema ${name}; grant all on schema ${name} to tenant_owner`)
+        .join(';')};
+      set role tenant_owner; create sequence of_ids.fed; create sequence of_ids.bare; create type of_type.mood as enum ('ok');
+      create function of_code.fits(int) returns boolean language sql immutable as 'select true';
+      create table of_target.t (id serial primary key); create table of_local.t (id serial); create table of_none.t (id serial);
+      create table of_global.t (id serial primary key); create table of_shared.t (id serial primary key);
+      create table of_tenant.t (t int not null, id serial primary key, g int references of_global.t, s int references of_shared.t);
+      create table of_child.t (id serial primary key, parent int not null references of_tenant.t);
+      create table parts (t int primary key) partition by list (t); create table of_part.t partition of parts default;
+      create table notes (t int, id bigint default nextval('of_ids.fed'), m of_type.mood, l int references of_target.t, primary key (t, m));
+      insert into notes (t, m) values (1, 'ok'); alter table notes add check (of_code.fits(t)) not valid;
+      reset role; revoke all on schema of_shared, of_local, of_none, of_ids, of_type, of_code from tenant_owner`)
+    const tables = tablesFile.parse({
+      keyspace: 'shop',
+      column: 't',
+      tables: ['notes', 'parts', 'of_tenant.t', { schema: 'of_child', name: 't', via: 'parent' }],
+      global: ['of_global.t'],
+      shared: ['of_shared.t'],
+      local: ['of_local.t', 'of_target.t'],
+    })
+    expect((await followAdvice([database], tables)).left).toEqual([])
+    await install(await database.connect(), tables, { keyType: 'bigint', adopt: true })
+    expect((await followAdvice([database], tables)).left).toEqual([])
   })
 
   it('judges foreign keys between all kinds, and refuses only those that reach a table of no kind', async () => {

@@ -1,196 +1,206 @@
-import { rows, value } from '../../db/connection.ts'
+import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
+import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { findInstallation } from '../../stored/installation.ts'
+import { absolute, blockSizeOf, interleaveSql, valuesLeft } from '../../stored/sequence-layout.ts'
 import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
-import { isSame, readRelations } from '../catalog.ts'
-import type { Copied, Relation } from '../catalog.ts'
+import { isSame } from '../catalog.ts'
+import type { Copied } from '../catalog.ts'
 import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding, OnProgress } from './finding.ts'
-import { accessFindings } from './table-findings.ts'
+import { furthestValue, planSequence } from './sequence-plan.ts'
+import type { SequenceChange, SequenceFault, SequenceInstance } from './sequence-plan.ts'
+import { readSequences, readState, readStoredIds } from './sequence-states.ts'
+import type { CatalogSequence, SequenceUse } from './sequence-states.ts'
+import { readUncopiedTables } from './uncopied-tables.ts'
 
 export { SEQUENCE_STEP }
 
-/** Other databases begin this far above all values: the one in use draws more until it is fixed too. */
-const HEADROOM = 1_000_000n
-/** A fix must leave each database so many values. */
-const LEFT_MIN = 100n
-const TYPE_MAX = new Map([
-  ['int2', 2n ** 15n - 1n],
-  ['int4', 2n ** 31n - 1n],
-])
+/** A fix must leave each database this many values, in all or in one cycle. */
+const LEFT_MIN = { total: 100n, cycle: 2n }
+
+const FAULTS: Readonly<Record<Exclude<SequenceFault, 'increment'>, string>> = {
+  offset: 'has the offset of another database',
+  'behind-rows': 'is behind the values in the tables',
+  'behind-peer': 'is behind the values that another database has generated',
+  blocks: 'has blocks of ids that overlap those of another database',
+  cycle: 'loses its offset when its cycle begins again',
+}
+/** Version 0.6.0 refused these faults in a column's sequence. No other finding may stop an upgrade. */
+const REFUSED_IN_UPGRADES: readonly SequenceFault[] = ['increment', 'offset', 'behind-rows']
 
 export interface WithTables {
   readonly db: Database
   readonly copied: readonly Copied[]
-  /** Is added to. */
+  /** The findings of this database. Each check appends its own. */
   readonly findings: Finding[]
 }
 
-interface State {
-  readonly step: bigint
-  /** The last value that it gave, or else the first that it will give. */
-  readonly last: bigint
-  readonly next: bigint
-  readonly max: bigint
+type Inspected = WithTables & Pick<SequenceInstance, 'installed' | 'hasRows'>
+
+/** A sequence of one database whose values must differ from those of the other databases. */
+interface Candidate extends Inspected {
+  readonly sequence: CatalogSequence
+  /** Empty if only a function, a trigger or the application calls `nextval`. */
+  readonly uses: readonly SequenceUse[]
 }
+
+type Instance = Candidate & SequenceInstance
 
 /**
- * Rows move, so no database may draw a value that another has drawn or will draw. That also holds for shared tables, and
- * for the local ones to which they point.
+ * Reports each sequence that can generate the same value in two databases. Only the sequences of extensions and of local tables
+ * are exempt, and only if no replicated or shared table takes its values from them or refers to their table.
  */
 export async function addSequenceFindings(
-  inspected: readonly WithTables[],
-  { shared, local = [] }: Tables,
+  inspected: readonly Inspected[],
+  file: Tables,
   onProgress: OnProgress,
 ): Promise<void> {
-  const usable = inspected.filter(({ copied }) => copied.length > 0)
+  const databases = inspected.filter(({ copied }) => copied.length > 0)
+  const installations = []
+  for (const { db } of databases) installations.push(await findInstallation(db))
+  const isUpgrade = installations.some((each) => each?.isOutdated)
   // Earlier releases have installed shared tables without these rules, and `install` must go on working there.
-  const accepted: QualifiedName[] = []
-  for (const { db } of usable) accepted.push(...((await findInstallation(db))?.shared ?? []))
-  const isShared = (table: Relation): boolean => shared.some((each) => isSame(each, table))
-  const isAccepted = (table: Relation): boolean => isShared(table) && accepted.some((each) => isSame(each, table))
-  const databases = []
-  for (const { db, copied, findings } of usable) {
-    const targets = copied.flatMap(({ foreignKeys }) => foreignKeys.map(({ target }) => target))
-    const others = [...shared, ...local.filter((table) => targets.some((target) => isSame(target, table)))]
-    const common = others.length === 0 ? [] : (await readRelations(db, others)).filter(({ root }) => root === null)
-    for (const table of common.filter(({ isReadable }) => !isReadable)) {
-      const lacks = await accessFindings(db, table, (await value<string>(db, 'select current_user')) ?? '')
-      findings.push(...(isAccepted(table) ? lacks.map(asWarning) : lacks))
-    }
-    databases.push({ db, findings, tables: [...copied, ...common] })
+  const installedShared = installations.flatMap((each) => each?.shared ?? [])
+  const isAccepted = (table: QualifiedName): boolean => includes(file.shared, table) && includes(installedShared, table)
+  const report = ({ uses, findings }: Candidate, found: Finding, isNewRule = false): void => {
+    const isTolerated = uses.length === 0 ? isUpgrade : uses.every(({ table }) => isAccepted(table))
+    findings.push(isTolerated || (isUpgrade && isNewRule) ? asWarning(found) : found)
   }
-  const all = databases.flatMap(({ tables }) =>
-    tables.flatMap(({ columns }) => columns.flatMap(({ sequence }) => sequence ?? [])),
-  )
-  for (const sequence of new Map(all.map((each) => [quoteTable(each), each])).values()) {
-    const users = []
-    for (const { db, tables, findings } of databases) {
-      const uses = tables.flatMap((table) =>
-        table.columns.flatMap((column) =>
-          column.sequence && isSame(column.sequence, sequence) ? [{ table, column }] : [],
-        ),
-      )
-      if (uses.length === 0 || uses.some(({ table }) => !table.isReadable)) continue
-      const report = uses.every(({ table }) => isAccepted(table)) ? warning : refused
-      const state = await stateOf(db, sequence)
-      if (state === undefined) {
-        const role = quoteName((await value<string>(db, 'select current_user')) ?? '')
-        const grant = `grant select on sequence ${quoteTable(sequence)} to ${role}`
-        findings.push(needing(report('rights', formatTable(sequence), 'cannot be read.', grant), 'superuser'))
-        continue
-      }
-      // The highest value in the tables, for each offset.
-      const highest = new Map<bigint, bigint>()
-      for (const { table, column } of uses.filter((use) => /^int[248]$/.test(use.column.base ?? ''))) {
-        onProgress(`checking the ids of ${formatTable(table)}`)
-        const name = quoteName(column.name)
-        const sql = `select max(${name})::text as top from ${quoteTable(table)} where ${name} >= 0 group by ${name} % ${SEQUENCE_STEP}`
-        for (const { top } of await rows<{ top: string }>(db, sql))
-          highest.set(offsetOf(BigInt(top)), largest(BigInt(top), highest.get(offsetOf(BigInt(top))) ?? 0n))
-      }
-      const max = [state.max, ...uses.flatMap(({ column }) => TYPE_MAX.get(column.base ?? '') ?? [])].reduce((a, b) =>
-        a < b ? a : b,
-      )
-      users.push({
-        db,
-        findings,
-        highest,
-        state,
-        max,
-        report,
-        sharedTable: uses.map(({ table }) => table).find(isShared),
-        localTable: local.find((each) => uses.some(({ table }) => isSame(table, each))),
-        isOwned: uses.every(({ table }) => table.owned),
-      })
-    }
-    // Read again, after all tables: a value that was drawn meanwhile is no collision.
-    for (const user of users) user.state = (await stateOf(user.db, sequence)) ?? user.state
+  const candidates: Candidate[] = []
+  for (const database of databases) candidates.push(...(await findCandidates(database, file, isAccepted)))
 
-    const top = largest(0n, ...users.flatMap(({ state, highest }) => [state.last, ...highest.values()]))
-    const taken = new Set<bigint>()
-    const wrong = []
-    for (const user of users) {
-      const { step, next } = user.state
-      const offset = offsetOf(next)
-      const isBehind = users.some(({ highest }) => (highest.get(offset) ?? -1n) >= next)
-      if (step <= 0n || step % SEQUENCE_STEP !== 0n) wrong.push({ user, why: `counts by ${step}` })
-      else if (taken.has(offset)) wrong.push({ user, why: 'has the offset of another database' })
-      else if (isBehind) wrong.push({ user, why: 'is behind the values in the tables' })
-      else taken.add(offset)
-    }
-    const subject = formatTable(sequence)
-    for (const { user, why } of wrong) {
-      let offset = 0n
-      while (taken.has(offset)) offset += 1n
-      taken.add(offset)
-      const room = (user.max - top) / 100n
-      const floor = top + (user.state.last === top && top > 1n ? 0n : room < HEADROOM ? room : HEADROOM)
-      const target = user.sharedTable ?? user.localTable
-      const advice = user.sharedTable ? ' Insert each row in one region, and copy it with its id to the others.' : ''
-      const effect =
-        target === undefined
-          ? 'standbys stop following the tenants with the duplicate.'
-          : `a tenant that moves then points to another row of ${formatTable(target)}.${advice}`
-      const message = `${why}, so two regions can draw the same value, and ${effect}`
-      const fix = interleave(sequence, floor, offset)
-      const caveat = caveatOf(user.state.step, user.max - floor, fix)
-      user.findings.push(
-        caveat === undefined
-          ? needing(user.report('sequence', subject, message, fix), ...(user.isOwned ? [] : (['superuser'] as const)))
-          : user.report('sequence', subject, `${message} ${caveat}`),
-      )
-    }
-    for (const { findings, max } of users) {
-      const left = (max - top) / SEQUENCE_STEP
-      if (max > 0n && max < 2n ** 31n) {
-        const has = (amount: string): string => `has ${amount} values left for each region. Consider bigint.`
-        findings.push(inGeneral(warning('sequence-small', subject, has(`${left}`)), has('few'), `${left}`))
-      }
-      if (databases.length === 1)
-        findings.push(
-          warning(
-            'sequence-alone',
-            subject,
-            'needs another offset in each region. Check all databases in one command.',
-          ),
-        )
+  for (const same of Map.groupBy(candidates, ({ sequence }) => quoteTable(sequence)).values()) {
+    // An unreadable table has a finding of its own. No offset can be chosen until every database is readable.
+    if (same.some(({ uses }) => uses.some(({ table }) => !table.isReadable))) continue
+    const unreadable = same.filter(({ sequence }) => !sequence.mayUseSchema || !sequence.maySelect)
+    for (const each of unreadable) report(each, await rightsFinding(each))
+    if (unreadable.length > 0) continue
+    const instances = await readInstances(same, onProgress)
+    const changes = planSequence(instances)
+    for (const own of instances) {
+      const change = changes.get(own)
+      if (change !== undefined)
+        report(own, changeFinding(own, change, file), !REFUSED_IN_UPGRADES.includes(change.fault))
+      own.findings.push(...limitFindings(own, change?.wanted?.step ?? own.state.step, instances))
+      if (databases.length > 1) continue
+      const message = 'needs another offset in each region. Check all databases in one command.'
+      own.findings.push(warning('sequence-alone', formatTable(own.sequence), message))
     }
   }
 }
 
-/** What to do first, if the fix would fail or could break the application. */
-function caveatOf(step: bigint, room: bigint, fix: string): string | undefined {
-  if (step < 0n) return 'Let it count upwards, and check again.'
-  if (room / SEQUENCE_STEP < LEFT_MIN)
-    return 'Too few values are left to share: raise its MAXVALUE or use bigint, and check again.'
-  if (step === 1n || step === SEQUENCE_STEP) return undefined
-  return `The application may take ${step} ids for each value, as Hibernate does. Make sure that it takes one, and then run: ${fix}`
-}
+const includes = (list: readonly QualifiedName[], name: QualifiedName): boolean =>
+  list.some((each) => isSame(each, name))
 
-/** `ALTER SEQUENCE` holds back `nextval` until the commit, so nothing is drawn between the two steps. */
-function interleave(sequence: QualifiedName, floor: bigint, offset: bigint): string {
-  const name = quoteTable(sequence)
-  const start = `(greatest(last_value, ${floor}) / ${SEQUENCE_STEP} + 1) * ${SEQUENCE_STEP} + ${offset}`
-  return `begin; alter sequence ${name} increment by ${SEQUENCE_STEP}; select setval(${quoteText(name)}, ${start}) from ${name}; commit`
-}
-
-async function stateOf(db: Database, sequence: QualifiedName): Promise<State | undefined> {
-  const name = quoteTable(sequence)
-  if ((await value(db, `select has_sequence_privilege($1, 'select')`, [name])) !== true) return undefined
-  const [row] = await rows<{ step: string; last: string; called: boolean; max: string }>(
-    db,
-    `select seqincrement as step, last_value as last, is_called as called, seqmax as max
-     from ${name}, pg_sequence where seqrelid = $1::regclass`,
-    [name],
+/** Also reports the tables that cannot be read, and the local sequences that a function uses. */
+async function findCandidates(
+  database: Inspected,
+  file: Tables,
+  isAccepted: (table: QualifiedName) => boolean,
+): Promise<Candidate[]> {
+  const { db, copied, findings } = database
+  const uncopied = await readUncopiedTables(db, file, copied, isAccepted)
+  findings.push(...uncopied.findings)
+  const usesByName = Map.groupBy(
+    [...copied, ...uncopied.tables].flatMap((table) => table.columns.map((column) => ({ table, column }))),
+    ({ column }) => column.sequence && quoteTable(column.sequence),
   )
-  if (row === undefined) return undefined
-  const [step, last] = [BigInt(row.step), BigInt(row.last)]
-  return { step, last, next: row.called ? last + step : last, max: BigInt(row.max) }
+  const sequences = new Map((await readSequences(db, file)).map((each) => [quoteTable(each), each]))
+  const candidates: Candidate[] = []
+  // The sequences of columns come first, in the order of their tables.
+  for (const name of new Set([...usesByName.keys(), ...sequences.keys()])) {
+    const [sequence, uses = []] = [sequences.get(name ?? ''), usesByName.get(name)]
+    if (sequence === undefined) continue
+    if (uses.length > 0 || !sequence.isLocal) candidates.push({ ...database, sequence, uses })
+    else if (sequence.caller !== null) {
+      const message =
+        `counts as local, so regions may generate the same values, and the function ${sequence.caller} uses it. ` +
+        `If its values must be unique across regions, run ALTER SEQUENCE ${name} OWNED BY NONE, and check again.`
+      findings.push(warning('sequence-local', formatTable(sequence), message))
+    }
+  }
+  return candidates
 }
 
-const offsetOf = (drawn: bigint): bigint => ((drawn % SEQUENCE_STEP) + SEQUENCE_STEP) % SEQUENCE_STEP
-const largest = (...values: bigint[]): bigint => values.reduce((a, b) => (a > b ? a : b))
+async function readInstances(candidates: readonly Candidate[], onProgress: OnProgress): Promise<Instance[]> {
+  const instances = []
+  for (const each of candidates) {
+    const state = await readState(each.db, each.sequence, each.uses)
+    const storedIds = state.cycles ? [] : await readStoredIds(each.db, each.uses, state.step, onProgress)
+    instances.push({ ...each, state, storedIds })
+  }
+  // The states are read again after all tables, so that an id that was generated meanwhile counts as no collision.
+  for (const each of instances) each.state = await readState(each.db, each.sequence, each.uses)
+  return instances
+}
+
+async function rightsFinding({ db, sequence }: Candidate): Promise<Finding> {
+  const role = quoteName((await value<string>(db, 'select current_user')) ?? '')
+  const grants = [
+    ...(sequence.mayUseSchema ? [] : [`grant usage on schema ${quoteName(sequence.schema)} to ${role}`]),
+    ...(sequence.maySelect ? [] : [`grant select, usage on sequence ${quoteTable(sequence)} to ${role}`]),
+  ]
+  return needing(refused('rights', formatTable(sequence), 'cannot be read.', ...grants), 'superuser')
+}
+
+function changeFinding(own: Instance, { fault, wanted, floor }: SequenceChange, file: Tables): Finding {
+  const { sequence, state, uses } = own
+  const why = fault === 'increment' ? `counts by ${state.step}` : FAULTS[fault]
+  const message = `${why}, so two regions can generate the same value${effectOf(uses, file)}`
+  const refuse = (advice: readonly string[], ...fix: string[]): Finding =>
+    refused('sequence', formatTable(sequence), [message, ...advice].join(' '), ...fix)
+  if (wanted === undefined) return refuse(['Give it the same increment in every database, and check again.'])
+  const left = valuesLeft(state, wanted.step, floor)
+  if (left < LEFT_MIN[state.cycles ? 'cycle' : 'total']) {
+    const widen = state.step < 0n ? 'lower its MINVALUE' : 'raise its MAXVALUE'
+    return refuse([
+      `Too few values are left to share: ${widen} or use bigint, and check again.`,
+      ...(uses.length === 0 ? ['If its values may repeat, make it OWNED BY a column of a local table.'] : []),
+    ])
+  }
+  // A person must agree to a new increment that the application can notice.
+  const caveats: string[] = []
+  if (wanted.step !== state.step && absolute(state.step) > 1n)
+    caveats.push(
+      `The application may take ${absolute(state.step)} ids for each value. The fix leaves room for that, but changes the increment to ${wanted.step}. ` +
+        'For Hibernate, first set hibernate.id.sequence.increment_size_mismatch_strategy=log, and switch schema validation off.',
+    )
+  if (wanted.step !== state.step && state.cycles)
+    caveats.push(`After the fix, its cycle has about ${left} values in each region.`)
+  return needing(
+    refuse(caveats, `begin; ${interleaveSql(quoteTable(sequence), state, wanted, floor)}; commit`),
+    ...(sequence.isOwned ? [] : (['superuser'] as const)),
+    ...(caveats.length === 0 ? [] : (['review'] as const)),
+  )
+}
+
+/** What a repeated value does, as the end of a sentence. */
+function effectOf(uses: readonly SequenceUse[], { shared, local = [] }: Tables): string {
+  if (uses.length === 0) return ' for a function, a trigger or an application that calls nextval.'
+  const tables = uses.map(({ table }) => table)
+  const sharedTable = tables.find((table) => includes(shared, table))
+  const target = sharedTable ?? tables.find((table) => includes(local, table))
+  if (target === undefined) return ', and standbys stop following the tenants with the duplicate.'
+  const advice = sharedTable ? ' Insert each row in one region, and copy it with its id to the others.' : ''
+  return `, and a tenant that moves then points to another row of ${formatTable(target)}.${advice}`
+}
+
+/** Warnings about what the sequence allows once it has the increment `step`. */
+function limitFindings({ sequence, state }: Instance, step: bigint, all: readonly Instance[]): Finding[] {
+  const found: Finding[] = []
+  const warn = (code: string, text: (amount: string) => string, amount: bigint, general: string): void =>
+    void found.push(inGeneral(warning(code, formatTable(sequence), text(`${amount}`)), text(general), `${amount}`))
+  if (!state.cycles && absolute(step < 0n ? state.min : state.max) <= 2n ** 31n) {
+    const left = valuesLeft(state, step, furthestValue(all, step))
+    warn('sequence-small', (amount) => `has ${amount} values left for each region. Consider bigint.`, left, 'few')
+  }
+  if (step === state.step && blockSizeOf(step) > 1n) {
+    const text = (amount: string): string =>
+      `leaves room for ${amount} ids with each value. An application that takes the increment for its block size repeats the ids of other regions.`
+    warn('sequence-blocks', text, blockSizeOf(step), 'a block of')
+  }
+  return found
+}

@@ -10,6 +10,28 @@ export const SEQUENCE_FEEDS = `
     join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
     where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)`
 
+/**
+ * A query for the sequences whose values may reach another region. The catalog does not show who calls `nextval`, so these are
+ * all sequences of the application, except those that belong to an extension or to a table that stays in its region.
+ *
+ * @param listed a query for the OIDs of the tenant, global and shared tables
+ */
+export const nonLocalSequencesSql = (listed: string): string => `
+  select s.seqrelid from pg_sequence s
+  where (select relpersistence <> 't' and relnamespace is distinct from to_regnamespace('meridian') from pg_class where oid = s.seqrelid)
+    and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = s.seqrelid and (deptype = 'e'
+      or refclassid = classid and deptype in ('a', 'i') and coalesce(pg_partition_root(refobjid)::oid, refobjid) not in (${listed})) offset 0)`
+
+/** A query for the sequences that the agent watches. Each has a row for each listed column that it fills, or one row of NULLs. */
+export const WATCHED_SEQUENCES = `
+  select sequence, relation, number, tenant_column
+  from (${SEQUENCE_FEEDS}) feeds join meridian.listed_table using (relation)
+    full join (${nonLocalSequencesSql('select relation::oid from meridian.listed_table')}) non_local (sequence) using (sequence)`
+
+/** A condition on `pg_sequence`: the connected role can read the sequence's value. */
+export const IS_READABLE = `has_sequence_privilege(seqrelid, 'select')
+      and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')`
+
 /** The highest value that the columns of a group can hold, or NULL. It needs `pg_attribute` and their `pg_type`. */
 export const COLUMNS_MAX = `min(case coalesce(nullif(typbasetype, 0), atttypid)
   when 'int2'::regtype then ${2 ** 15 - 1} when 'int4'::regtype then ${2 ** 31 - 1} end)`
@@ -39,11 +61,11 @@ create or replace function meridian.id_sequences() returns table (sequence regcl
 #variable_conflict use_column
 begin
   return query select seqrelid::regclass, seqrelid::regclass::text, seqincrement, seqcache, least(seqmax, ${COLUMNS_MAX})
-    from (${SEQUENCE_FEEDS}) feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence
-      join pg_attribute on (attrelid, attnum) = (relation, number) join pg_type y on y.oid = atttypid
-    where tenant_column is not null and seqincrement > 0 and seqincrement % ${SEQUENCE_STEP} = 0 and not seqcycle
-      and has_sequence_privilege(seqrelid, 'select') and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')
-    group by seqrelid, seqincrement, seqcache, seqmax having not bool_or(attname = tenant_column);
+    from (${WATCHED_SEQUENCES}) watched join pg_sequence on seqrelid = sequence
+      left join pg_attribute on (attrelid, attnum) = (relation, number) left join pg_type y on y.oid = atttypid
+    where (tenant_column is not null or relation is null) and seqincrement > 0 and seqincrement % ${SEQUENCE_STEP} = 0 and not seqcycle
+      and ${IS_READABLE}
+    group by seqrelid, seqincrement, seqcache, seqmax having bool_or(attname = tenant_column) is not true;
 end $$;
 
 -- Tells all readers how far the sequences are. The lock on the mark puts the readings into the order of their commits.

@@ -1,9 +1,11 @@
+import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { quoteTable, quoteText } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { readRelations } from '../../../setup/catalog.ts'
-import { SEQUENCE_STEP } from '../../../setup/check/sequence-findings.ts'
+import { blockSizeOf, furthest, interleavedStep, interleaveSql, valuesLeft } from '../../../stored/sequence-layout.ts'
+import { SEQUENCE_STEP, WATCHED_SEQUENCES } from '../../../stored/sql/sequence-sql.ts'
 import type { SchemaContext } from './context.ts'
 
 // A sequence gets its offset once, in the transaction that creates it or first gives it to a sharded table. Whether it
@@ -19,9 +21,11 @@ export async function sequenceOids(db: Database): Promise<number[]> {
 const DUE = `
 with locked as (select relation from pg_locks where pid = pg_backend_pid()),
   sharded as (select relation::oid from meridian.listed_table where tenant_column is not null intersect table locked)
-select seqrelid::regclass::text as name, seqincrement::text as step from pg_sequence
-where seqrelid <> all($1) and seqrelid in (table locked)
-  and (select relnamespace from pg_class where oid = seqrelid) <> 'meridian'::regnamespace or seqincrement % ${SEQUENCE_STEP} <> 0 and seqrelid in (
+select seqrelid::text as oid, seqrelid::regclass::text as name, seqincrement as step, seqmin as min, seqmax as max, seqcycle as cycles,
+  coalesce(pg_sequence_last_value(seqrelid), seqstart) as last
+from pg_sequence where seqrelid <> all($1) and seqrelid in (table locked)
+  and (select relnamespace <> 'meridian'::regnamespace and relpersistence <> 't' from pg_class where oid = seqrelid)
+  or seqincrement % ${SEQUENCE_STEP} <> 0 and seqrelid in (
   select refobjid from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid
     where refclassid = 'pg_class'::regclass and adrelid in (table sharded)
   union all select refobjid from pg_attribute join pg_depend on classid = 'pg_type'::regclass and objid = atttypid
@@ -29,19 +33,38 @@ where seqrelid <> all($1) and seqrelid in (table locked)
   union all select objid from pg_depend
     where classid = 'pg_class'::regclass and refclassid = classid and deptype = 'i' and refobjid in (table sharded))`
 
+type Due = Record<'oid' | 'name' | 'step' | 'min' | 'max' | 'last', string> & { cycles: boolean }
+
+/** Interleaving skips up to two rounds, and must leave a value after them. */
+const ROUNDS_MIN = 3n
+
 /**
- * Lets the sequences that this transaction brings into use draw values that no other database draws.
+ * Lets the sequences that this transaction brings into use generate values that no other database generates.
  *
- * @param old all sequences from before the transaction
+ * @param old the OIDs of the sequences that keep their offsets
+ * @param floors by OID, a value beyond which a sequence must continue
+ * @throws MeridianError INVALID_ARGUMENT if a sequence has too few values to share
  */
-export async function interleave(db: Database, offset: number, old: readonly number[]): Promise<void> {
-  for (const { name, step } of await rows<{ name: string; step: string }>(db, DUE, [old])) {
-    // An application may use all values up to the next one. With an odd width, the offsets differ modulo the step too.
-    const width = BigInt(step) === SEQUENCE_STEP || BigInt(step) < 0n ? 1n : BigInt(step) | 1n
-    const round = width * SEQUENCE_STEP
-    await db.query(`delete from meridian.course where sequence = ${quoteText(name)}::regclass;
-      alter sequence ${name} increment by ${round} no cycle;
-      select setval(${quoteText(name)}, (last_value / ${round} + 1) * ${round} + ${width * BigInt(offset)}) from ${name}`)
+export async function interleave(
+  db: Database,
+  offset: number,
+  old: readonly number[],
+  floors: ReadonlyMap<string, bigint> = new Map(),
+): Promise<void> {
+  for (const { oid, name, cycles, ...due } of await rows<Due>(db, DUE, [old])) {
+    const options = { step: BigInt(due.step), min: BigInt(due.min), max: BigInt(due.max), cycles }
+    const step = interleavedStep(options.step)
+    const floor = furthest(step, [BigInt(due.last), floors.get(oid) ?? BigInt(due.last)])
+    if (valuesLeft(options, step, floor) >= ROUNDS_MIN) {
+      const wanted = { step, next: blockSizeOf(step) * BigInt(offset) }
+      await db.query(`delete from meridian.course where sequence = ${quoteText(name)}::regclass;
+        ${interleaveSql(name, options, wanted, floor)}`)
+    } else if (await value(db, `select true from (${WATCHED_SEQUENCES}) watched where sequence = $1`, [oid]))
+      throw new MeridianError(
+        'INVALID_ARGUMENT',
+        `the sequence ${name} has too few values to share between regions. Widen its range. ` +
+          'If its values may repeat, make it OWNED BY a column of a local table',
+      )
   }
 }
 

@@ -9,7 +9,7 @@ import type { Before } from '../enter.ts'
 import { finishSql, settingsSql } from '../journal.ts'
 import type { TransactionJournal } from '../journal.ts'
 import { leaveRecord, openRecord, prepareRecord, undoRecord } from '../record.ts'
-import { lendSql } from '../sequences.ts'
+import { lendSql, sequenceFloorsOf } from '../sequences.ts'
 import { OWN_SETTINGS, settle, settleLike } from '../settle.ts'
 import type { Decision } from '../settle.ts'
 import { errorIn, queryOf } from '../wire.ts'
@@ -254,7 +254,11 @@ export class Transaction {
     if (violation !== undefined) throw violation
     await Promise.all(this.#checks)
     const before = await Promise.all(this.#before)
-    const beforeOf = (member: Member): Before => before[members.indexOf(member)] ?? assertNever()
+    const sequenceFloors = sequenceFloorsOf(before)
+    const beforeOf = (member: Member): Before => ({
+      ...(before[members.indexOf(member)] ?? assertNever()),
+      sequenceFloors,
+    })
     const [lead] = members
     const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
     const drawn = databases.isLeadWhole ? [] : await this.#inEach(members, (db, each) => readDrawn(db, beforeOf(each)))
@@ -278,13 +282,14 @@ export class Transaction {
   async #prepare(decisions: readonly Decision[], compared: readonly Compared[]): Promise<void> {
     const { databases, settings } = this.#options
     const { members, defaults } = databases
+    const sequenceFloors = sequenceFloorsOf(await Promise.all(this.#before))
     await databases.each(async (db, member) => {
       const digests = compared.map(
         ({ table, sql, digests: all }) => [formatTable(table), sql, all[members.indexOf(member)] ?? ''] as const,
       )
       const patches = this.#patches.flatMap(({ sql, holders }) => (holders.includes(member) ? sql : []))
       const [steps, { hasWritten }, { offset }] = [this.#steps, this, member]
-      const journal = { defaults, settings, steps, hasWritten, decisions, offset, patches, digests }
+      const journal = { defaults, settings, steps, hasWritten, decisions, offset, sequenceFloors, patches, digests }
       if (!(await prepareRecord(db, this.#id, journal))) throw new Error('its agent has ended the pause')
     }, this.#limit.signal)
   }
