@@ -1,4 +1,5 @@
 import { MIGRATING } from '../../stored/fence/migrating.ts'
+import { announceWriteSql } from '../../stored/own-writes.ts'
 import { LOCK_PUBLICATIONS } from '../../stored/sql/filter-sql.ts'
 import { LOGIN_LOCKS } from './record.ts'
 
@@ -71,4 +72,5 @@ select json_build_object(
   'sequences', (select coalesce(json_object_agg(seqrelid, array[meridian.next_of(seqrelid)::text, seqincrement::text, seqrelid::regclass::text]), '{}') from ${OWN_SEQUENCES}),
   'replicaTriggers', array(select oid::int8 from pg_trigger where tgenabled = 'R'),
   'untouched', array(select name from meridian.stamp where own = meridian.stamp_of(name)));
+${announceWriteSql('migration')};
 ${publishSql(false)}`)}`

@@ -154,9 +154,15 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     const owner = await databases[0].connect()
     await publish(owner, 'p', [{ start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }])
     await createSlot(owner, 's')
+    // The guard admits the rows of a stream that the copy names.
+    const stream = 'meridian_000000000000_000000000000'
+    await standby.query('select meridian.put_copy($1, $1, $2, meridian.next_version())', [
+      '',
+      { state: 'following', stream },
+    ])
     await standby.query(`set role meridian;
-      create subscription s connection 'host=127.0.0.1 port=${server.port} dbname=kinds_1 user=meridian password=${TEST_PASSWORD}'
-      publication p with (create_slot = false, copy_data = false${programs.major > 15 ? ', run_as_owner' : ''})`)
+      create subscription ${stream} connection 'host=127.0.0.1 port=${server.port} dbname=kinds_1 user=meridian password=${TEST_PASSWORD}'
+      publication p with (slot_name = s, create_slot = false, copy_data = false${programs.major > 15 ? ', run_as_owner' : ''})`)
     const app = await databases[0].session()
     const writes = `insert into "@" (t, n) values (1, 0), (2, 0), (3, 0), (20, 0);
       update "@" set n = n + 10 where t > 1; delete from "@" where t = 3`

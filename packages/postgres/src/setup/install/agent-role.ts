@@ -1,6 +1,7 @@
 import { RESERVED_ROLE } from '../../db/connection-slots.ts'
 import type { Provider } from '../../db/providers.ts'
 import { quoteName } from '../../db/quoting.ts'
+import { grantOriginsSql } from '../../stored/own-writes.ts'
 
 export interface Right {
   /** An expression that is true if the connected role has it. */
@@ -53,8 +54,9 @@ export function agentRights(major: number, role: string, database: string, provi
   ]
 }
 
-/** The statements for all of {@link agentRights}, and for the use of reserved connections. */
+/** The statements for all of {@link agentRights}, and for the optional use of reserved connections and replication origins. */
 export const agentGrants = (major: number, role: string, database: string): string[] => [
   ...agentRights(major, role, database).map(({ grant }) => grant),
   ...(major < 16 ? [] : [`grant ${RESERVED_ROLE} to ${quoteName(role)}`]),
+  grantOriginsSql(role),
 ]
