@@ -428,3 +428,29 @@ describe('a session that changes its database', () => {
     await client.end()
   })
 })
+
+describe('a long session', () => {
+  const NAME = `select set_config('meridian.key', '100', true)`
+  const many = (count: number, each: (at: number) => Buffer[]): Buffer[] =>
+    Array.from({ length: count }, (_, at) => each(at)).flat()
+
+  it('prepares and deallocates any number of statements that set the tenant', async () => {
+    const requests = many(4200, (at) => [parseStatement(`s${at}`, NAME), SYNC, query(`deallocate s${at}`)])
+    expect(await session('shop/1', requests, batch(NAME, 'select here()'))).toBe('D 100, D west, Z I')
+  })
+
+  it('is replayed with a statement that it has deallocated in the transaction', async () => {
+    const use = [bind('s'), execute(), SYNC]
+    const prepare = [parseStatement('s', 'select 7'), parseStatement('T', 'select 8'), SYNC]
+    const steps = [prepare, 'begin', use, 'deallocate s', 'deallocate "T"', write(), 'commit', use]
+    expect([await session('shop/100', ...steps), await written()]).toEqual(['D 7, E 26000, Z I', [1, 0]])
+  })
+
+  it.each<[string, Step[]]>([
+    ['settings of transactions', [many(300, (at) => [query(`set local app.s${at} = 1`)])]],
+    ['settings that are discarded', [many(300, (at) => [query(`set app.s${at} = 1`)]), 'discard all']],
+  ])('still moves after many %s', async (_, steps) => {
+    const move = ['set a.b = 7', 'set meridian.key = 100', `select current_setting('a.b') || here()`]
+    expect(await session('shop/1', ...steps, ...move)).toBe('D 7west, Z I')
+  })
+})

@@ -62,6 +62,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
   if (passes && !isKept) meter?.heard(type, detail)
   line.exchange.received(type, detail)
+  line.watch.heard(type, detail, line.exchange.isAnswered, line.recorder.isKept)
   line.reads.heard(type, detail)
   if (passes && changed !== undefined) line.toClient.add(changed)
   reader.pass(passes && changed === undefined ? line.toClient : undefined)

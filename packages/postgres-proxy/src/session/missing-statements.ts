@@ -2,7 +2,7 @@ import { parseStatement } from '../server-connection.ts'
 import { CLIENT, Fields, SERVER } from '../wire/messages.ts'
 import type { Line } from './line.ts'
 import { SHORT_BYTES_MAX } from './statement-watch.ts'
-import { NAME_BYTES, secondString } from './statements.ts'
+import { deallocatedBy, NAME_BYTES, secondString } from './statements.ts'
 
 // A statement that could not be prepared after a move is prepared when the client uses it. PostgreSQL does the same with one that
 // has become invalid: it may work again, as under another search path, and otherwise only its use fails.
@@ -13,7 +13,9 @@ export function prepareMissing(line: Line): boolean {
   const { reader } = line.client
   const { type } = reader
   const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
-  const dropped = line.watch.statement?.shape.deallocates
+  const { statement } = line.watch
+  const dropped =
+    statement && (deallocatedBy(statement)?.find((name) => missing.has(name)) ?? statement.shape.deallocates)
   if (line.exchange.isSkipping) return true
   if (dropped === true) missing.clear()
   if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(line, start)

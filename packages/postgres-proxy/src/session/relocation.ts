@@ -1,7 +1,7 @@
 import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { closeStatement, statement } from '../server-connection.ts'
+import { closeStatement, parseStatement, statement } from '../server-connection.ts'
 import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
@@ -166,6 +166,9 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
       keepPrepared(line, taken)
       return stay(CANCELED)
     }
+    // The replay uses and deallocates these statements once more.
+    for (const [name, { sql, types }] of watch.deallocated)
+      if (sql !== undefined) line.upstream.missing.set(name, parseStatement(name, sql, types))
     const recording = marked(line, taken, reason === 'global' ? tenant : undefined)
     play(line, recording)
     const replay = Replay.of(recording)

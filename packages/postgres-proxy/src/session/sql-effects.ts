@@ -19,6 +19,8 @@ export interface SqlEffects {
   maySetKey: boolean
   /** Custom settings that it may set. The database does not list these. */
   readonly settings: Set<string>
+  /** False if it sets all of `settings` only for its transaction. */
+  outlastsTransaction: boolean
   /** It may set a setting for the session whose name cannot be read. */
   hasUnknownSetting: boolean
 }
@@ -61,7 +63,13 @@ export function sqlEffects(
 ): SqlEffects | undefined {
   if (!names.mentioned.test(sql) && !MAY_MATTER.test(sql) && functions?.mentioned.test(sql) !== true) return undefined
   const backslashes = hasBackslashes()
-  const effects: SqlEffects = { key: undefined, maySetKey: false, settings: new Set(), hasUnknownSetting: false }
+  const effects: SqlEffects = {
+    key: undefined,
+    maySetKey: false,
+    settings: new Set(),
+    outlastsTransaction: false,
+    hasUnknownSetting: false,
+  }
   let isFirst = true
   let hasEnded = false
   let head: SqlToken[] = []
@@ -83,6 +91,7 @@ export function sqlEffects(
     add(keyEffect(form, assignments, calls.setsKey, names))
     // The name of such an assignment is read when it is bound.
     effects.hasUnknownSetting ||= calls.hasUnnamed && assignments === undefined
+    effects.outlastsTransaction ||= calls.hasNamed && assignments?.every(isForTransaction) !== true
     const isEnd = /^(?:commit|end|rollback|abort)\b/.test(form)
     // The database can only be asked after the whole text.
     if (effects.maySetKey && !isEnd) add(REFUSED)
@@ -144,6 +153,8 @@ class SettingCalls {
   maySetKey = false
   /** A call for the session has a name that is no literal. */
   hasUnnamed = false
+  /** The statement sets a custom setting whose name is written out. */
+  hasNamed = false
   readonly #effects: SqlEffects
   readonly #names: KeyNames
   readonly #functions: KeyFunctions | undefined
@@ -188,6 +199,7 @@ class SettingCalls {
     const { settings } = this.#effects
     if (this.#names.all.includes(name)) this.setsKey = true
     if (!name.includes('.')) return
+    this.hasNamed = true
     if (settings.size > SETTINGS_MAX || name.length > SETTING_BYTES_MAX) this.#effects.hasUnknownSetting = true
     else settings.add(name)
   }

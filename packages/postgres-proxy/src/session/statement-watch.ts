@@ -17,7 +17,6 @@ export const STATEMENT_BYTES_MAX = 16 * 1024 * 1024
 /** Limit for Close and Describe, and what is read of a Bind, bytes. */
 export const SHORT_BYTES_MAX = 8192
 const UNNAMED_BYTES_MAX = 1024 * 1024
-const KEY_STATEMENTS_MAX = 4096
 export const TENANT_BYTES_MAX = 1024
 
 const MAKES_OBSTACLE = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
@@ -47,7 +46,11 @@ export type Meaning = 'incomplete' | 'none' | 'prelude' | 'reset' | Naming
 export class StatementWatch {
   /** Names of custom settings. */
   readonly #settings = new Set<string>([KEY_SETTING])
+  /** Names of custom settings that were set only for a transaction. No value is lost if one of them has no room. */
+  readonly #localSettings = new Set<string>()
   hasUnknownSetting = false
+  /** The last statement may be DISCARD ALL, and no setting has been seen since. */
+  #isDiscarding = false
   #mayHaveObstacle = false
   /** Of the message that was read last, if it is a Query or a Bind. */
   statement: Statement | undefined
@@ -70,7 +73,9 @@ export class StatementWatch {
 
   /** Names of the custom settings that the session may have set. */
   get settings(): string[] {
-    return [...new Set([...this.#settings, ...this.#names().all, ...(this.#catalog?.settings ?? [])])]
+    return [
+      ...new Set([...this.#settings, ...this.#localSettings, ...this.#names().all, ...(this.#catalog?.settings ?? [])]),
+    ]
   }
 
   /** Whether it is worth asking the database for `obstaclesOf`, before a transaction is led away. */
@@ -115,9 +120,23 @@ export class StatementWatch {
   /** The message that was read last goes to the database. */
   sent(): void {
     this.#mayHaveObstacle ||= this.statement !== undefined && MAKES_OBSTACLE.test(this.statement.sql ?? '')
-    const dropped = this.statement?.shape.deallocates
-    if (dropped === true) this.#named.doubt()
-    else if (dropped !== undefined) this.#named.doubt(dropped)
+    if (this.statement === undefined) return
+    this.#named.sent(this.statement)
+    this.#isDiscarding = this.statement.shape.deallocates === true
+  }
+
+  /** Takes note of an answer of the database. See `NamedStatements.heard`. */
+  heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
+    this.#named.heard(type, detail, isAnswered, mayReplay)
+    if (detail !== 'DISCARD ALL' || !this.#isDiscarding) return
+    // A setting that was reset is empty, not unknown. So the names are kept while they leave room for others.
+    if (this.#settings.size > SETTINGS_MAX / 2) this.#settings.clear()
+    this.hasUnknownSetting = this.#mayHaveObstacle = false
+  }
+
+  /** See `NamedStatements.deallocated`. */
+  get deallocated(): [string, Statement][] {
+    return this.#named.deallocated
   }
 
   /** Whether the message that was read last prepares or runs a BEGIN. */
@@ -173,12 +192,6 @@ export class StatementWatch {
       this.#unnamed = whole.length <= UNNAMED_BYTES_MAX ? whole : undefined
       this.#unnamedStatement = parsed
     } else this.#named.add(name, parsed)
-    if (this.#named.keyCount > KEY_STATEMENTS_MAX)
-      throw new SqlError(
-        SQLSTATE.limitExceeded,
-        `the session has prepared more than ${KEY_STATEMENTS_MAX} statements that set ${KEY_SETTING}`,
-        KEY_HINT,
-      )
     return parsed.effect === undefined ? 'none' : 'prelude'
   }
 
@@ -200,7 +213,12 @@ export class StatementWatch {
     const names = this.#names()
     const effects = sqlEffects(sql, names, this.#backslashes, this.#catalog?.keyFunctions(names.all))
     if (effects === undefined) return undefined
-    for (const name of effects.settings) this.#note(name)
+    if (effects.settings.size > 0 || effects.hasUnknownSetting) this.#isDiscarding = false
+    for (const name of effects.settings) {
+      if (effects.outlastsTransaction) this.#note(name)
+      else if (this.#localSettings.size < SETTINGS_MAX && !this.#localSettings.has(name))
+        this.#localSettings.add(structuredClone(name))
+    }
     this.hasUnknownSetting ||= effects.hasUnknownSetting
     const { key } = effects
     // Before the text of a long tenant is kept.

@@ -1,11 +1,11 @@
-import { Fields } from '../wire/messages.ts'
+import { Fields, SERVER } from '../wire/messages.ts'
 import type { KeyEffect } from './sql-effects.ts'
 import { UNKNOWN_SHAPE } from './sql-shape.ts'
 import type { SqlShape } from './sql-shape.ts'
 
 /** PostgreSQL ignores the rest of a name. */
 export const NAME_BYTES = 63
-/** Limit for the texts of the named statements of one session, bytes. The least recently prepared are forgotten. */
+/** Limit for the texts of the named statements of one session, bytes. The least recently used are forgotten. */
 const TEXTS_BYTES_MAX = 32 * 1024 * 1024
 /** What an entry takes besides its text, bytes. */
 const ENTRY_BYTES = 256
@@ -39,16 +39,31 @@ export function secondString(start: Buffer): string {
 
 const bytesOf = ({ sql }: Statement): number => ENTRY_BYTES + (sql?.length ?? 0)
 
+/** Stands for a statement that may have set the tenant, and whose text had to be forgotten. */
+const FORGOTTEN: Statement = { ...UNKNOWN, effect: { kind: 'refused' } }
+
 /** The named statements of a session. */
 export class NamedStatements {
   /** How many of them may set the tenant. */
   keyCount = 0
   readonly #byName = new Map<string, Statement>()
+  /** The names that the client has tried to deallocate. That may fail, so their texts are kept at first. */
   readonly #dropped = new Set<string>()
+  /** Those of `#dropped` whose DEALLOCATE the database has not answered yet. */
+  readonly #dropping = new Set<string>()
+  /** Those of `#dropped` that the database no longer has. Only a replay can still need them. */
+  readonly #gone = new Set<string>()
+  /** How many DEALLOCATE and DISCARD ALL statements have been sent, and have not succeeded. */
+  #dropsDue = 0
+  #unknown = UNKNOWN
   #bytes = 0
 
   get(name: string): Statement {
-    return this.#byName.get(name) ?? UNKNOWN
+    const known = this.#byName.get(name)
+    if (known === undefined) return this.#unknown
+    // The order of use matters only near the limit.
+    if (this.#bytes > TEXTS_BYTES_MAX / 2 && this.#byName.delete(name)) this.#byName.set(name, known)
+    return known
   }
 
   /** A second Parse of a name fails, unless the first has. So it is not known which text the database has. */
@@ -60,25 +75,69 @@ export class NamedStatements {
     this.#byName.set(name, kept)
     this.#bytes += bytesOf(kept)
     if (kept.effect !== undefined) this.keyCount++
-    if (this.#bytes <= TEXTS_BYTES_MAX) return
-    for (const [oldest, { effect }] of this.#byName) {
-      if (effect === undefined) this.delete(oldest)
-      if (this.#bytes <= TEXTS_BYTES_MAX) return
+    while (this.#bytes > TEXTS_BYTES_MAX) {
+      const [oldest = name] = this.#dropped.size > 0 ? this.#dropped : this.#byName.keys()
+      const { effect, maySetKey } = this.#byName.get(oldest) ?? UNKNOWN
+      if (effect !== undefined || maySetKey) this.#unknown = FORGOTTEN
+      this.delete(oldest)
     }
   }
 
   delete(name: string): void {
     const known = this.#byName.get(name)
     if (known === undefined) return
-    this.#byName.delete(name)
-    this.#dropped.delete(name)
+    for (const names of [this.#byName, this.#dropped, this.#dropping, this.#gone]) names.delete(name)
     this.#bytes -= bytesOf(known)
     if (known.effect !== undefined) this.keyCount--
   }
 
-  /** The client drops this statement, or all. That may fail, so the texts are kept until others replace them. */
-  doubt(name?: string): void {
-    for (const each of name === undefined ? this.#byName.keys() : [name])
-      if (this.#byName.has(each)) this.#dropped.add(each)
+  /** Takes note of a statement that goes to the database, if it deallocates others. */
+  sent(statement: Statement): void {
+    const { deallocates } = statement.shape
+    if (deallocates === undefined) return
+    const exact = deallocatedBy(statement)
+    // The shape has only the last name, in lower case.
+    const isSure = exact !== undefined || deallocates === true
+    this.#dropsDue += exact?.length ?? 1
+    for (const name of exact ?? (deallocates === true ? this.#byName.keys() : [deallocates])) {
+      if (!this.#byName.has(name)) continue
+      this.#dropped.add(name)
+      if (isSure) this.#dropping.add(name)
+    }
   }
+
+  /**
+   * Takes note of an answer of the database, and forgets the statements that are known to be deallocated.
+   *
+   * @param detail see `detailOf`
+   * @param isAnswered no other answer is due
+   * @param mayReplay the running transaction may still be replayed
+   */
+  heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
+    if (this.#dropsDue > 0) {
+      if (type === SERVER.commandComplete && /^(?:DEALLOCATE|DISCARD ALL)/.test(detail) && --this.#dropsDue === 0)
+        for (const name of this.#dropping) this.#gone.add(name)
+      else if (type === SERVER.ready && isAnswered) this.#dropsDue = 0
+      if (this.#dropsDue === 0) this.#dropping.clear()
+    }
+    if (this.#gone.size > 0 && !mayReplay) for (const name of this.#gone) this.delete(name)
+  }
+
+  /** The statements that the running transaction has deallocated. A rollback does not bring them back. */
+  get deallocated(): [string, Statement][] {
+    return [...this.#gone].map((name) => [name, this.get(name)])
+  }
+}
+
+const DEALLOCATE = /\s*deallocate\s+(?:prepare\s+)?(?:"((?:[^"]|"")+)"|(?!all\b)([\w$]+))\s*(?:;\s*|$)/giy
+const DEALLOCATE_BYTES_MAX = 16 * 1024
+
+/** The exact names in a text that has only statements of the form `DEALLOCATE name`. Undefined for any other text. */
+export function deallocatedBy({ sql = '', shape }: Statement): string[] | undefined {
+  if (shape.deallocates === undefined || sql.length > DEALLOCATE_BYTES_MAX) return undefined
+  const found = [...sql.matchAll(DEALLOCATE)]
+  if (found.reduce((length, [text]) => length + text.length, 0) < sql.length) return undefined
+  return found.map(([, quoted, bare = '']) =>
+    (quoted?.replaceAll('""', '"') ?? bare.toLowerCase()).slice(0, NAME_BYTES),
+  )
 }
