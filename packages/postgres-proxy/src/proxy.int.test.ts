@@ -100,17 +100,19 @@ describe('routing', () => {
   })
 
   it.each([
-    ['begin', 'set meridian.key = 100', '25001'],
-    ['begin; set local meridian.key = 2', 'set local meridian.key = 100', '25001'],
-    [`begin; insert into notes values (1)`, 'set local meridian.key = 100', '25001'],
-    ['select 1', 'select 1; set meridian.key = 100', '0A000'],
-    ['select 1', `set meridian.key = 'abc'`, '22023'],
-  ])('after "%s", "%s" ends the session, so nothing runs for the wrong tenant', async (first, second, code) => {
+    ['begin', 'set meridian.key = 100', 'C,Z T,T,D west,C,Z T'],
+    ['begin; set local meridian.key = 2', 'set local meridian.key = 100', 'C,Z T,T,D west,C,Z T'],
+    [`begin; insert into notes values (1)`, 'set local meridian.key = 100', 'E 25001,Z E,E 25P02,Z E'],
+    ['select 1', 'select 1; set meridian.key = 100', 'T,D 1,C,C,Z I,T,D west,C,Z I'],
+    ['select 1', `set meridian.key = 'abc'`, 'E 22023,closed'],
+  ])('after "%s" and "%s", nothing runs for the wrong tenant', async (first, second, wanted) => {
     const peer = await rawSession(running.port)
     peer.socket.write(query(first))
     await answers(peer, isReady)
     peer.socket.write(Buffer.concat([query(second), query('select here()')]))
-    expect(await answers(peer)).toEqual([`E ${code}`, 'closed'])
+    let left = 2
+    expect((await answers(peer, (answer) => isReady(answer) && --left === 0)).join()).toBe(wanted)
+    peer.end()
   })
 
   it.each([

@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, copyData, execute, isReady, query, rawSession } from './testing/raw-client.ts'
@@ -92,11 +93,11 @@ describe('a statement runs at the owner of the tenant that it sees', () => {
       'E 22012, D 100west, Z T',
     ],
     ['a later savepoint', ['begin', NAME, 'savepoint a', 'rollback to a', WHERE], 'D 100west, Z T'],
-    ['an earlier savepoint', ['begin', 'savepoint a', NAME, 'rollback to a', WHERE], 'E 25001, closed'],
+    ['an earlier savepoint', ['begin', 'savepoint a', NAME, 'rollback to a', WHERE], 'D 1east, Z T'],
     ['an earlier savepoint in one text', [`begin; savepoint a; ${NAME}; rollback to a; ${WHERE}`], 'E 0A000, Z I'],
     ['more text behind ROLLBACK TO', ['begin', 'savepoint a', NAME, `rollback to a; ${WHERE}`], 'E 0A000, Z E'],
     ['a later savepoint in one text', [`begin; ${NAME}; savepoint a; rollback to a; ${WHERE}`], 'D 100west, Z T'],
-    ['DEFAULT', ['begin', NAME, 'set local app.tenant_id to default', WHERE], 'E 25001, closed'],
+    ['DEFAULT', ['begin', NAME, 'set local app.tenant_id to default', WHERE], 'D 1east, Z T'],
     ['more text behind COMMIT', ['begin', NAME, `commit; ${WHERE}`, 'rollback'], 'E 0A000, Z I'],
     ['a function', ['begin', 'select set_tenant(100)', WHERE, 'commit', WHERE], 'D 100, D 100west, D 1east, Z I'],
     ['a function in a function', [batch('select 1 from log_in(100)', WHERE)], 'D 1, D 100west, Z I'],
@@ -112,7 +113,7 @@ describe('a statement runs at the owner of the tenant that it sees', () => {
       ['begin', `select set_config(k, '100', true) from unnest('{app.tenant_id}'::text[]) k`, WHERE],
       'D 100, D 100west, Z T',
     ],
-    ['a function, and more text', [`select set_tenant(100); ${WHERE}`], 'E 0A000, closed'],
+    ['a function, and more text', [`select set_tenant(100); ${WHERE}`], 'E 0A000, Z I'],
   ])('after %s', async (_, steps, wanted) => expect(await session('shop/1', ...steps)).toBe(wanted))
 
   it('in the modes of its chain', async () => {
@@ -125,6 +126,70 @@ describe('a statement runs at the owner of the tenant that it sees', () => {
     const sent = ['begin', NAME, 'select here()', 'commit', 'select here()'].map(query)
     expect(await session('shop', sent)).toBe('D west, D east, Z I')
   })
+})
+
+describe('a tenant that is set inside a transaction', () => {
+  const SET = 'set app.tenant_id = 100'
+  const ADD = 'insert into notes values (100)'
+  it.each<[string, Step[], string]>([
+    ['stays after COMMIT', ['begin', SET, ADD, 'commit', WHERE], 'D 100west, Z I'],
+    ['ends with ROLLBACK', ['begin', SET, WHERE, 'rollback', WHERE], 'D 100west, D 1east, Z I'],
+    ['may follow other settings', [`begin; set role app; ${SET}; ${WHERE}`], 'D 100west, Z T'],
+    ['may be reset after a write', ['begin', SET, ADD, 'reset app.tenant_id', 'commit', WHERE], 'D 1east, Z I'],
+    ['may change at one owner', ['begin', SET, ADD, 'set app.tenant_id = 101', WHERE], 'D 101west, Z T'],
+    ['cannot leave its writes', ['begin', SET, ADD, 'set app.tenant_id = 2', 'commit', WHERE], 'E 25001, D 1east, Z I'],
+    [
+      'may be rolled back to a savepoint',
+      ['begin', 'savepoint a', SET, ADD, 'rollback to a', 'release a', 'commit', WHERE],
+      'D 1east, Z I',
+    ],
+    [
+      'is not left behind by a second ROLLBACK TO',
+      ['begin', 'savepoint a', SET, ADD, 'rollback to a', batch(WHERE), 'rollback to a', WHERE],
+      'E 25001, E 25001, Z E',
+    ],
+  ])('%s', async (_, steps, wanted) => expect(await session('shop/1', ...steps)).toBe(wanted))
+
+  it('survives the replay of a global write', async () => {
+    expect(await session('shop', 'begin', SET, write(), SET, 'commit', WHERE)).toBe('D 100west, Z I')
+    expect(await written()).toEqual([1, 0])
+  })
+
+  it('has the value that it has on one PostgreSQL, and is read at its owner', async () => {
+    const SHOW = `select concat('is ', current_setting('app.tenant_id', true))`
+    const changes = ['1', '2', '100', '101', ''].flatMap((tenant) => [
+      `set app.tenant_id = '${tenant}'`,
+      `set local app.tenant_id = '${tenant}'`,
+      `select set_config('app.tenant_id', '${tenant}', false)`,
+      `select set_config('app.tenant_id', lower('${tenant}'), true)`,
+    ])
+    const others = [
+      'savepoint a',
+      'savepoint a',
+      'rollback to a',
+      'rollback to a',
+      'release a',
+      'reset app.tenant_id',
+      SHOW,
+    ]
+    const transactions = fc.record({
+      body: fc.array(fc.oneof(fc.constantFrom(...changes), fc.constantFrom(...others)), { maxLength: 6 }),
+      end: fc.constantFrom('commit', 'rollback'),
+      isExtended: fc.boolean(),
+    })
+    // This comes last in its transaction, since a replay would get another answer to it.
+    const placed = `select coalesce((nullif(current_setting('app.tenant_id', true), '')::int < 100) = (here() = 'east'), true)`
+    const property = fc.asyncProperty(fc.array(transactions, { maxLength: 4 }), async (all) => {
+      const stepsWith = (check: string): Step[] =>
+        all.flatMap(({ body, end, isExtended }) =>
+          ['begin', ...body, SHOW, check, end, SHOW, check].map((sql) => (isExtended ? batch(sql) : sql)),
+        )
+      const direct = await rawSession(regions.east.server.port, 'store')
+      const wanted = await play(direct, ...stepsWith('select true')).finally(() => direct.end())
+      expect(await session('shop', ...stepsWith(placed))).toBe(wanted)
+    })
+    await fc.assert(property, { numRuns: Number(process.env['MERIDIAN_PROXY_ROUNDS'] ?? 25) })
+  }, 120_000)
 })
 
 describe('a global write is replayed', () => {
@@ -288,13 +353,16 @@ describe('0A000, and no 40001, tells of a transaction that would always fail', (
     expect(codes).toEqual(['40001', '40001', '0A000'])
   })
 
-  it.each(['with gone as (delete from jobs returning 1) select count(*) from gone', 'select 1 from take_job()'])(
-    'no tenant elsewhere can be named after: %s',
-    async (sql) => {
-      expect(await session('shop', 'begin', sql, 'set local meridian.key = 100', 'commit')).toBe('D 1, E 25001, closed')
-      expect(await inBoth('select count(*)::int from public.jobs')).toEqual([1, 1])
-    },
-  )
+  it.each([
+    'with gone as (delete from jobs returning 1) select count(*) from gone',
+    'select 1 from take_job()',
+    'select 1 from jobs for update',
+  ])('no tenant elsewhere can be named after: %s', async (sql) => {
+    expect(await session('shop', 'begin', sql, 'set local meridian.key = 100', 'commit')).toMatch(
+      /^D 1, (E 25001, )+Z I$/,
+    )
+    expect(await inBoth('select count(*)::int from public.jobs')).toEqual([1, 1])
+  })
 })
 
 it('a global write fails while the home lacks what its region has written, and the session goes on', async () => {

@@ -1,4 +1,4 @@
-import { Fields } from '../wire/messages.ts'
+import { parseBind } from '../wire/bind.ts'
 import type { KeyNames } from '../login/key-names.ts'
 import type { SqlToken } from './sql-tokens.ts'
 
@@ -61,6 +61,7 @@ export function assignmentsOf(tokens: readonly SqlToken[], form: string): Assign
 
 /** In a comment: a quoted value, which is passed over, or a word with the sign of a pair after it. */
 const COMMENT_PART = /[=:]\s*'(?:\\'|[^'])*'|([\w.%-]+)("?\s*[=:](?!:))?/g
+const PAIRS_MAX = 256
 const PAIR_VALUE = /\s*(?:'((?:\\'|[^'])*)'|([^\s,'"]+))(?=\s*(?:,|$)|\s+[^\s,=:]+\s*[=:])/y
 
 /**
@@ -82,7 +83,7 @@ export function assignmentsOfComment(text: string, names: KeyNames): Assignment[
     PAIR_VALUE.lastIndex = part.index + all.length
     const [, quoted, bare] = PAIR_VALUE.exec(text) ?? []
     const isInValue = /[^\s,']/.test(text.charAt(part.index - 1))
-    if ((quoted ?? bare) === undefined || isInValue) return undefined
+    if ((quoted ?? bare) === undefined || isInValue || found.length >= PAIRS_MAX) return undefined
     const bytes = (quoted ?? bare ?? '')
       .replaceAll("\\'", "'")
       .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
@@ -91,6 +92,9 @@ export function assignmentsOfComment(text: string, names: KeyNames): Assignment[
   return found
 }
 
+/** So much of a parameter is read. It is more than a tenant may have. */
+const VALUE_BYTES_MAX = 2048
+const UUID_BYTES = 16
 /** Types whose binary form is not their text, by OID and by name. */
 const INTEGERS = new Set<number | string | undefined>([20, 21, 23, 'int', 'integer', 'bigint', 'int2', 'int4', 'int8'])
 const UUIDS = new Set<number | string | undefined>([2950, 'uuid'])
@@ -102,16 +106,12 @@ const UUIDS = new Set<number | string | undefined>([2950, 'uuid'])
  * @param types as its Parse has declared them
  */
 export function boundValues(bind: Buffer, types: readonly number[]): (argument: Argument) => string | undefined {
-  const fields = new Fields(bind)
-  fields.string()
-  fields.string()
-  const formats = Array.from({ length: fields.int16() }, () => fields.int16())
-  const values = Array.from({ length: fields.int16() }, () => fields.value())
+  const { parameters } = parseBind(bind)
   return (argument) => {
     if ('bytes' in argument) return argument.bytes
     const at = argument.number - 1
-    const value = values[at]
-    if (value === undefined || (formats.length === 1 ? formats[0] : formats[at]) !== 1) return value
+    const value = parameters[at]?.value?.toString('latin1', 0, VALUE_BYTES_MAX)
+    if (value === undefined || parameters[at]?.isBinary !== true || value.length > UUID_BYTES) return value
     const [type, hex] = [types[at] || argument.cast, Buffer.from(value, 'latin1').toString('hex')]
     if (INTEGERS.has(type)) return String(BigInt.asIntN(8 * value.length, BigInt(`0x0${hex}`)))
     return UUIDS.has(type) ? hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-') : value

@@ -1,6 +1,10 @@
+// A statement has to run at the owner of the tenant that its settings name, or row-level security shows it a stale copy.
+// After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits. So inside a
+// transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may have been undone or
+// made permanent: after ROLLBACK TO, and at the end of the transaction.
+
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { KEY_SETTING } from '../login/key-names.ts'
 import { FAILED } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Line } from './line.ts'
@@ -8,57 +12,77 @@ import { relocate } from './relocation.ts'
 import type { Reason } from './relocation.ts'
 import { failedReplay } from './replay.ts'
 import { peekTenants, readTenants } from './session-state.ts'
-import { KEY_HINT } from './statement-watch.ts'
-import type { Naming } from './statement-watch.ts'
+import type { Meaning, Naming } from './statement-watch.ts'
 import { namedTooLate } from './tenancy.ts'
 
-/** For the session. False until it is known whether a transaction runs. */
-export function setTenant(line: Line, naming: Naming): boolean {
-  const { tenancy, exchange } = line
-  const key = tenancy.keyOf(naming)
-  if (key !== undefined && key !== tenancy.key) {
-    if (!exchange.isRunningBatch && !line.isAnswered()) return false
-    if (!exchange.isIdle)
-      throw new SqlError(SQLSTATE.inTransaction, `${KEY_SETTING} cannot change inside a transaction`, KEY_HINT)
+/** What a change of the tenant applies to, as far as the route is concerned. */
+export type Scope = 'session' | 'transaction'
+
+/** Whether the current message is sent for the second time. The transaction is then placed by its last tenant already. */
+export const isRepeated = ({ phase }: Line): boolean => phase.name === 'replaying' && phase.replay.isRepeating
+
+/**
+ * Follows the current message, if it sets or resets the tenant.
+ *
+ * @returns the scope of the change, `waits` if the message has to wait, or the error with which it fails
+ */
+export function followTenant(line: Line, meaning: Meaning): Scope | SqlError | 'waits' | undefined {
+  if (typeof meaning !== 'object' && meaning !== 'reset') return undefined
+  const { tenancy, exchange, phase, watch } = line
+  const naming = meaning === 'reset' ? undefined : meaning
+  if (naming?.isLocal !== true) {
+    // Pools send a reset together with other statements, and it rarely changes the tenant.
+    const isFutile = naming === undefined && tenancy.hasLoginTenant
+    if (!isFutile && !exchange.isRunningBatch && !line.isAnswered()) return 'waits'
+    if (isFutile || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
+      if (naming !== undefined) tenancy.willSet(naming.setting, tenancy.keyOf(naming))
+      return 'session'
+    }
   }
-  tenancy.willSet(naming.setting, key)
-  return true
+  return (naming && nameTenant(line, naming)) ?? 'transaction'
 }
 
-/** For the transaction. False if the message has to wait. */
-export function nameTenant(line: Line, naming: Naming): boolean {
-  const { tenancy, exchange } = line
+/** Leads the transaction to the owner of a tenant. @returns undefined if the current message may go on */
+export function nameTenant(line: Line, naming: Naming): SqlError | 'waits' | undefined {
+  const { tenancy } = line
   const key = tenancy.keyOf(naming)
-  if (key !== undefined && key === tenancy.named && naming.isComment !== true) tenancy.namedBy = naming.setting
-  if (key === undefined || key === tenancy.named) return true
-  if (tenancy.named !== undefined) {
-    if (!line.isAnswered()) return false
-    if (hasFailed(line)) return true
-    if (!exchange.isIdle)
-      throw new SqlError(SQLSTATE.inTransaction, 'a transaction cannot name a second tenant', KEY_HINT)
+  if (key === undefined || isRepeated(line)) return undefined
+  if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) {
+    if (naming.isComment !== true) tenancy.noteCurrent(naming.setting, key)
+    return undefined
   }
+  if (tenancy.named !== undefined && !line.isAnswered()) return 'waits'
   const outcome = leadTo(line, key, 'named')
   if (outcome === 'stuck' && line.recorder.isShared) {
     line.shared.hasPipelineFailed = true
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
   }
-  if (outcome === 'stuck') throw namedTooLate(line.globalWrite.table)
+  if (outcome === 'stuck') return namedTooLate(line.globalWrite.table)
   if (outcome === 'there' || (outcome === 'waits' && line.phase.name === 'aside')) tenancy.name(key, naming)
-  return outcome !== 'waits'
+  return outcome === 'waits' ? outcome : undefined
 }
 
 /** Asks the database for the tenant of the running transaction. If that is news, it becomes `line.found`. */
 export async function findTenant(line: Line): Promise<void> {
   const { tenancy, server, destinations } = line
   const tenants = await line.step((signal) => peekTenants(server, destinations.keyNames.all, signal)).catch(untold)
-  for (const [setting, tenant] of tenants) {
-    const key = tenant === '' ? undefined : destinations.keyOf(tenant)
-    if (key === undefined || key === tenancy.named) continue
-    const isOld = key === tenancy.keyIn(setting)
-    // The naming was taken back, and the tenant of the session counts again.
-    const isUndone = isOld && setting === tenancy.namedBy && tenancy.isAwayFrom(key)
-    if (isUndone || (!isOld && key !== tenancy.current)) line.found = { tenant, setting, isLocal: true }
+  const all = tenants.map(([setting, tenant]) => ({
+    setting,
+    tenant,
+    key: tenant === '' ? undefined : destinations.keyOf(tenant),
+  }))
+  const changed = all.filter(({ setting, key }) => key !== tenancy.currentIn(setting))
+  const isCleared = changed.some(
+    ({ setting, key }) => key === undefined && tenancy.currentIn(setting) === tenancy.current,
+  )
+  const next = [...changed, ...(isCleared ? all : [])].find(({ key }) => key !== undefined)
+  // The change stays news until the transaction has followed it.
+  if (next !== undefined && next.key !== tenancy.current) {
+    line.found = { tenant: next.tenant, setting: next.setting, isLocal: true }
+    return
   }
+  for (const { setting, key } of changed) tenancy.noteCurrent(setting, key)
+  if (next === undefined && isCleared) tenancy.clear()
 }
 
 /** Between transactions: asks the database for the tenant of the session, and follows it. */

@@ -27,15 +27,21 @@ export const DETOURS_MAX = 8
 
 /** `currval` must not tell the ids of an attempt that was undone. */
 const FORGET_IDS = statement('discard sequences', [])
-/** No tag tells of a write in a function, or in WITH. A write that is only prepared has its lock too, but takes no id. */
+/** No tag tells of a row lock, or of a write in a function, or in WITH. A write that is only prepared has its lock too, but takes no id. */
 const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
-  where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) 'RowExclusiveLock'
+  where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) any ('{RowExclusiveLock,RowShareLock}')
     and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
 
 const HOME_IS_BEHIND = new SqlError(
   SQLSTATE.tryAgain,
   'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
   'Run the transaction again. If that fails too, see: meridian status',
+)
+
+const TENANT_IS_MOVING = new SqlError(
+  SQLSTATE.tryAgain,
+  'meridian: the transaction has written rows, and then named a tenant that is moving',
+  'Run the transaction again.',
 )
 
 const cannotReplay = (why: string): SqlError =>
@@ -149,10 +155,10 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
     return aborted.isOver && refusal !== undefined ? PASSING : { name: 'aborted', aborted }
   }
   const work = async (): Promise<Resumed> => {
-    if (mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0)
-      throw namedTooLate(undefined)
+    const hasWritten = mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0
     await line.step((signal) => undoAttempt(line, isSkipping, signal))
     line.tellParameters(before)
+    if (hasWritten) return stay(isAway ? namedTooLate(undefined) : TENANT_IS_MOVING)
     if (refusal !== undefined && isAway && watch.mayHaveObstacle) {
       const obstacles = await line.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return stay(cannotLeave(obstacles))

@@ -128,6 +128,7 @@ export class Replay {
   #rowBytes = 0
   /** Messages whose answers are compared before the rest is sent. */
   readonly #checked: number
+  readonly #recorded: number
   #messages = 0
 
   private constructor({ sent, told }: Recording, checked: number) {
@@ -136,6 +137,7 @@ export class Replay {
       else if (!isAside(whole[0])) this.#wanted.push(withRows(this.#rows, essenceOf(whole)))
     }
     this.#checked = checked
+    this.#recorded = sent.filter(([type]) => !isSilent(type)).length
     this.isChecking = checked > 0
     this.hasPrepared = preparedBy(sent).length > 0
   }
@@ -151,6 +153,11 @@ export class Replay {
     if (last < 0) return new Replay(recording, 0)
     const { messages, answers } = answeredPart(recording)
     return last < answers ? new Replay(recording, messages) : undefined
+  }
+
+  /** The next message is one of the recording. */
+  get isRepeating(): boolean {
+    return this.#messages < this.#recorded
   }
 
   /** No further message may be sent yet. */

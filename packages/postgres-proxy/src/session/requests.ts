@@ -2,20 +2,23 @@ import { LinkedAbort, systemClock } from '@meridian/loop'
 import { CLIENT, FLUSH, IDLE, IN_TRANSACTION } from '../wire/messages.ts'
 import { SqlError, violation } from '../wire/sql-error.ts'
 import { answerAborted, isRollback } from './abort.ts'
-import { verdictOn } from './admission.ts'
-import type { Verdict } from './admission.ts'
+import { RUN, verdictOn } from './admission.ts'
 import { CANCELED, cancellationOf, failHeld, unlessCanceled } from './cancel.ts'
 import { holdCommit } from './commit.ts'
 import type { Line } from './line.ts'
 import { prepareMissing } from './missing-statements.ts'
-import { findTenant, hasFailed, leadTo, nameTenant, setTenant } from './naming.ts'
+import { findTenant, followTenant, hasFailed, isRepeated, leadTo, nameTenant } from './naming.ts'
+import type { Scope } from './naming.ts'
 import type { Resumed } from './phase.ts'
 import type { Recording } from './recording.ts'
+import { canStandIn } from './refusals.ts'
 import { play } from './relocation.ts'
 import { plainBegin, Replay } from './replay.ts'
+import type { TenantChange } from './seams.ts'
 import { aheadOf } from './send-ahead.ts'
 import type { Meaning } from './statement-watch.ts'
 import type { Statement } from './statements.ts'
+import { verdictOnUnclear } from './unclear-tenant.ts'
 import { refusalAway } from './visit.ts'
 
 /** For each type of message of a client: 1 if it needs the right database, 0 if any does. */
@@ -23,6 +26,8 @@ const NEEDS_OWNER = new Int8Array(256).fill(-1)
 for (const name of ['bind', 'close', 'describe', 'execute', 'functionCall', 'parse', 'query'] as const)
   NEEDS_OWNER[CLIENT[name]] = 1
 for (const name of ['copyData', 'copyDone', 'copyFail', 'flush', 'sync'] as const) NEEDS_OWNER[CLIENT[name]] = 0
+
+const RELEASE = /^release [^;]{1,200};?$/i
 
 /** Takes the current message of the client, as the phase says. False if it has to wait. @throws what ends the session */
 export function takeRequest(line: Line): boolean {
@@ -64,7 +69,7 @@ function whileBegun(line: Line, begun: Recording): boolean {
   const meaning = watch.read(line.client.reader)
   if (meaning === 'incomplete') return false
   if (meaning === 'prelude' && prelude.hasRoom) return prelude.add(line.client.reader)
-  const key = typeof meaning === 'object' && meaning.isLocal ? tenancy.keyOf(meaning) : undefined
+  const key = typeof meaning === 'object' ? tenancy.keyOf(meaning) : undefined
   if (typeof meaning === 'object' && key !== undefined) tenancy.name(key, meaning)
   watch.unnamed = undefined
   line.begin()
@@ -87,22 +92,21 @@ function whilePassing(line: Line): boolean {
     return line.block()
   }
   if (NEEDS_OWNER[reader.type] === 1 && !mayFollow(line)) return line.block()
-  const canceled = cancellationOf(line)
-  if (canceled === 'waits') return line.block()
-  const mayName = canceled === undefined && watch.isBegin && mayNameTenant(line)
+  const failure = cancellationOf(line) ?? followFound(line)
+  if (failure === 'waits') return line.block()
+  const mayName = failure === undefined && watch.isBegin && mayNameTenant(line)
   // Its transaction may have to go elsewhere, so it must not share the database with the one before.
   if (mayName && !exchange.isAnswered) return line.block()
   const begun = mayName ? plainBegin(reader) : undefined
   if (begun !== undefined && line.tenancy.namesTransactions && line.isIdle) return keepBegin(line, begun)
-  if (
-    canceled === undefined &&
-    typeof meaning === 'object' &&
-    !(meaning.isLocal ? nameTenant : setTenant)(line, meaning)
-  )
-    return line.block()
+  const followed = failure ?? followTenant(line, meaning)
+  if (followed === 'waits') return line.block()
 
   const { statement } = watch
-  const refusal = canceled ?? (statement && (judge(line, statement) ?? refusalAway(line, statement)))
+  const refusal =
+    followed instanceof SqlError
+      ? followed
+      : statement && (judge(line, statement, meaning) ?? refusalAway(line, statement))
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return line.block()
   // The client has the first answer to it, so the whole transaction fails.
@@ -117,20 +121,16 @@ function whilePassing(line: Line): boolean {
   }
   // Also inside a batch: an error can show that the last one has not ended.
   if (!prelude.isEmpty) line.sendPrelude()
-  const isSent = refusal === undefined ? send(line, meaning) : refuse(line, refusal)
+  const scope = followed instanceof SqlError ? undefined : followed
+  const isSent = refusal === undefined ? send(line, meaning, scope) : refuse(line, refusal)
   if (isSent && statement !== undefined) line.reads.sent(statement, refusal !== undefined)
   return isSent
 }
 
 /** Whether the current message may be sent behind those before it. If not, it starts what will let it go. */
 function mayFollow(line: Line): boolean {
-  const { seams, exchange, watch, found, phase } = line
+  const { seams, exchange, watch, phase } = line
   if (seams.due !== undefined && !closeSeam(line)) return false
-  if (found !== undefined) {
-    if (!nameTenant(line, found) && line.phase.name !== 'aside') return false
-    line.found = undefined
-    if (line.phase.name === 'aside') return false
-  }
   if (exchange.isAnswered) return true
   // It would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return line.isAnswered()
@@ -142,18 +142,30 @@ function mayFollow(line: Line): boolean {
   return !line.shared.hasPipelineFailed && !(mayHaveEnded && line.reads.mayCommitWait)
 }
 
+/** Follows the tenant that the database has reported. @returns undefined if the current message may go on */
+function followFound(line: Line): SqlError | 'waits' | undefined {
+  const { type } = line.client.reader
+  if (line.found === undefined) return undefined
+  const outcome = nameTenant(line, line.found)
+  if (outcome !== 'waits' || line.phase.name === 'aside') line.found = undefined
+  if (outcome instanceof SqlError && !canStandIn(type)) throw outcome
+  return outcome
+}
+
 /** See `Seam`. False until it is seen to. */
 function closeSeam(line: Line): boolean {
   const { seams, exchange, watch } = line
   const { type } = line.client.reader
   if (type === CLIENT.close || type === CLIENT.describe) return true
+  // Drivers send RELEASE after ROLLBACK TO. It does the same for every tenant, and may be all that is left before the commit.
+  if (seams.due === 'tenant' && type === CLIENT.query && RELEASE.test(watch.statement?.sql ?? '')) return true
   if (!line.isAnswered()) return false
   if (seams.due !== 'tenant') {
     line.isBlocked = true
     if (line.phase.name === 'passing') holdCommit(line)
     if (line.phase.name === 'committed') return false
     line.isBlocked = false
-  } else if (!exchange.isIdle && !hasFailed(line) && watch.ending() === undefined)
+  } else if (!exchange.isIdle && !hasFailed(line) && !isRepeated(line) && watch.ending() === undefined)
     void line.aside(() => findTenant(line))
   seams.due = undefined
   return line.phase.name !== 'aside'
@@ -164,9 +176,11 @@ const mayBeNext = ({ exchange, seams, hasSent }: Line): boolean =>
   hasSent && (exchange.status !== IN_TRANSACTION || seams.hasEnding)
 
 /** Carries the verdict out. @returns undefined if the statement may run, or the error with which it fails */
-function judge(line: Line, statement: Statement): SqlError | 'waits' | 'incomplete' | undefined {
+function judge(line: Line, statement: Statement, meaning: Meaning): SqlError | 'waits' | 'incomplete' | undefined {
   if (line.exchange.isSkipping) return undefined
-  const verdict: Verdict = line.refusals.due ? { kind: 'refuse', error: line.refusals.due } : verdictOn(line, statement)
+  if (line.refusals.due !== undefined) return line.refusals.due
+  const ofTenant = meaning === 'unclear' ? verdictOnUnclear(line) : RUN
+  const verdict = ofTenant.kind === 'run' ? verdictOn(line, statement) : ofTenant
   switch (verdict.kind) {
     case 'run':
       return undefined
@@ -198,7 +212,7 @@ async function wait(line: Line, until: (signal: AbortSignal) => Promise<void>): 
   line.events.onHeld(systemClock.nowMs() - startMs)
 }
 
-function send(line: Line, meaning: Meaning): boolean {
+function send(line: Line, meaning: Meaning, scope: Scope | undefined): boolean {
   const { tenancy, translation, watch } = line
   const { reader } = line.client
   const translated = translation?.request(reader, watch.statement, () => line.isAnswered())
@@ -206,19 +220,29 @@ function send(line: Line, meaning: Meaning): boolean {
   if (translated === 'waits') return line.block()
   if (translated instanceof SqlError) return refuse(line, translated)
   if (line.upstream.missing.size > 0 && !prepareMissing(line)) return false
-  line.seams.sent(reader, watch.statement, changeBy(line, meaning))
-  if (typeof meaning === 'object' && !meaning.isLocal) tenancy.hasSet()
+  line.seams.sent(reader, watch.statement, changeBy(line, meaning, scope))
+  if (scope !== 'session') line.seams.isUnsure ||= mayChangeSession(line, meaning)
   else if (meaning === 'reset') tenancy.reset()
+  else tenancy.hasSet()
   watch.sent()
   if (translated !== undefined) return sendInPlace(line, translated)
   line.pass(line.toServer)
   return true
 }
 
-/** What a message does to the tenant that its transaction has named. */
-function changeBy({ tenancy }: Line, meaning: Meaning): 'names' | 'clears' | undefined {
-  if (tenancy.namedBy === undefined || meaning === 'none' || meaning === 'prelude') return undefined
-  return typeof meaning === 'object' && tenancy.keyOf(meaning) !== undefined ? 'names' : 'clears'
+function changeBy({ tenancy }: Line, meaning: Meaning, scope: Scope | undefined): TenantChange | undefined {
+  if (meaning === 'unclear') return 'unread'
+  if (scope !== 'transaction' || (typeof meaning === 'object' && meaning.isComment === true)) return undefined
+  if (typeof meaning === 'object' && tenancy.keyOf(meaning) !== undefined) return 'names'
+  return tenancy.key === undefined && !tenancy.isDiverted ? undefined : 'unread'
+}
+
+/** Whether a message inside a transaction may leave the session with another tenant. */
+function mayChangeSession({ tenancy }: Line, meaning: Meaning): boolean {
+  if (typeof meaning !== 'object') return meaning === 'reset' || meaning === 'unclear'
+  if (meaning.isLocal) return false
+  const key = tenancy.keyOf(meaning)
+  return key !== tenancy.key || key !== tenancy.keyIn(meaning.setting)
 }
 
 const namesTenant = ({ tenancy }: Line, meaning: Meaning): boolean =>
@@ -227,8 +251,9 @@ const namesTenant = ({ tenancy }: Line, meaning: Meaning): boolean =>
 function refuse(line: Line, error: SqlError): true {
   const shape = line.watch.statement?.shape
   const begins = error === CANCELED && shape?.begins === true && !shape.isBegin
-  line.pendingCancel = undefined
+  line.pendingCancel = line.found = undefined
   line.tenancy.takeBack()
+  if (line.watch.statement?.effect !== undefined) line.seams.refused()
   return sendInPlace(line, line.refusals.standIn(line.client.reader, error, begins))
 }
 

@@ -10,6 +10,9 @@ import type { Statement } from './statements.ts'
  */
 export type Seam = 'end' | 'chain' | 'tenant'
 
+/** What a statement does to the tenant of its transaction. `unread`: only the database can tell the result. */
+export type TenantChange = 'names' | 'unread'
+
 /** Finds the seams in what is sent to a database. It starts anew when the session is idle. */
 export class Seams {
   /** After the statement that was sent last. */
@@ -21,27 +24,28 @@ export class Seams {
   /** A statement may have changed the tenant of the session unseen. */
   isUnsure = false
   #hasSavepoint = false
-  /** The tenant was named after a savepoint. */
+  /** The tenant was changed after a savepoint. */
   #isUndoable = false
   /** Counts when the portal is executed. */
   #bound: { readonly portal: string; readonly seam: Seam } | undefined
 
-  /**
-   * The current message of the client goes to the database.
-   *
-   * @param change whether it names the tenant of the transaction, or takes that name away
-   */
-  sent(reader: MessageReader, statement: Statement | undefined, change: 'names' | 'clears' | undefined): void {
+  /** The current message of the client goes to the database. */
+  sent(reader: MessageReader, statement: Statement | undefined, change: TenantChange | undefined): void {
     const { type } = reader
     if (statement !== undefined) {
       const seam = this.#seamOf(statement, change)
       if (type === CLIENT.bind) this.#bound = seam && { portal: portalOf(reader), seam }
-      else if (seam !== 'end') this.due = seam
+      else if (seam !== 'end') this.due = seam ?? this.due
     } else if (type === CLIENT.sync && this.due === 'end') this.due = undefined
     else if (type === CLIENT.execute && this.#bound !== undefined && this.#bound.portal === portalOf(reader)) {
       this.due = this.#bound.seam
       this.#bound = undefined
     }
+  }
+
+  /** A statement is refused, perhaps after the proxy has followed the tenant that it names. */
+  refused(): void {
+    this.#isUndoable ||= this.#hasSavepoint
   }
 
   /** Whether the text may take the transaction's tenant back, and go on before the proxy can see to that. */
@@ -55,15 +59,15 @@ export class Seams {
     this.hasBegin = this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
   }
 
-  #seamOf({ sql, shape, maySetKey }: Statement, change: 'names' | 'clears' | undefined): Seam | undefined {
+  #seamOf({ sql, shape, maySetKey }: Statement, change: TenantChange | undefined): Seam | undefined {
     this.hasBegin ||= shape.begins
     this.hasEnding ||= sql === undefined || shape.afterEnd !== undefined
     this.isUnsure ||= maySetKey
     this.#hasSavepoint ||= shape.hasSavepoint
-    this.#isUndoable ||= this.#hasSavepoint && (change === 'names' || maySetKey)
+    this.#isUndoable ||= this.#hasSavepoint && (change !== undefined || maySetKey)
     if (shape.afterEnd === 'begin') return 'chain'
     if (shape.afterEnd === 'nothing') return 'end'
-    return maySetKey || change === 'clears' || (shape.rewinds && this.#isUndoable) ? 'tenant' : undefined
+    return maySetKey || change === 'unread' || (shape.rewinds && this.#isUndoable) ? 'tenant' : undefined
   }
 }
 

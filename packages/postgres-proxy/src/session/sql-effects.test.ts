@@ -10,7 +10,8 @@ const NAMES = keyNamesOf('app.tenant_id')
 const effects = (sql: string, backslashes = false) => sqlEffects(sql, NAMES, () => backslashes)
 const value = (tenant: string | undefined) => ({ tenant, isLocal: false })
 const local = (tenant: string | undefined) => ({ tenant, isLocal: true })
-const [RESET, REFUSED, NONE] = ['reset', 'refused', 'none']
+/** `ASKED`: the proxy asks the database for the tenant afterwards. */
+const [RESET, REFUSED, ASKED, NONE] = ['reset', 'unclear', 'asked', 'none']
 
 /** What the last of the messages means. */
 function meaning(messages: Buffer[], backslashes = false) {
@@ -27,10 +28,11 @@ function meaning(messages: Buffer[], backslashes = false) {
         return watch.read(reader)
       })
       .at(-1)
+    if (found !== REFUSED && watch.statement?.maySetKey === true) return ASKED
     return typeof found === 'object' ? { tenant: found.tenant, isLocal: found.isLocal } : found
   } catch (error) {
-    // The second is for a tenant that is not UTF-8.
-    expect(error).toMatchObject({ code: expect.stringMatching(/0A000|22023/) })
+    // The tenant is not UTF-8.
+    expect(error).toMatchObject({ code: '22023' })
     return REFUSED
   }
 }
@@ -72,17 +74,26 @@ test.each([
   [`select 1 /* meridian.key=,a=1 */`, REFUSED],
   [`select 1 /* route:/a?meridian.key=7 */`, REFUSED],
   [`select set_config(k, v, true) from t; select 1`, REFUSED],
-  [`select set_config(k, v, true) from t; commit`, NONE],
+  [`select set_config(k, v, true) from t; commit`, ASKED],
   [`/* meridian.key=1 */ set local app.tenant_id = 1`, local('1')],
   [`/* meridian.key=1 */ set local app.tenant_id = 2`, REFUSED],
-  ['commit; set local meridian.key = 1', REFUSED],
-  ['set meridian.key = acme', REFUSED],
-  [`set meridian.key = E'\\x41'`, REFUSED],
-  [`set meridian.key = 1; reset all`, REFUSED],
-  [`begin; set meridian.key = 1`, REFUSED],
+  ['commit; set local meridian.key = 1', ASKED],
+  ['commit; set local meridian.key = 1; table notes', REFUSED],
+  ['commit; /* meridian.key=1 */ table notes', REFUSED],
+  ['set meridian.key = acme', ASKED],
+  ['set meridian.key = acme; table notes', REFUSED],
+  [`set meridian.key = E'\\x41'`, ASKED],
+  [`set meridian.key = 1; reset all`, ASKED],
+  [`set meridian.key = 1; reset all; table notes`, REFUSED],
+  [`reset all; set meridian.key = 1`, ASKED],
+  [`table notes; set meridian.key = 1`, ASKED],
+  [`table notes; set meridian.key = 1; table notes`, REFUSED],
+  [`begin; set meridian.key = 1`, value('1')],
+  [`set role app; set meridian.key = 1; table notes`, value('1')],
+  [`select set_config('meridian.key', f(), false) || (select body from notes)`, REFUSED],
   [`select set_config('meridian.key', '1', false), * from notes`, REFUSED],
-  [`select set_config('app.tenant_id', id::text, true) from firms`, REFUSED],
-  [`select set_config('app.tenant_id', "?3", true)`, REFUSED],
+  [`select set_config('app.tenant_id', id::text, true) from firms`, ASKED],
+  [`select set_config('app.tenant_id', "?3", true)`, ASKED],
   [`do $$ begin set meridian.key = 1; end $$`, REFUSED],
   [`alter role app set meridian.key = 1`, NONE],
   [`select current_setting('meridian.key')`, NONE],
@@ -145,7 +156,7 @@ test("a user's text in a string has no effect, and as a tenant it is read exactl
       const literal = `'${text.replaceAll(backslashes ? /['\\]/g : /'/g, '$&$&')}'`
       const found = effects(`insert into t values (${literal})`, backslashes)
       expect([found?.key, found?.settings.size ?? 0]).toEqual([undefined, 0])
-      const wanted = backslashes && text.includes('\\') ? REFUSED : value(text)
+      const wanted = backslashes && text.includes('\\') ? ASKED : value(text)
       expect(ofQuery(`set meridian.key = ${literal}`, backslashes)).toEqual(wanted)
     }),
     { numRuns: 300 },

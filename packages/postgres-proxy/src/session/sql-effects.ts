@@ -6,7 +6,7 @@ import type { SqlToken } from './sql-tokens.ts'
 
 /**
  * How a statement sets the tenant. `assignments`: those that set it, or whose name is a parameter. `refused`: in a way that
- * the proxy cannot follow.
+ * the proxy cannot follow before the same text uses rows.
  */
 export type KeyEffect =
   | { readonly kind: 'assignments'; readonly assignments: readonly Assignment[] }
@@ -43,6 +43,9 @@ export const SETTING_BYTES_MAX = 256
 
 /** Statements that call the functions that they name. */
 const RUNS = /^(?:select|with|values|insert|update|delete|merge|call|do|explain|copy|\()/
+/** Statements that do the same whichever tenant is set. */
+const WITHOUT_ROWS =
+  /^(?:set(?! constraints)|reset|show|discard|deallocate|begin|start|savepoint|release|commit|end|rollback|abort)\b/
 const REFUSED: KeyEffect = { kind: 'refused' }
 
 const isSetConfig = (token: SqlToken | undefined): boolean =>
@@ -70,34 +73,40 @@ export function sqlEffects(
     outlastsTransaction: false,
     hasUnknownSetting: false,
   }
-  let isFirst = true
   let hasEnded = false
+  let hasUsedRows = false
   let head: SqlToken[] = []
   let calls = new SettingCalls(effects, names, functions)
   const add = (key: KeyEffect | undefined): void => {
     if (key === undefined) return
-    // The whole text goes to one database, so only its first transaction can choose that.
-    const fits = key.kind === 'assignments' && key.assignments.every(isForTransaction) ? !hasEnded : isFirst
     const before = effects.key
-    if (before === undefined) effects.key = fits || key.kind === 'reset' ? key : REFUSED
-    else if (fits && before.kind === 'assignments' && key.kind === 'assignments')
+    // The whole text goes to one database, so only its first transaction can choose that.
+    const fits = key.kind === 'assignments' && !hasEnded && (!hasUsedRows || key.assignments.every(isForTransaction))
+    if (before?.kind === 'refused' || key.kind === 'refused') effects.key = REFUSED
+    else if (fits && before?.kind === 'assignments')
       effects.key = { kind: key.kind, assignments: [...before.assignments, ...key.assignments].slice(0, SETTINGS_MAX) }
-    else effects.key = REFUSED
+    else if (before === undefined ? fits || key.kind === 'reset' : before.kind === key.kind && key.kind === 'reset')
+      effects.key = key
+    else if (key.kind === 'assignments' && key.assignments.some(({ isComment }) => isComment)) effects.key = REFUSED
+    else effects.maySetKey = true
   }
   const endStatement = (): void => {
     if (head.length === 0) return
     const form = formOf(head)
     const assignments = head.length < HEAD_TOKENS ? assignmentsOf(head, form) : undefined
-    add(keyEffect(form, assignments, calls.setsKey, names))
+    const key = keyEffect(form, assignments, calls.setsKey, names)
+    const isComputed = key === REFUSED && head.length < HEAD_TOKENS && onlySets(head)
+    const usesRows = assignments === undefined && !WITHOUT_ROWS.test(form)
+    // The database can only be asked after the whole text.
+    if (effects.maySetKey && usesRows) add(REFUSED)
+    if (isComputed) effects.maySetKey = true
+    else add(key)
     // The name of such an assignment is read when it is bound.
     effects.hasUnknownSetting ||= calls.hasUnnamed && assignments === undefined
     effects.outlastsTransaction ||= calls.hasNamed && assignments?.every(isForTransaction) !== true
-    const isEnd = /^(?:commit|end|rollback|abort)\b/.test(form)
-    // The database can only be asked after the whole text.
-    if (effects.maySetKey && !isEnd) add(REFUSED)
     effects.maySetKey ||= calls.maySetKey && assignments === undefined && RUNS.test(form)
-    hasEnded ||= isEnd
-    isFirst = false
+    hasEnded ||= /^(?:commit|end|rollback|abort)\b/.test(form)
+    hasUsedRows ||= usesRows
     head = []
     calls = new SettingCalls(effects, names, functions)
   }
@@ -116,6 +125,17 @@ export function sqlEffects(
   }
   endStatement()
   return effects
+}
+
+/** Whether a statement is SET, or selects nothing but calls of `set_config`. It then returns no rows of the new tenant. */
+function onlySets([first, ...rest]: readonly SqlToken[]): boolean {
+  if (!is(first, 'select')) return is(first, 'set')
+  let depth = 0
+  const outer = rest.filter((token) => (is(token, '(') ? ++depth : is(token, ')') ? depth-- : depth) === 0)
+  const call = String.raw`(?:pg_catalog\.)?set_config(?: as \S+)?`
+  return new RegExp(`^${call}(?: , ${call})*(?:$| (?:from|where)\\b(?!.* (?:union|intersect|except)\\b))`).test(
+    formOf(outer),
+  )
 }
 
 const isForTransaction = ({ isLocal }: Assignment): boolean => 'bytes' in isLocal && isTrue(isLocal.bytes)

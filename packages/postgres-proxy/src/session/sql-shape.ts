@@ -13,7 +13,7 @@ export interface SqlShape {
   readonly hasSavepoint: boolean
   /** It has ROLLBACK TO. */
   readonly rewinds: boolean
-  /** A statement follows its ROLLBACK TO, and is not the end of the transaction. */
+  /** A statement follows its ROLLBACK TO, and is neither RELEASE nor the end of the transaction. */
   readonly worksAfterRewind: boolean
   /** A SET or `set_config` follows its SAVEPOINT. */
   readonly setsAfterSavepoint: boolean
@@ -79,7 +79,7 @@ function read(sql: string, backslashes: boolean): SqlShape {
       hasProcedure: before.hasProcedure || /^(?:call|do)\b/.test(head),
       hasSavepoint: before.hasSavepoint || head.startsWith('savepoint '),
       rewinds: before.rewinds || rewinds,
-      worksAfterRewind: before.worksAfterRewind || (before.rewinds && !isEnd),
+      worksAfterRewind: before.worksAfterRewind || (before.rewinds && !isEnd && !head.startsWith('release ')),
       setsAfterSavepoint: before.setsAfterSavepoint || (before.hasSavepoint && /^set |\bset_config\b/.test(head)),
       deallocates: dropped === 'all' || before.deallocates === true || (dropped ?? before.deallocates),
       afterEnd,

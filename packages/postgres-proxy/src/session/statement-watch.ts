@@ -21,7 +21,7 @@ export const TENANT_BYTES_MAX = 1024
 
 const MAKES_OBSTACLE = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
 
-export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as the first statement of a transaction. To set it for the session, use a statement of its own, outside a transaction. In a comment, write ${KEY_SETTING}='...'.`
+export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as a query of its own, before the transaction's first write. Use a transaction for each tenant. In a comment, write ${KEY_SETTING}='...'.`
 
 /** A message names a tenant. */
 export interface Naming {
@@ -39,8 +39,9 @@ export interface Naming {
  * - `incomplete`: more of it has to arrive.
  * - `prelude`: the next message may set the tenant, and this one has to go where that goes.
  * - `reset`: the tenant of the login counts again, from the next batch on.
+ * - `unclear`: it may use rows under a tenant that the proxy cannot read from it.
  */
-export type Meaning = 'incomplete' | 'none' | 'prelude' | 'reset' | Naming
+export type Meaning = 'incomplete' | 'none' | 'prelude' | 'reset' | 'unclear' | Naming
 
 /** Reads in the messages of a client what the database cannot tell, or tells too late. */
 export class StatementWatch {
@@ -237,8 +238,9 @@ export class StatementWatch {
   #meaningOf(effect: KeyEffect | undefined, valueOf: (argument: Argument) => string | undefined): Meaning {
     if (effect === undefined) return 'none'
     if (effect.kind === 'reset') return 'reset'
-    if (effect.kind === 'refused') throw cannotFollow()
+    if (effect.kind === 'refused') return 'unclear'
     let found: Naming | undefined
+    let isUnclear = false
     for (const { name, value, isLocal, isComment } of effect.assignments) {
       const setting = valueOf(name)?.toLowerCase() ?? ''
       const scope = { setting, isLocal: isTrue(valueOf(isLocal)) }
@@ -248,11 +250,11 @@ export class StatementWatch {
       if ((bytes?.length ?? 0) > TENANT_BYTES_MAX)
         throw new SqlError(SQLSTATE.limitExceeded, `a tenant has at most ${TENANT_BYTES_MAX} bytes`)
       const tenant = bytes === undefined ? undefined : asText(bytes, 'the tenant')
-      if (found !== undefined && found.tenant !== tenant) throw cannotFollow()
+      isUnclear ||= found !== undefined && found.tenant !== tenant
       if (found?.isLocal !== false)
         found = { ...scope, tenant, isComment: isComment && (found === undefined || found.isComment) }
     }
-    return found ?? 'none'
+    return isUnclear ? 'unclear' : (found ?? 'none')
   }
 }
 
@@ -260,6 +262,3 @@ const isLiteral = ({ name, value, isLocal }: Assignment): boolean =>
   'bytes' in name && 'bytes' in value && 'bytes' in isLocal
 
 const withoutParameters = (argument: Argument): string | undefined => ('bytes' in argument ? argument.bytes : undefined)
-
-const cannotFollow = (): SqlError =>
-  new SqlError(SQLSTATE.notSupported, `the proxy cannot follow this change of ${KEY_SETTING}`, KEY_HINT)

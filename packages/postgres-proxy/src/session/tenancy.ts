@@ -19,10 +19,14 @@ export class Tenancy {
   change: 'set' | 'reset' | 'undone' | undefined
   /** By which the session has set its tenant last. */
   setting: string = KEY_SETTING
-  /** The setting by which the transaction has named its tenant; undefined for a comment. */
-  namedBy: string | undefined
   /** The tenant in each setting, outside a transaction, if the session has set it. */
   readonly #values = new Map<string, Key | undefined>()
+  /** The tenant in each setting that the running transaction has changed. */
+  readonly #changed = new Map<string, Key | undefined>()
+  /** The transaction has emptied the setting that had its tenant. */
+  #isCleared = false
+  /** The transaction has named tenants of different owners, one after the other. */
+  hasChangedOwner = false
   /** The proxy has led the transaction away from the owner of this key. */
   #left: { readonly key: Key | undefined } | undefined
   /** The transaction is placed by this key, and not by that of the session. */
@@ -41,7 +45,12 @@ export class Tenancy {
 
   /** Of the running transaction. */
   get current(): Key | undefined {
-    return this.named ?? this.key
+    return this.named ?? (this.#isCleared ? undefined : this.key)
+  }
+
+  /** Whether a reset would leave the tenants of the session and of its transaction as they are. */
+  get hasLoginTenant(): boolean {
+    return this.key === this.#loginKey && this.#changed.size === 0
   }
 
   get route(): Key | undefined {
@@ -66,6 +75,15 @@ export class Tenancy {
   /** The tenant that this setting has outside a transaction, as far as the proxy knows. */
   keyIn(setting: string): Key | undefined {
     return this.#values.has(setting) ? this.#values.get(setting) : this.#loginKey
+  }
+
+  /** The tenant that this setting has in the running transaction, as far as the proxy knows. */
+  currentIn(setting: string): Key | undefined {
+    return this.#changed.has(setting) ? this.#changed.get(setting) : this.keyIn(setting)
+  }
+
+  noteCurrent(setting: string, key: Key | undefined): void {
+    this.#changed.set(setting, key)
   }
 
   noteKey(setting: string, key: Key | undefined): void {
@@ -119,10 +137,21 @@ export class Tenancy {
   }
 
   name(key: Key, { setting, isComment }: Naming): void {
-    this.namedBy = isComment === true ? undefined : setting
-    this.named = key
+    if (isComment !== true) this.noteCurrent(setting, key)
     this.namesTransactions = true
+    if (this.#isCleared) this.#left = undefined
+    this.#isCleared = false
     this.divert(key)
+    this.hasChangedOwner ||= this.named !== undefined && this.isAwayFrom(this.named)
+    this.named = key
+  }
+
+  /** The transaction has no tenant any more. It stays in its database, as if a session without a tenant had been led there. */
+  clear(): void {
+    this.divert(this.#route ?? this.current)
+    this.named = undefined
+    this.#isCleared = true
+    this.#left = { key: undefined }
   }
 
   divert(key: Key | undefined): void {
@@ -137,15 +166,21 @@ export class Tenancy {
   }
 
   endTransaction(): void {
-    this.#route = this.named = this.namedBy = this.#left = undefined
+    this.#route = this.named = this.#left = undefined
+    this.#isCleared = this.hasChangedOwner = false
+    if (this.#changed.size > 0) this.#changed.clear()
     this.#upstream.key = this.key
   }
 }
 
-/** Ends a session whose transaction cannot follow its tenant any more. @param globalTable that it has written */
+/** Fails a transaction that cannot follow its tenant any more. @param globalTable that it has written */
 export const namedTooLate = (globalTable: string | undefined): SqlError =>
   globalTable === undefined
-    ? new SqlError(SQLSTATE.inTransaction, 'the transaction has named its tenant too late', KEY_HINT)
+    ? new SqlError(
+        SQLSTATE.inTransaction,
+        'meridian: the transaction has named a tenant of another region too late',
+        KEY_HINT,
+      )
     : new SqlError(
         GLOBAL_WRITES.mixed,
         `meridian: this transaction writes global rows of ${globalTable}, and names a tenant that is not at the home`,

@@ -45,13 +45,14 @@ export const cannotLeave = (obstacles: readonly string[]): SqlError =>
 /** Why a statement must not run where its transaction is. */
 export function refusalAway({ tenancy, destinations, seams }: Line, statement: Statement): SqlError | undefined {
   if (!tenancy.isDiverted) return undefined
-  if (statement.shape.afterEnd === 'work' && tenancy.isAwayFrom(tenancy.key))
+  const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
+  if (statement.shape.afterEnd === 'work' && hasLeftOwner())
     return new SqlError(
       SQLSTATE.notSupported,
       'meridian: this text goes on after the end of a transaction that runs in another region',
       'Send what follows COMMIT or ROLLBACK as a query of its own.',
     )
-  if (seams.hidesUndoing(statement) && tenancy.isAwayFrom(tenancy.key))
+  if (seams.hidesUndoing(statement) && hasLeftOwner())
     return new SqlError(
       SQLSTATE.notSupported,
       'meridian: this text rolls back to a savepoint from before its tenant was named, and goes on in another region',

@@ -1,0 +1,33 @@
+import { systemClock } from '@meridian/loop'
+import { COPY_EVERY_MS } from '../reads/copy-watch.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { RUN } from './admission.ts'
+import type { Verdict } from './admission.ts'
+import type { Line } from './line.ts'
+import { KEY_HINT } from './statement-watch.ts'
+
+const CANNOT_FOLLOW = new SqlError(
+  SQLSTATE.notSupported,
+  'meridian: the proxy cannot tell for which tenant this query runs, and the tenants have different owners',
+  KEY_HINT,
+)
+
+/**
+ * Judges a text that changes the tenant and uses rows before the proxy can ask for the new value, such as
+ * `SELECT log_in('ann'); SELECT * FROM orders`. It could read a stale copy, so it runs only in a database that owns all tenants.
+ */
+export function verdictOnUnclear({ destinations, upstream, server, permit }: Line): Verdict {
+  // The statement is judged again when the session has reached its database.
+  if (permit === undefined && !upstream.isSettled) return RUN
+  const { login, holdMs } = upstream.options
+  const { copy } = destinations.watch(server.address, login)
+  if (copy.ownsAll) return RUN
+  const until = async (signal: AbortSignal): Promise<void> => {
+    const sinceMs = systemClock.nowMs()
+    while (!copy.ownsAll && !signal.aborted) {
+      if ((copy.view?.lookedAtMs ?? -Infinity) >= sinceMs || systemClock.nowMs() - sinceMs > holdMs) throw CANNOT_FOLLOW
+      await copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
+    }
+  }
+  return { kind: 'wait', until }
+}
