@@ -55,6 +55,11 @@ interface Held extends KeyRange {
   readonly shard: ShardId
   /** Set if these are the keys of a tenant that is set aside. The plan does not copy them again. */
   readonly refusal?: Refusal | undefined
+  /**
+   * Set on rows that are kept until the quarantine is dropped: the owner's position when they were first kept. The drop
+   * gives up only the rows that the owner lacked then. If it is restored to an earlier position, they are kept again.
+   */
+  readonly ownerAt?: Position | undefined
 }
 
 /** This database has refused a row. */

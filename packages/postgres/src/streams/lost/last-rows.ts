@@ -25,7 +25,7 @@ interface Kept {
   /** The rows stay in their tables. */
   readonly keeps: boolean
   readonly at?: Position | undefined
-  readonly peerAt?: Position
+  readonly peerAt?: Position | undefined
 }
 
 async function store(
@@ -48,7 +48,9 @@ async function store(
         documents,
       ],
     )
-    await storeCopies(db, local, [keeps ? { ...voided(copy), isKept: true } : voided(copy, peerAt ?? successor?.since)])
+    await storeCopies(db, local, [
+      keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, peerAt ?? successor?.since),
+    ])
   })
   if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')
 }

@@ -73,8 +73,10 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   const isIncluded =
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
-  if (isHeld === false)
-    return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true }]
+  if (isHeld === false) {
+    const peerAt = ownership && presentPosition(facts, ownership)
+    return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true, peerAt }]
+  }
   if (ownership === undefined) return []
   // A list was made for an owner that had these writes. A later one may have gone back behind them.
   const skipsOwnOwnership =
@@ -113,9 +115,12 @@ export function retiredHolders(facts: Facts, copy: VoidCopy): Ownership[] {
     )
 }
 
+const presentPosition = (facts: Facts, ownership: Ownership): Position =>
+  positionOf(peerState(facts, ownership.position.node) ?? facts.local, ownership)
+
 function saveBeside(facts: Facts, copy: VoidCopy, ownership: Ownership, at: Position | undefined): Step {
   const peer = ownership.position.node
-  const peerAt = positionOf(peerState(facts, peer) ?? facts.local, ownership)
+  const peerAt = presentPosition(facts, ownership)
   return { kind: 'save-rows', on: copy, copy, ownership, peer, peerAt, at }
 }
 

@@ -146,6 +146,8 @@ export type Action =
       readonly successor: Ownership | undefined
       readonly why: string
       readonly keeps: boolean
+      /** With `keeps`: the present position of `successor`. */
+      readonly peerAt?: Position | undefined
     }
   | {
       readonly kind: 'save-rows'

@@ -37,7 +37,15 @@ export async function changeCopies(db: Database, change: (state: DatabaseState) 
   await storeCopies(db, state, change(state))
 }
 
-export const voided = (copy: Pick<Copy, 'start' | 'end' | 'shard'>, was?: Position): VoidCopy => ({
+/**
+ * Gives a copy up, so that its rows may be deleted.
+ *
+ * @param was the writes that another database must still have at the time of that deletion
+ */
+export const voided = (
+  copy: Pick<Copy, 'start' | 'end' | 'shard' | 'ownerAt'>,
+  was: Position | undefined = copy.ownerAt,
+): VoidCopy => ({
   ...keysOf(copy),
   state: 'void',
   shard: copy.shard,

@@ -27,8 +27,8 @@ export function list(context: Context, step: ActionOf<'list-lost'>): void {
   if (gap !== undefined) note(db, named, 'unlisted', [])
 }
 
-export function unlisted(context: Context, { copy, keeps, successor }: ActionOf<'note-unlisted'>): void {
-  storeCopies(context, [keeps ? { ...voided(copy), isKept: true } : voided(copy, successor?.since)])
+export function unlisted(context: Context, { copy, keeps, successor, peerAt }: ActionOf<'note-unlisted'>): void {
+  storeCopies(context, [keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, successor?.since)])
   note(context.db, copy, 'unlisted', [])
 }
 
