@@ -7,7 +7,23 @@ import { isHeldElsewhere } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
-/** An owner without rows takes the latest that stand still in another database. It returns at least a wait. */
+// Gets the rows of a key range for a database that has become its owner without a complete copy. It prevents the range
+// from opening empty, or with older rows than another database has.
+//
+// Example: eu is forced to take over during its initial copy from us. The other standby, ap, has a complete copy. Once
+// ap has stopped applying changes, eu copies the range from ap through a temporary subscription (a fetch), and then
+// opens.
+//
+// Copies are compared by their position: the generation of the range, which rises with each change of owner, and then
+// how much of that owner's WAL they have applied.
+
+/**
+ * Plans the fetch of the latest complete copy that another database has. It waits while a copy that could be later
+ * still changes, or may be in a database that does not answer. The result is never empty.
+ *
+ * @param own this database's unusable rows of the range. If they may have writes that exist nowhere else, they are
+ *   saved first.
+ */
 export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): Planned[] {
   const { local } = facts
   const held = reachable(facts).flatMap(({ node, copies, schema }) =>
@@ -44,7 +60,10 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
   }))
 }
 
-/** Whether the rows at the source are still those that are fetched. */
+/**
+ * Whether the source's copy is still stopped at the position at which the fetch began. Otherwise the fetched tables may
+ * not fit together.
+ */
 export function stillHas(source: DatabaseState, copy: StreamCopy): boolean {
   const sure = (each: FilledCopy): Position => ({ ...each.position, doubted: false })
   const same = within(source.copies, copy).filter(

@@ -9,13 +9,28 @@ import { activeKeys } from './copy-index.ts'
 import { MAKING_MS, peerState } from './step.ts'
 import type { Assignment, Facts, Step } from './step.ts'
 
-// A filter has the keys that its reader may hold, whoever owns them. So a move changes none. The owner takes that from its
-// region, and a standby from the owner's filter.
+// Plans the publications of this database: one for each subscriber (its reader), with a row filter of key ranges. The
+// plan prevents a region from receiving rows that it may not hold, and a standby from missing the first writes of a new
+// owner.
 //
-// PostgreSQL 15 also sends the rows that it has received, and each would lock its original at the owner. There a filter has
-// only the keys that its database leads.
+// Example: us owns a range with the standbys eu and ap. The publication of eu for ap already includes the range,
+// although eu writes nothing to it. When the range moves to eu, no publication changes, and ap misses nothing.
+//
+// So a filter has the keys that its reader may hold, whoever owns them. The owner learns them from the control plane's
+// assignments, and a standby from the owner's filter. PostgreSQL may send only a part of a transaction that was running
+// when keys were added. So keys count as `settled` only when all such transactions have ended.
+//
+// PostgreSQL 15 lacks `origin = none`, and also publishes the rows that it has received. Each would lock its original
+// at the owner. There, a filter has only the keys that its database owns.
 
-/** `present`: the reader does not answer, and may run PostgreSQL 15. */
+/**
+ * Which of the keys that a reader may hold belong in its filter.
+ *
+ * - `all`: also those of which this database is a standby.
+ * - `led`: only those that this database owns, because one side runs PostgreSQL 15.
+ * - `present`: those that it owns or the filter already has, because the reader does not answer and its version is
+ *   unknown.
+ */
 type Reach = 'all' | 'led' | 'present'
 
 function reachOf({ local }: Facts, reader: DatabaseState | undefined): Reach {
@@ -23,14 +38,15 @@ function reachOf({ local }: Facts, reader: DatabaseState | undefined): Reach {
   return reader === undefined ? 'present' : 'all'
 }
 
+/** The keys of which this database has complete rows, by its role. */
 interface Holdings {
-  /** Of this database's ownerships. */
+  /** The keys that the database's own records show it to own, or to have owned until a moment ago. */
   readonly own: readonly KeyRange[]
-  /** That it is to lead, and has complete. */
+  /** The keys that the database is assigned to own, and of which it has a complete copy. */
   readonly led: readonly KeyRange[]
-  /** Those of `led` that each standby is to get. */
+  /** For each standby, the keys of `led` that it is to receive. */
   readonly learned: ReadonlyMap<NodeId, readonly KeyRange[]>
-  /** Of the copies that may become its ownerships, by their owner. */
+  /** For each other owner, the keys that this database holds as its standby, and so may take over. */
   readonly followed: ReadonlyMap<NodeId, readonly KeyRange[]>
 }
 
@@ -59,14 +75,19 @@ const holdingsOf = memo((assignments: readonly Assignment[], copies: readonly Co
   }
 })
 
+/** How a row filter differs from the wanted one: keys to be `added`, and `surplus` keys to be removed. */
 interface Difference {
   readonly added: readonly KeyRange[]
   readonly surplus: readonly KeyRange[]
-  /** Keys that are wanted, and not settled. */
+  /** Wanted keys that the filter lacks, or whose older transactions may still be running. */
   readonly unready: readonly KeyRange[]
 }
 
-/** @param ofOwners for each of `followed`, the keys that this owner sends to the same reader */
+/**
+ * Compares a row filter with the keys that its reader should receive.
+ *
+ * @param ofOwners for each owner in `followed`, the keys that this owner publishes for the same reader
+ */
 const differenceOf = memo(
   (
     filter: Filter,
@@ -93,7 +114,7 @@ function differenceFor(facts: Facts, reader: NodeId): Difference {
   const { local, assignments } = facts
   const filter = filterFor(local, reader) ?? { name: '', reader, keys: [], settled: [] }
   const holdings = holdingsOf(assignments, local.copies)
-  // While an owner does not answer, the filter stays as it is.
+  // While an owner does not answer, this database's own filter stands in for that owner's, so nothing changes.
   const ofOwners = [...holdings.followed.keys()].map((owner) => {
     const state = peerState(facts, owner)
     return ((state && filterFor(state, reader)) ?? filter).keys
@@ -101,13 +122,17 @@ function differenceFor(facts: Facts, reader: NodeId): Difference {
   return differenceOf(filter, holdings, reachOf(facts, peerState(facts, reader)), ...ofOwners)
 }
 
-/** Whether all that are to get the changes of these keys would get them from now on. */
+/** Whether every standby of these keys would receive whole transactions if this database began to write them now. */
 export const isSent = (facts: Facts, keys: KeyRange): boolean => overlapping(unsent(facts), keys).length === 0
 
 const unsent = memo((facts: Facts): KeyRange[] =>
   union([...facts.peers.keys()].flatMap((reader) => differenceFor(facts, reader).unready)),
 )
 
+/**
+ * Creates and updates the publications, and drops temporary ones whose slot is gone. `ALL_ROWS` has no filter and no
+ * subscriber: it serves to decode lost transactions.
+ */
 export function planFilters(facts: Facts): Step[] {
   const { local } = facts
   const readers = [...facts.peers.keys()]
@@ -127,6 +152,7 @@ export function planFilters(facts: Facts): Step[] {
 
 const isSettled = memo(({ keys, settled }: Filter): boolean => keys.every((each) => holds(settled, each)))
 
+/** Brings the permanent publication for one reader to the wanted keys, and waits until added keys are settled. */
 function planFilter(facts: Facts, reader: NodeId): Step[] {
   const { local } = facts
   const [name, filter] = [steadyPublication(reader), filterFor(local, reader)]
@@ -139,13 +165,18 @@ function planFilter(facts: Facts, reader: NodeId): Step[] {
   return steps
 }
 
+/**
+ * Removes surplus keys from a reader's filter. It mostly waits first, because a reader that loses keys by mistake must
+ * copy them again.
+ */
 function planNarrowing(facts: Facts, reader: NodeId, surplus: readonly KeyRange[]): Step[] {
   const { local, assignments, limits } = facts
   const [name, theirs] = [steadyPublication(reader), peerState(facts, reader)]
   const { own, led } = holdingsOf(assignments, local.copies)
   const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
     ranges.map((keys) => ({ kind: 'narrow-filter', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
-  // A removed standby stops by itself. One that still reads may be unknown to this region only for a while.
+  // A removed standby stops following by itself. One that still follows may only be missing from this region's view for
+  // a while, so its keys stay longer.
   const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
   return [
     ...narrow(read, Math.max(limits.deleteAfterMs, limits.idleMs)),

@@ -3,14 +3,25 @@ import { holds, overlapping } from '../../db/key-sets.ts'
 import type { DatabaseState, ForcedShard } from '../../stored/state.ts'
 import type { Assignment, Facts, Step } from './step.ts'
 
-/** Whether a person keeps this fence row open. Only the loss of its range closes it then. */
+// Returns a database to normal operation after `force-open`. A key range (a shard) normally takes writes only under a
+// lease from the control plane; with that command, the operator opens it without one. This plan prevents both a gap in
+// writes when the control plane returns, and a forced range that stays open beside a new owner.
+//
+// Example: two shards of us are forced open during an outage. Afterwards the control plane still assigns the first to
+// us, so it passes to the lease without closing. The second now belongs to eu, so it closes.
+
+/**
+ * Whether the operator has opened this shard with `force-open`. The agent's usual reasons to stop its writes then do
+ * not apply.
+ */
 export const isForced = ({ forced }: DatabaseState, shard: ShardId): boolean =>
   forced?.shards.some((each) => each.shard === shard) === true
 
 /**
- * The way back from `force-open`. A shard leaves the order when it could open by itself, or when it has to close.
+ * Ends `force-open` for each shard that could now take writes under a lease, or that must close.
  *
- * @param mayOpen see the function of that name. So a standby that the global tier still counts as in step stays warned
+ * @param mayOpen whether synchronous mode allows writes. Until it does, the shard stays forced, which warns a standby
+ *   that is still recorded as having every commit.
  */
 export function planForced(facts: Facts, mayOpen: boolean): Step[] {
   const { forced } = facts.local
@@ -26,7 +37,13 @@ export function planForced(facts: Facts, mayOpen: boolean): Step[] {
     : []
 }
 
-/** The assignments whose lease the shard goes on with; none if it closes. Undefined: it stays forced. */
+/**
+ * Decides what follows `force-open` for one shard. It closes if the region has lost it, a move had stopped its writes,
+ * the database was restored, or its owner or bounds have changed meanwhile.
+ *
+ * @returns the assignments whose lease keeps the shard open, an empty list if it closes, or undefined if it stays
+ *   forced
+ */
 function leasesAfter({ local, assignments }: Facts, forced: ForcedShard, mayOpen: boolean): Assignment[] | undefined {
   const owned = overlapping(assignments, forced).filter(({ role }) => role !== 'standby')
   if (!holds(owned, forced) || forced.isFrozen || local.standing === 'behind' || local.standing === 'restored')

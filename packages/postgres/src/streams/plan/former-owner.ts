@@ -5,15 +5,31 @@ import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.
 import { ownershipsIn, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
+// Prevents a takeover from losing acknowledged transactions without a record.
+//
+// Example: us has committed up to LSN 900 when it is cut off, and its standby eu takes over at LSN 700. When us
+// returns, it decodes its own WAL from 700 on, and stores those transactions in the quarantine (the table
+// `meridian.lost`), from which the operator can replay them. If the list cannot be complete, it has a `gap`, and us
+// keeps its old rows too.
+//
+// An ownership is the time for which one database takes the writes of a key range. The new owner's ownership is the
+// successor, and its `history` has the position up to which it had applied each earlier owner's WAL. A position with a
+// `barrier` was taken after all writes had stopped, as in a planned move, so nothing was lost after it.
+
+/** Where in the WAL the list of lost transactions begins, and why it is incomplete, if it is. */
 type Loss = Pick<ActionOf<'list-lost'>, 'from' | 'unchanged' | 'gap'>
 
+// The reasons that the quarantine gives for an incomplete list.
 const NO_SLOT =
   'the replication slot that had them is gone, or has passed them: it reached the limit of WAL, or one of the databases was promoted or restored'
 const DOUBTED =
   'the copy of the new owner may lack earlier transactions: its stream had a hole, it lacked a table, or its database was promoted'
 const MERGED = 'the copy of the new owner is older than a merge of these ranges'
 
-/** Compares a retired ownership with the ownerships that have its keys now. It does not matter whether this node follows them. */
+/**
+ * Plans the list of lost transactions for a range that this database no longer owns: one step for each new owner of a
+ * part of it. The list is owed even if this database is not a standby of the range.
+ */
 export function planList(facts: Facts, copy: Ownership): Planned[] {
   const isNewest = (ownership: Ownership): boolean =>
     ownership.position.generation > copy.position.generation &&
@@ -26,7 +42,8 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     const taken = successor.history[facts.self]
     if (taken === undefined || stillKnows(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }
-    // This is a backup. Unless it has taken writes since, the successor has all its rows.
+    // The successor has writes of this database that are missing here, so this database was restored from a backup.
+    // Unless it has taken writes since, the successor has all its rows. But what the takeover lost is unknown.
     const isOlder = copy.position.wallMs <= taken.wallMs && !taken.doubted
     if (!isOlder || !isOpenEnded(taken))
       return { ...list, from: undefined, unchanged: undefined, gap: isOlder ? undefined : RESTORED }
@@ -35,14 +52,18 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   })
 }
 
+/** Whether a position is in the owner's WAL at or after the start of this ownership. */
 const isInOwnership = (at: Position, { since }: Ownership): boolean =>
   at.node === since.node && at.generation >= since.generation && at.n >= since.n
 
-/** The list begins where the successor's history leaves this database, or else with the ownership. */
+/**
+ * Finds the LSN at which the lost transactions begin, and a slot that can decode from there. That is where the
+ * successor stopped applying this ownership's writes, or the start of the ownership if it applied none.
+ */
 function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss {
   const after = (at: Position, unchanged: Position | undefined, gap: string | undefined): Loss => {
     const slot = slotReaching(facts.local, at)
-    // The slot of the stream that has ended there has passed no row that the copy lacks.
+    // A position of release 0.4.0 names its subscription's slot, which has confirmed no row that the successor lacks.
     const own = usableSlot(facts.local, at.slot)
     const from =
       slot && at.lsn !== undefined
@@ -62,12 +83,17 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
   return after(ownership.since, ownership.base, doubt ?? gap)
 }
 
+/**
+ * Whether the successor may lack writes that this database had received from an earlier owner, up to `had`. Such writes
+ * precede this database's ownership, so its list cannot include them.
+ */
 function lacks(facts: Facts, successor: Ownership, had: Position): boolean {
   if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
   if (has === undefined || has.doubted || fallsShort(has, had)) return true
-  // That database has begun anew since, perhaps with rows that lacked its own earlier writes.
+  // The earlier owner has owned the range again since, perhaps starting from a copy that lacked its own earlier writes.
   if (has.generation > had.generation && has.term !== had.term && isOpenEnded(had)) return true
-  // A restored database counts its marks a second time.
+  // A restored database repeats heartbeat numbers and LSNs, so a higher position from another run of its server proves
+  // nothing.
   return has.boot !== had.boot && isKnownToWriter(facts, had) === false
 }

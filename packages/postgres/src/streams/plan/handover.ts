@@ -16,10 +16,21 @@ import type { DatabaseState, Stream, Ownership } from '../../stored/state.ts'
 import { copiesOn } from './copy-index.ts'
 import type { Facts, Planned } from './step.ts'
 
-/** The steady stream waits for the temporary one at the mark, so that must not be further behind it, ms. */
+// Moves a standby's key ranges from the subscription that made their initial copy (a temporary stream) to its permanent
+// subscription (the steady stream). The two read the same WAL at different speeds, so a switch at an arbitrary moment
+// would skip transactions or apply them twice.
+//
+// Example: the temporary stream is at LSN 500, and the steady one at 520. The owner commits one mark, a numbered
+// heartbeat row that both receive, at 530. The temporary stream applies the range up to that mark and stops. The steady
+// stream waits for that, and applies the range from the mark on.
+
+/**
+ * How far the temporary stream may lag behind the steady one when a handover begins, in ms. The steady stream waits for
+ * it at the mark, which delays all other ranges.
+ */
 const BEHIND_MS_MAX = 1_000
 
-/** The owner ends each first copy that is complete. One mark stops the temporary stream, and lets the steady one go on. */
+/** Plans, at the owner, a handover for each standby's initial copy that is complete and has caught up. */
 export function planHandovers(facts: Facts): Planned[] {
   if (facts.local.standing !== 'resumed') return []
   return [...facts.peers].flatMap(([reader, theirs]) => {
@@ -34,6 +45,12 @@ export function planHandovers(facts: Facts): Planned[] {
   })
 }
 
+/**
+ * Whether both subscriptions of a standby are enabled, have skipped nothing and are close to each other, and the
+ * previous handover mark has arrived.
+ *
+ * @param theirs the state of the standby's database
+ */
 function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
   const [{ local, self }, { name }] = [facts, stream]
   const steady = steadyFrom(theirs, self)?.name ?? ''
@@ -43,7 +60,10 @@ function isReady(facts: Facts, theirs: DatabaseState, stream: Stream): boolean {
   return !isUnderWay && [steady, name].every((each) => isSound(theirs, each) && subscriptionOf(theirs, each)?.enabled)
 }
 
-/** The ownerships that have lasted through the whole copy, as far as both streams send them. */
+/**
+ * The ranges that can be handed over: this database has owned them throughout the initial copy, and the publications of
+ * both streams send them.
+ */
 function partsOf(local: DatabaseState, reader: NodeId, theirs: DatabaseState, stream: Stream): Ownership[] {
   const { name } = stream
   const keys = hasOwnFilter(stream) ? filterOf(local, temporaryPublication(name))?.keys : copiesOn(theirs, name)

@@ -7,18 +7,43 @@ import { heldAssignments } from './restored.ts'
 import { peerState, ownershipsIn, reachable } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
 
+// Prevents an agent from deleting the last copy of acknowledged rows.
+//
+// Example: us owns a range, and its standby eu has applied its writes up to 12:00. Then us is restored from a backup of
+// 11:00. To replicate again, eu must delete its rows and copy them anew, but only eu still has that last hour. So eu
+// keeps the rows, and reports them in the quarantine: the table `meridian.lost`, which the operator reads and then
+// drops.
+//
+// A copy is a database's rows of a key range. One that has been given up is `void`, and its field `was` is the position
+// that it had reached in the WAL of the database that wrote the rows, their writer. An ownership is the time for which
+// one database takes the writes of a range; its `history` says how much of each earlier owner's writes it began with.
+//
+// A void copy has one of three fates:
+// - It is deleted, if the owner began with its writes, or their writer still has them or has listed them as lost.
+// - Its rows that differ from the owner's are saved first (`save-rows`), if neither can be confirmed.
+// - It is kept whole (`note-unlisted`), if a restore has removed its writes elsewhere.
+
+/** The reason that a quarantine entry gives when a restore has made lost transactions impossible to list. */
 export const RESTORED = 'the database that made them was restored to an earlier state, or lost commits in a promotion'
 
-/** Whether its owner may have written more under the same epoch. */
+/**
+ * Whether the owner may have committed more after this position. Only a barrier, at which it had stopped all writes,
+ * rules that out.
+ */
 export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undefined
 
-/** Whether the database that wrote up to here still has these writes, or their list. Undefined: it does not tell. */
+/**
+ * Whether the database that wrote up to this position still has the position in its past.
+ *
+ * @returns false if that database was restored to an earlier state, and undefined if it cannot be read or cannot say
+ *   yet
+ */
 export function isKnownToWriter(facts: Facts, position: Position | Successor): boolean | undefined {
   const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
   return writer && stillKnows(writer, position)
 }
 
-/** Whether a former owner has given its rows up for those of a database that was restored since. */
+/** Whether the database `node` has given up its rows of these keys, relying on an owner that was restored since. */
 function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean {
   return overlapping(peerState(facts, node)?.copies ?? [], keys).some((copy) => {
     if (copy.state === 'void') return copy.isKept ?? (copy.was && isKnownToWriter(facts, copy.was) === false)
@@ -48,11 +73,14 @@ export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange
   return answers.includes(undefined) ? undefined : true
 }
 
-/** After a hole, a copy has commits beyond its mark. So the LSNs count too. */
+/**
+ * Whether a copy at position `a` lacks commits that a copy at `b` has. After a hole, where a subscription has skipped
+ * transactions, a copy has commits beyond its last heartbeat. So the LSNs are compared too.
+ */
 export const fallsShort = (a: Position, b: Position): boolean =>
   isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
 
-/** Whether the ownership began with every write up to the position. */
+/** Whether the owner is proven to have had every write up to `position` when it began to own the range. */
 function includes({ history }: Ownership, position: Position): boolean {
   const taken = history[position.node]
   if (taken === undefined || taken.doubted) return false
@@ -60,16 +88,18 @@ function includes({ history }: Ownership, position: Position): boolean {
 }
 
 /**
- * What must happen before rows that were given up are deleted. Nothing, if another database is seen to have their writes.
+ * The steps that must run before the rows of a void copy are deleted. An empty result allows the deletion.
  *
- * @param ownership that of the present owner, if it is known
+ * @param ownership the present owner's record of these keys, if there is one. Only the part of `whole` inside it is
+ *   planned.
  */
 export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership | undefined): Planned[] {
   const copy = ownership === undefined ? whole : { ...clip(whole, ownership), shard: ownership.shard }
   const { was } = copy
   if (was === undefined) return []
   const isKnown = isKnownToWriter(facts, was)
-  // A restored database counts its marks a second time, so only those of one boot can be compared.
+  // A restored database repeats heartbeat numbers and LSNs. So positions are comparable only if their writer was not
+  // restored, or if both are from one boot (one run of its server).
   const isIncluded =
     ownership !== undefined && includes(ownership, was) && (isKnown || ownership.history[was.node]?.boot === was.boot)
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
@@ -78,12 +108,14 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true, peerAt }]
   }
   if (ownership === undefined) return []
-  // A list was made for an owner that had these writes. A later one may have gone back behind them.
+  // The writer owns the range again, but began with a copy that lacks its own earlier writes. Its list of lost
+  // transactions does not have them either, because it was made for an owner that had them.
   const skipsOwnOwnership =
     was.node === ownership.position.node &&
     was.generation < ownership.since.generation &&
     (ownership.history[was.node]?.generation ?? 0) < was.generation
-  // Behind a hole no mark tells the boot of a commit, so the owner may have been restored since.
+  // The copy has commits after its last heartbeat, and their boot is unknown. They may be from before a restore of the
+  // owner.
   const { node, boot, lsn = Infinity } = ownership.position
   const mayBeAhead = was.doubted === true && was.node === node && was.boot !== boot && (was.lsn ?? 0) > lsn
   if (was.differs || skipsOwnOwnership || mayBeAhead || (was.node === facts.self && !isIncluded))
@@ -95,9 +127,11 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     if (isBeingRead) return [{ kind: 'wait', on: copy }]
     return [saveBeside(facts, copy, ownership, was)]
   }
-  // The next case has been noted. After a merge, the generation of `since` does not show that.
+  // The step below sets `was` to `since`, so its entry exists already. After a merge, the generations alone do not show
+  // that.
   if (isSamePosition(was, ownership.since)) return []
-  // Its backup is from before an ownership of its own that ended in a takeover.
+  // This database once owned the range and lost it in a takeover, but was restored to a time before that. It cannot
+  // list the transactions that the takeover lost, so the quarantine must say that they are unknown.
   const taken = ownership.history[facts.self]
   if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
     return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: false }]
@@ -115,16 +149,25 @@ export function retiredHolders(facts: Facts, copy: VoidCopy): Ownership[] {
     )
 }
 
+/** The position of a running ownership at its owner's last heartbeat. */
 const presentPosition = (facts: Facts, ownership: Ownership): Position =>
   positionOf(peerState(facts, ownership.position.node) ?? facts.local, ownership)
 
+/**
+ * The step that compares a void copy with the owner's rows, and saves those that differ in the quarantine.
+ *
+ * @param at if set, the saved rows are needed only until another database vouches for the writes up to this position
+ */
 function saveBeside(facts: Facts, copy: VoidCopy, ownership: Ownership, at: Position | undefined): Step {
   const peer = ownership.position.node
   const peerAt = presentPosition(facts, ownership)
   return { kind: 'save-rows', on: copy, copy, ownership, peer, peerAt, at }
 }
 
-/** Rows that were saved while their writer was away are dropped when it is back with them: its list is exact. */
+/**
+ * Decides about rows that were saved in the quarantine while their writer did not answer. If the writer vouches for
+ * them, they are dropped, because its list of lost transactions is exact. After a restore, they stay for the operator.
+ */
 export function planSaved(facts: Facts): Step[] {
   return facts.local.saved.flatMap(({ shard, at }): Step[] => {
     const isKnown = isHeldElsewhere(facts, JSON.parse(at) as Position, EVERY_KEY)
@@ -132,7 +175,13 @@ export function planSaved(facts: Facts): Step[] {
   })
 }
 
-/** See `LossReport.debt`. */
+/**
+ * Why this database's quarantine of a shard is not final yet, as a phrase for the operator. Reports show it, so that an
+ * empty quarantine is not taken for "nothing was lost".
+ *
+ * @param keys the range of the shard, if this database still knows it
+ * @returns undefined if neither saved rows nor a restore remain to be decided
+ */
 export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined): string | undefined {
   const { local, self } = facts
   if (local.saved.some((each) => each.shard === shard)) return 'has saved rows until the former owner lists its writes'
@@ -149,6 +198,7 @@ export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined)
   return isUnsettled ? 'does not know yet what a restore has lost' : undefined
 }
 
+/** Reports rows that stay in their tables until the operator drops the quarantine, and how to do that. */
 export const waitForPerson = (kept: Copy): Planned => ({
   kind: 'wait',
   on: kept,

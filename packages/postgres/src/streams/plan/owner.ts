@@ -12,36 +12,65 @@ import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStops } from './streams.ts'
 import { mayOpen, whyClosed } from './synchronous.ts'
 
+// Plans how a database begins, pauses and resumes to take the writes of a key range (a shard). It prevents a range from
+// opening with only a part of its rows, or while the former owner's changes are still being applied.
+//
+// Example: eu is told to take over while its initial copy from us is half done. If eu opened, us would later replace
+// its own complete rows with that half. So eu gives the half up, fetches a complete copy, and opens only then.
+//
+// An assignment is the control plane's order to own a shard. Its generation rises with each change of owner or bounds,
+// and its epoch with each new permission to write within a generation. An ownership is the database's record that it
+// has begun to do so. The fence is a trigger that refuses writes unless their shard has an open fence row. For a move,
+// the owner freezes: it closes the fence, waits for running transactions, and sends a barrier, which marks the end of
+// its writes.
+
+/** Whether this database has begun to own the copy, for the shard and generation of the assignment. */
 const isOwnershipOf = (copy: Copy, assignment: Assignment): copy is Ownership =>
   copy.state === 'leading' && copy.shard === assignment.shard && copy.position.generation === assignment.generation
 
-/** Whether the standbys were told that it takes writes under the token of the assignment. */
+/**
+ * Whether the owner has announced to its standbys that the copy takes writes in the assignment's generation and epoch.
+ */
 export const isRunningFor = (copy: Copy, assignment: Assignment): boolean =>
   isOwnershipOf(copy, assignment) && copy.position.epoch === assignment.epoch && copy.position.barrier === undefined
 
+/** Whether the shard's fence row is open for the assignment's generation and epoch. */
 export const isOpenFor = ({ open }: Pick<DatabaseState, 'open'>, assignment: Assignment): boolean =>
   open[assignment.shard] === `g${assignment.generation}.e${assignment.epoch}`
 
-/** Undefined unless all its keys have begun. */
+/**
+ * This database's running ownerships of a shard. There are several after a merge. Undefined unless they cover all its
+ * keys.
+ */
 export function ownershipsOf({ copies }: DatabaseState, assignment: Assignment): Ownership[] | undefined {
   const ownerships = within(copies, assignment).filter((copy) => isOwnershipOf(copy, assignment))
   return holds(ownerships, assignment) ? ownerships : undefined
 }
 
+/** Whether all these ownerships have stopped their writes, and sent a barrier in the assignment's epoch. */
 export const isFrozenFor = (ownerships: readonly Ownership[], assignment: Assignment): boolean =>
   ownerships.every(({ position }) => position.barrier !== undefined && position.epoch === assignment.epoch)
 
-/** Whether a new assignment must not be judged by earlier readings of the other databases: only they can tell who has its rows. */
+/**
+ * Whether the other databases must be polled again before a new assignment is planned. That is so if this database is
+ * to own the range, but lacks a complete copy or may have been restored: an old poll could miss the latest rows.
+ */
 export function needsPeers({ copies, standing }: DatabaseState, assignment: Assignment): boolean {
   const complete = overlapping(copies, assignment).filter((copy) => isAtRest(copy) || copy.state === 'following')
   return assignment.role !== 'standby' && (standing !== 'resumed' || !holds(complete, assignment))
 }
 
-/** Whether its keys still take writes in a wider fence row. That is cut before a freeze, which would stop the neighbours too. */
+/**
+ * Whether a shard that was split off still shares an open fence row with its neighbours. It gets its own row before a
+ * freeze, which would otherwise stop their writes too.
+ */
 const isUncut = ({ fenceRows }: DatabaseState, assignment: Assignment): boolean =>
   overlapping(fenceRows, assignment).some((row) => row.isOpen && covers(row, assignment) && !covers(assignment, row))
 
-/** The next steps for a shard that this node leads. */
+/**
+ * The next steps for a shard that this database is assigned to own: begin the ownership, freeze it or open it, and
+ * finally merge its parts.
+ */
 export function planLead(facts: Facts, assignment: Assignment): Planned[] {
   const { local, limits } = facts
   const parts = ownershipsOf(local, assignment)
@@ -61,7 +90,10 @@ export function planLead(facts: Facts, assignment: Assignment): Planned[] {
     : []
 }
 
-/** Whether all other databases follow the shard as it is now, or have none of its rows. */
+/**
+ * Whether every other database answers, and either follows the shard's present generation or has none of its rows. Then
+ * none needs the separate histories of the shard's parts.
+ */
 function isSettled(facts: Facts, assignment: Assignment): boolean {
   const follows = (copy: Copy): boolean =>
     copy.state === 'following' && copy.position.generation === assignment.generation
@@ -69,6 +101,12 @@ function isSettled(facts: Facts, assignment: Assignment): boolean {
   return settled.length === facts.peers.size
 }
 
+/**
+ * Begins an ownership once the database has a complete copy that no subscription changes, and the global rows that all
+ * tenants read.
+ *
+ * @param mayWrite whether the same step should open the fence, if the region has its lease
+ */
 function planBegin(facts: Facts, assignment: Assignment, mayWrite: boolean): Planned[] {
   const copies = within(facts.local.copies, assignment)
   if (copies.some((each) => each.state !== 'void' && each.position.generation > assignment.generation))
@@ -79,7 +117,7 @@ function planBegin(facts: Facts, assignment: Assignment, mayWrite: boolean): Pla
   ]
   if (first.length > 0) return first
   const parts: (Ownership | StillCopy)[] = copies.filter(isAtRest)
-  // Tenants that it serves already stay open through a split.
+  // Tenants that this database already serves stay open through a split, even without the global rows.
   const isServed = holds(
     parts.filter(({ state }) => state === 'leading'),
     assignment,
@@ -90,22 +128,32 @@ function planBegin(facts: Facts, assignment: Assignment, mayWrite: boolean): Pla
   }
   const stops = planStops(facts, assignment, parts)
   if (stops.length > 0) return stops
-  // A standby whose filter is not ready misses the ownership, and copies everything again.
+  // If the publication for a standby does not send these keys yet, that standby misses the first writes and must copy
+  // everything again.
   const isEarly = parts.some((part) => !isOwnership(part) && !isSent(facts, part))
   const opening = mayWrite && !assignment.leased ? ({ opens: false, lacksLease: true } as const) : { opens: mayWrite }
   return [{ kind: 'begin-ownership', on: assignment, assignment, parts, ...opening, ...(isEarly && settling(facts)) }]
 }
 
-/** On a busy machine, the agent's own steps take longer than `settleMs`. They get this many times as long. */
+/**
+ * A new ownership waits this many times `settleMs` for the agent's own changes of publications, which are slow on a
+ * busy machine.
+ */
 const OWN_STEPS_FACTOR = 5
 
-/** How long an ownership waits for its filters. Only a transaction of an application, which may never end, cuts that short. */
+/**
+ * How long a new ownership waits for the row filters of its publications. The wait is shorter if an application's
+ * transaction delays them, because that transaction may never end.
+ */
 function settling({ local, limits: { settleMs } }: Facts): Pick<Step, 'afterMs' | 'soonerMs'> {
   const isHeldUp = local.writers.some(({ isHere, ageMs }) => isHere && ageMs >= settleMs)
   return { afterMs: OWN_STEPS_FACTOR * settleMs, ...(isHeldUp && { soonerMs: settleMs }) }
 }
 
-/** Nothing, if an ownership can begin with these rows. An incomplete copy never opens: the former owner would delete what it lacks. */
+/**
+ * The steps that prepare one copy for a new ownership. The result is empty if the copy is ready. An incomplete copy is
+ * given up and fetched again, because the former owner would otherwise delete the rows that it lacks.
+ */
 function planPart(facts: Facts, assignment: Assignment, copy: Copy): Planned[] {
   if (hasStream(copy)) {
     if (copy.state === 'following') return [{ kind: 'seal-copy', on: copy, copy }]
@@ -118,7 +166,10 @@ function planPart(facts: Facts, assignment: Assignment, copy: Copy): Planned[] {
   return first.length > 0 ? first : planFetch(facts, assignment, copy)
 }
 
-/** No rows here may also mean a takeover that came before the first copy began. Only the other databases can tell. */
+/**
+ * Plans keys of which this database has no copy. The range may be new, or the takeover may have come before the initial
+ * copy began. Only the other databases show which. An empty result lets the range begin without rows.
+ */
 function planUnknown(facts: Facts, assignment: Assignment, keys: KeyRange): Planned[] {
   const peers = reachable(facts)
   const adopted = peers.find(({ unclaimed }) => overlapping(unclaimed, keys).length > 0)
@@ -133,7 +184,10 @@ function planUnknown(facts: Facts, assignment: Assignment, keys: KeyRange): Plan
   return isKnown ? [] : [waitForPeers(facts, keys, 'another database may have the rows of this range')]
 }
 
-/** Takes keys of which this database knows nothing. The step fails if it has rows there. */
+/**
+ * Records an empty copy for keys that have none, so that rows may be copied there. The step fails if the tables already
+ * have such rows. Keys that are `unclaimed` have rows from before Meridian was installed, which are never replaced.
+ */
 export function claim({ local }: Facts, { shard }: Assignment, keys: KeyRange): Planned[] {
   if (overlapping(local.unclaimed, keys).length === 0) return [{ kind: 'claim-keys', on: keys, shard, keys }]
   const obstacle = 'this database was adopted with these keys, and another one has them too. Only one may be adopted'

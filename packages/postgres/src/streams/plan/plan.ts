@@ -18,7 +18,23 @@ import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStreams } from './streams.ts'
 import { mayOpen, planSynchronous } from './synchronous.ts'
 
-/** What is to be done next, the most urgent first. Pure. Of two steps on the same keys, the first one counts. */
+// The entry point of the planner. Each database has an agent, which polls the state of all databases, calls `plan`,
+// runs the steps and starts again. The plan depends only on that state, so a crash cannot leave an operation half done
+// for good.
+//
+// Example: an agent dies in a takeover, after it has stopped the subscription and before it has allowed writes. The
+// next agent finds a stopped, complete copy of a range that it is assigned to own, and plans the remaining step.
+//
+// An assignment is the control plane's order to own a key range (a shard), or to be its standby. A copy is the
+// database's record of the rows that it has of a range: `leading` or `retired` at an owner or former owner, `following`
+// at a standby, and `void` once it is given up. The fence is a trigger that refuses writes unless their range has an
+// open fence row. The `standing` is `resumed` once the database has been checked for a restore since its server
+// started.
+
+/**
+ * Computes the next steps of an agent, the most urgent first. It has no side effects. If two steps that are due concern
+ * the same keys, only the first one starts.
+ */
 export function plan(facts: Facts): Planned[] {
   const { local } = facts
   const assignments = unmet(facts.assignments, local.copies, local.open)
@@ -39,7 +55,7 @@ export function plan(facts: Facts): Planned[] {
       shard: row.shard,
     })),
     ...planSynchronous(facts),
-    // An installation that runs may have only a part of its tables.
+    // While `install` or `uninstall` runs, the list of replicated tables may be incomplete.
     ...(local.installed
       ? [
           ...planFilters(facts),
@@ -53,7 +69,9 @@ export function plan(facts: Facts): Planned[] {
   ]
 }
 
-/** Of thousands of assignments, most need nothing: their shard is open, or follows its owner. */
+/**
+ * The assignments that may need a step. Of thousands, most need none: their range takes writes, or follows its owner.
+ */
 const unmet = memo(
   (assignments: readonly Assignment[], copies: readonly Copy[], open: DatabaseState['open']): Assignment[] =>
     assignments.filter((assignment) => {
@@ -70,22 +88,33 @@ const unmet = memo(
     }),
 )
 
+/** The parts of this database's copies that it neither owns nor is a standby of any more. */
 const leftovers = memo((assignments: readonly Assignment[], copies: readonly Copy[]): Copy[] =>
   minus(copies, union(assignments)),
 )
 
-/** A stream can end a frozen ownership before the agent does. */
+/**
+ * Closed fence rows of ranges that this database no longer owns. They remain after a move if the apply worker has
+ * received the new owner's announcement, and ended the ownership, before the agent did.
+ */
 const strayFenceRows = memo((rows: readonly FenceRow[], copies: readonly Copy[]): FenceRow[] =>
   rows.filter((row) => !row.isOpen && !overlapping(copies, row).some(({ state }) => state === 'leading')),
 )
 
+/**
+ * Pauses all writes while a schema change asks for that, and resumes them afterwards. The database's own heartbeat has
+ * a barrier while they are paused.
+ */
 function planPause(local: DatabaseState): Step[] {
   const hasBarrier = typeof ownMark(local)?.barrier === 'string'
   if (local.standing !== 'resumed' || local.schema.isPaused === hasBarrier) return []
   return [{ kind: hasBarrier ? 'resume-writes' : 'pause-writes', on: 'all writes' }]
 }
 
-/** The region owns the shard, but this life of the node does not lead it. */
+/**
+ * Stops writes to a shard that the region owns, but has not told this agent to lead. The fence stays open if the agent
+ * has only just restarted, or if the operator has run `force-open`.
+ */
 const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
   overlapping(local.fenceRows, assignment).flatMap((row) =>
     row.isOpen && assignment.isInherited !== true && !isForced(local, row.shard)
@@ -93,10 +122,18 @@ const planClosed = ({ local }: Facts, assignment: Assignment): Step[] =>
       : [],
   )
 
-/** Within this time, the new owner's mark usually ends a frozen ownership, which spares the step, ms. */
+/**
+ * How long a former owner waits after a move before it ends its ownership, in ms. The new owner's announcement usually
+ * arrives sooner and ends it, which saves the step.
+ */
 const SUCCESSOR_MS = 500
 
-/** For rows that this region does not own. Undefined: they owe nothing from a time when it did. */
+/**
+ * Ends a former ownership of this database: stops its writes, lists its lost transactions, and waits for the operator
+ * if rows must be kept.
+ *
+ * @returns undefined if the copy needs none of that
+ */
 function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
   if (copy.state === 'leading') {
     const later = copy.position.barrier !== undefined && { afterMs: SUCCESSOR_MS }
@@ -106,10 +143,15 @@ function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
   return isKept(copy) ? [waitForPerson(copy)] : undefined
 }
 
-/** Pause between two questions whether forbidden rows may go, ms. */
+/**
+ * The interval at which the agent asks its region whether it may delete rows that a residency rule forbids here, in ms.
+ */
 const FORBIDDEN_MS = 500
 
-/** For rows that this region neither owns nor follows. */
+/**
+ * Removes a copy of a range that this region neither owns nor is a standby of. The copy is first given up, and deleted
+ * only when its writes are known to be elsewhere. Global rows, which all tenants read, are deleted last.
+ */
 function planLeftover(facts: Facts, copy: Copy): Planned[] {
   const { deleteAfterMs, idleMs } = facts.limits
   if (copy.state === 'void') {
@@ -134,6 +176,10 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
   return forbidden.flatMap((part) => planRelease(part, FORBIDDEN_MS, FORBIDDEN_MS))
 }
 
+/**
+ * Stops applying changes to a copy after `idleMs`, and gives it up after `deleteAfterMs`. Both steps first ask the
+ * region whether the copy is still needed.
+ */
 function planRelease(copy: Exclude<Copy, { state: 'void' }>, idleMs: number, deleteAfterMs: number): Planned[] {
   const release = { kind: 'release-copy', on: copy, copy, afterMs: deleteAfterMs } as const
   return hasStream(copy) ? [{ kind: 'unfollow-owner', on: copy, copy, afterMs: idleMs }, release] : [release]

@@ -4,9 +4,17 @@ import { isSent } from './filters.ts'
 import { peerState, reachable } from './step.ts'
 import type { Assignment, Facts } from './step.ts'
 
+// Prevents a planned move from leaving a key range (a shard) without a standby.
+//
+// Example: a range moves from us to ap, which has only just copied it. If ap took writes before us had subscribed to
+// ap, us would miss them and have to copy the whole range again. Until then, no database could take over.
+
 /**
- * Whether the other copies of a shard could follow this database without a new copy. A transfer waits for that, before it
- * freezes. A standby that is away is not waited for. The owner always is: when it seems away, it or its reading is only slow.
+ * Whether the owner and the other standbys of a shard could follow this database without a new copy: it publishes the
+ * shard for them, and each has an intact subscription to it. A move waits for this before it stops writes.
+ *
+ * A standby that does not answer is not waited for. The owner always is: it takes part in the move, so a missing answer
+ * only means that the poll is slow.
  */
 export function isReadyToLead(facts: Facts, assignment: Assignment): boolean {
   const owners = overlapping(facts.local.copies, assignment)

@@ -6,16 +6,32 @@ import type { Position } from '../../stored/state.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
+// Prevents a database that was restored from a backup from taking writes as if nothing were missing.
+//
+// Example: us is restored to 11:00, while its standby eu has its writes up to 12:00. If us opened, the two would
+// diverge. So us stays closed until the operator moves its ranges to eu, or accepts the loss.
+//
+// A restored disk can look like a plain restart, so each boot (one run of the server) is checked. Its standing begins
+// as `started`, or as `restored` if the replication slots are gone. It becomes `behind` if another database has writes
+// that this one has lost, and otherwise `resumed`. Only a resumed database opens its ranges.
+
+/** Another database that has writes which this database has lost, and how far its copy has come. */
 interface Ahead {
   readonly node: NodeId | null
   readonly position: Position
-  /** The shard that it follows with a complete copy of all the keys. */
+  /**
+   * Set if that database has a complete and trusted copy of all the keys, to which the range can be moved: the shard of
+   * that copy.
+   */
   readonly follows: ShardId | undefined
 }
 
 const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
 
-/** The database with the most writes to these keys that this one once made, and has no more. */
+/**
+ * The database that has the most of those writes to these keys that this database has lost in a restore. Undefined if
+ * none that answers has any.
+ */
 export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
   return reachable(facts)
     .flatMap((state) => {
@@ -35,11 +51,14 @@ const owned = memo((assignments: readonly Assignment[]): Assignment[] =>
   assignments.filter(({ role }) => role !== 'standby'),
 )
 
-/** The shards of its region that a database leaves alone until its boot is resumed. */
+/** The shards that this database is assigned to own, but must not open until its standing is `resumed`. */
 export const heldAssignments = ({ local, assignments }: Facts): Assignment[] =>
   local.standing === 'resumed' ? [] : owned(assignments)
 
-/** Any start of a server may be that of a backup. Only the other databases can tell. */
+/**
+ * Decides the standing after a start of the server, by comparing this database's past with the positions of the other
+ * databases' copies.
+ */
 export function planBoot(facts: Facts): Planned[] {
   const { local, peers } = facts
   if (local.standing === 'resumed') return []
@@ -54,16 +73,19 @@ export function planBoot(facts: Facts): Planned[] {
     return [{ kind: 'set-standing', on: 'boot', standing: 'behind' }]
   const states = [...peers.values()]
   if (held.length > 0 && states.includes(undefined)) return held.map((assignment) => ({ kind: 'wait', on: assignment }))
-  // A plain restart must not depend on another region.
+  // Only a database that shows signs of a restore waits for every answer. A plain restart must not depend on another
+  // region.
   if (held.length > 0 && local.standing === 'restored' && reachable(facts).length < peers.size) {
     const what = `this database was restored, and stays closed while another may have later rows. To open it as it is, ${ACCEPT}`
     return held.map((assignment) => waitForPeers(facts, assignment, what))
   }
-  // An ownership that has gone to another region ends before it gets a new mark.
+  // A range that another region has taken is retired first. After resuming, new heartbeats would make its old rows seem
+  // recent.
   const isEnding = minus(local.copies, held).some(({ state }) => state === 'leading')
   return isEnding ? [] : [{ kind: 'set-standing', on: 'boot', standing: 'resumed' }]
 }
 
+/** Explains to the operator why a range of a restored database takes no writes, and how to open it. */
 function whyClosed(assignment: Assignment, ahead: Ahead | undefined): string {
   const what = 'this database was restored to an earlier state, and stays closed'
   if (ahead === undefined) return `${what}. No standby that answers has later rows of this range. To open it, ${ACCEPT}`

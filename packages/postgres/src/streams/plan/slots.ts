@@ -9,12 +9,28 @@ import { MAKING_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
+// Plans the replication slots of this database. It prevents two failures: an abandoned slot that fills the disk, and
+// the removal of WAL that is needed to list the transactions that a takeover has lost.
+//
+// Example: eu takes over one range at LSN 700 of us, and goes on replicating other ranges from us. Its subscription
+// skips the later rows of that range, but confirms them, so its slot moves to 900. The spare slot, which no
+// subscription reads, stays at 700, and us can still decode the lost transactions from it.
+//
+// The pool is the set of databases that share the sharded tables. A stream is a subscription between two of them, with
+// its slot, and its reader is the subscriber. A copy is a database's rows of a key range; the owner's copy is an
+// ownership.
+
+/** The logged reason for dropping a slot that no subscription uses. */
 export const UNREAD = 'nobody will read it'
+/** All steps on the spare slot lock this name, so they never overlap. */
 const SPARE = 'spare slot'
-/** Each advance writes lines into PostgreSQL's log, so a spare slot with little WAL waits longer. */
+/**
+ * How long the spare slot waits before it advances, if it retains more or less WAL than `bytes`. Each advance writes to
+ * PostgreSQL's log, so it should be rare.
+ */
 const ADVANCE = { bytes: 16 * 2 ** 20, aboveMs: 10_000, belowMs: 60_000 }
 
-/** Drops slots that nobody will read or that hold too much WAL, and moves the spare slot on. */
+/** Drops slots that no subscription will read or that retain too much WAL, and creates or advances the spare slot. */
 export function planSlots(facts: Facts): Step[] {
   return [...facts.local.slots.flatMap((slot) => planSlot(facts, slot)), ...planSpare(facts)]
 }
@@ -27,11 +43,16 @@ const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
   overLimit,
 })
 
+/**
+ * Decides whether to drop one slot of a stream, or of PostgreSQL's table synchronization. Slots of other software are
+ * left alone.
+ */
 function planSlot(facts: Facts, slot: Slot): Step[] {
   const { slotBytesMax, idleMs } = facts.limits
   const copied = parseCopySlotName(slot.name)
   if (copied === undefined && !isStreamName(slot.name)) return []
-  // What an open transaction holds does not count. The reader is not to blame, and all other slots hold that too.
+  // Only unconfirmed WAL counts. WAL that an open transaction retains is not the subscriber's lag, and dropping the
+  // slot would not free it.
   const unread = slot.confirmed === null ? slot.retainedBytes : facts.local.lsn - slot.confirmed
   if (
     unread > slotBytesMax &&
@@ -46,23 +67,33 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   const theirs = peerState(facts, reader)
   if (isUnneeded(facts, slot, reader)) return [{ ...drop(slot, 'the two databases share no range'), afterMs: idleMs }]
   if (slot.active || theirs === undefined || streamOf(theirs, slot.name) !== undefined) return []
-  // A slot is made before its stream. But one that was handed over has had its stream.
+  // A subscriber creates the slot before it records the stream, so it gets time for that. The slot of a finished
+  // initial copy needs no such delay.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
   return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: MAKING_MS }) }]
 }
 
-/** Its reader has the last marks. After a burst of WAL, it confirms them a moment later. */
+/**
+ * Whether the slot's subscriber has received a recent heartbeat. After a burst of WAL, such a slot seems far behind
+ * only until the next confirmation.
+ */
 const isInSync = (facts: Facts, { name, active }: Slot): boolean =>
   active &&
   reachable(facts).some(
     (reader) => facts.local.nowMs - (markOf(reader, name)?.wallMs ?? -Infinity) < facts.limits.idleMs,
   )
 
-/** Whether the slot of a first copy belongs to a subscription of a server outside the pool. */
+/**
+ * Whether a table synchronization slot is known to belong to a server outside the pool, by the system identifier in its
+ * name.
+ */
 const isForeign = (facts: Facts, { system }: { readonly system: string }): boolean =>
   reachable(facts).filter((peer) => peer.system !== system).length === facts.peers.size
 
-/** Its reader ends such a stream by itself, but only while its agent runs. */
+/**
+ * Whether a slot serves no range, and must be dropped from this side. A subscriber drops such a stream itself, but only
+ * while its agent runs.
+ */
 function isUnneeded(facts: Facts, { name }: Slot, reader: NodeId): boolean {
   const [{ local }, theirs] = [facts, peerState(facts, reader)]
   if (local.copies.length === 0) return true
@@ -75,7 +106,7 @@ function isUnneeded(facts: Facts, { name }: Slot, reader: NodeId): boolean {
   )
 }
 
-/** Whether the slot of a first copy is from a standby of the pool that has dropped its subscription. */
+/** Whether a table synchronization slot was left behind by a database of the pool that has dropped its subscription. */
 function isOrphan(facts: Facts, { system, oid }: { readonly system: string; readonly oid: number }): boolean {
   const peers = reachable(facts)
   const suspects = peers.filter((peer) => peer.system === system)
@@ -83,7 +114,10 @@ function isOrphan(facts: Facts, { system, oid }: { readonly system: string; read
   return peers.length === facts.peers.size && suspects.length > 0 && !isUsed
 }
 
-/** Any copy may take over at any time. Then everything after its position must be there to be listed. */
+/**
+ * Advances the spare slot to the oldest position from which another database could take over. Positions that the slot
+ * has passed, or that are more than `slotBytesMax` behind, are ignored.
+ */
 function planSpare(facts: Facts): Step[] {
   const { local, limits } = facts
   const { spare } = local
@@ -97,20 +131,27 @@ function planSpare(facts: Facts): Step[] {
     .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
-  // Behind a forgotten transaction, each advance reads all WAL since its start, and frees none.
+  // While a long transaction is open, each advance reads all WAL since its start, and frees none.
   const isLarge = spare.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16 && !forgottenWriter(facts)
   const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
   return [{ kind: 'advance-spare', on: SPARE, lsn, afterMs }]
 }
 
-/** An heir without rows fetches a retired ownership. If that goes on here and is lost again, its list begins where it was retired. */
+/**
+ * The LSNs at which this database stopped owning ranges that it is still assigned. A new owner without rows may fetch
+ * them at that position. If the range then returns here and is taken over again, the lost transactions begin there.
+ */
 const fetchable = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
   ownerships
     .filter((each) => each.state === 'retired' && overlapping(assignments, each).length > 0)
     .flatMap(({ position }) => position.lsn ?? []),
 )
 
-/** The LSNs at which a list would begin if this node took over. @param oldest what the spare slot has */
+/**
+ * The LSNs of this database at which the lost transactions would begin if `node` took over its ranges.
+ *
+ * @param oldest the confirmed LSN of the spare slot
+ */
 function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
   const { local, self } = facts
   const [ownerships, theirs] = [ownOwnerships(local.copies), peerState(facts, node)]
@@ -118,13 +159,16 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
   // A database without a slot here may still have an old copy, from a time when it was a standby.
   if (theirs === undefined) return [oldest]
   const steady = steadyFrom(theirs, self)
-  // A crash takes back what a standby has not confirmed.
+  // A standby that crashes may lose what it has applied but not confirmed.
   const kept = Math.min(markOf(theirs, steady?.name)?.lsn ?? 0, usableSlot(local, steady?.name)?.confirmed ?? Infinity)
   const streamed = steady === undefined ? [] : [Math.max(oldest, kept)]
   return [...streamed, ...placesOf(theirs.copies, ownerships, steady?.name)]
 }
 
-/** Of the copies that do not follow the steady stream. */
+/**
+ * For each complete copy of another database that does not follow its subscription `steady`: the LSN up to which it has
+ * the writes of this database's ownerships.
+ */
 const placesOf = memo(
   (copies: readonly Copy[], ownerships: readonly Ownership[], steady: string | undefined): number[] => {
     const places = ownerships.flatMap((ownership) =>

@@ -12,25 +12,45 @@ import type {
   VoidCopy,
 } from '../../stored/state.ts'
 
-/** What the region wants of this node for one shard. */
+// The input (`Facts`) and output (`Planned`) of the planner, which decides what the agent of one database does next.
+//
+// - A shard is a range of tenant keys. One database owns it and takes its writes, and standbys replicate it.
+// - A copy is a database's record of its rows of a range. The owner's copy is an ownership, and a void copy is given
+//   up.
+// - The fence is a trigger that refuses writes to shards that are not open. A freeze closes it for a move.
+// - A stream is a logical subscription with its slot, and a filter is the row filter of its publication.
+// - A mark is a numbered heartbeat row in the streams, and a position is a place in an owner's WAL.
+// - The quarantine is the table `meridian.lost`, which holds lost writes for the operator.
+
+/** The control plane's order to this database for one shard: to own it, or to be its standby. */
 export interface Assignment extends KeyRange {
   readonly shard: ShardId
   readonly rangeId: RangeId
+  /** Rises whenever the range gets another owner or other bounds. */
   readonly generation: number
+  /** Rises within a generation whenever the permission to write is given anew, as after a restart of the agent. */
   readonly epoch: number
-  /** `none`: the region owns the shard, but this life of the node does not lead it. */
+  /**
+   * `leader` takes the writes, and `standby` replicates them. With `none`, the region owns the shard, but has not made
+   * this run of the agent its leader.
+   */
   readonly role: 'leader' | 'standby' | 'none'
-  /** With `none`: this life has not led it yet. A fence that an earlier life has opened stays open, under the region lease. */
+  /**
+   * Set with the role `none` if this run of the agent has not led the shard yet. A fence that the previous run opened
+   * then stays open, under the region's lease.
+   */
   readonly isInherited?: boolean
+  /** The move for which the shard must stop its writes, if there is one. */
   readonly freeze: OperationId | undefined
-  /** The nodes of its standby regions, as far as the region knows them. */
+  /** The databases of the shard's standby regions, as far as this region knows them. */
   readonly learners: readonly NodeId[]
-  /** The region lease is valid for it. */
+  /** Whether the region has a valid lease on the shard. No other region can take over while it does. */
   readonly leased: boolean
 }
 
+/** The sizes and delays by which an agent decides when to stop waiting. */
 export interface AgentLimits {
-  /** A slot whose reader is further behind, in bytes of WAL, is dropped. Its standby copies again. */
+  /** How many bytes of WAL a subscriber may lag before its slot is dropped. The standby must then copy again. */
   readonly slotBytesMax: number
   /** How long the rows of a range stay after this region has stopped following it, ms. */
   readonly deleteAfterMs: number
@@ -38,9 +58,12 @@ export interface AgentLimits {
   readonly synchronousWaitMs: number
   /** How long a stream or slot may stand still before it is given up, ms. */
   readonly idleMs: number
-  /** How long a new ownership waits for transactions of applications that are older than the filters of its standbys, ms. */
+  /**
+   * How long a new owner waits for applications' transactions that began before its publications included the range,
+   * ms.
+   */
   readonly settleMs: number
-  /** How long a step of a schema tries to get its locks, ms. */
+  /** How long a step of a schema change tries to get its locks, ms. */
   readonly lockWaitMs: number
   /** How long a change of the schema may pause writes, ms. */
   readonly pauseMs: number
@@ -56,67 +79,96 @@ export const AGENT_LIMITS: AgentLimits = {
   pauseMs: 10_000,
 }
 
-/** A reader makes a publication and a slot before it records their stream. The source leaves them alone for so long, ms. */
+/**
+ * How long a source leaves an unused publication or slot alone, ms. A subscriber creates both before it records their
+ * stream.
+ */
 export const MAKING_MS = 30_000
 
-/** What the global tier has recorded of this database's synchronous standby. See `SynchronousRecord` in the protocol. */
+/** What the global tier, the consensus store of all regions, has recorded about this database's synchronous standby. */
 export interface Recorded {
+  /**
+   * - `unknown`: the agent has not read the record yet.
+   * - `not-kept`: the cluster's version has no such records.
+   * - `none`: there is no record for this database.
+   * - `alone`: commits may be acknowledged without the standby.
+   * - `in-step`: commits wait for the standby, so it may take over automatically.
+   */
   readonly state: 'unknown' | 'not-kept' | 'none' | 'alone' | 'in-step'
   readonly standby?: NodeId | undefined
-  /** This life of the agent has written it. So no earlier request can still change it. */
+  /**
+   * Whether this run of the agent has written the record. If so, no delayed request of an earlier run can still change
+   * it.
+   */
   readonly isOwn?: boolean
 }
 
-/** All that the plan depends on. */
+/** The whole input of the planner: the control plane's orders, and the last poll of each database. */
 export interface Facts {
   readonly self: NodeId
-  /** Sorted by key, without overlaps. */
+  /** The shards that this database is to own or replicate, sorted by key and without overlaps. */
   readonly assignments: readonly Assignment[]
   readonly local: DatabaseState
-  /** Every other database of the pool. Undefined: it is not known now. A text: why it does not answer. */
+  /**
+   * The state of every other database of the keyspace. A string says why it does not answer, and undefined means that a
+   * poll is pending.
+   */
   readonly peers: ReadonlyMap<NodeId, DatabaseState | string | undefined>
   readonly synchronousStandby: NodeId | undefined
-  /** Without that standby, the database takes no writes. */
+  /** Whether the database refuses writes while its synchronous standby is away. */
   readonly isStrict?: boolean | undefined
-  /** Absent: nothing is recorded. */
+  /** The global tier's record of the synchronous standby. Absent if the agent keeps none. */
   readonly recorded?: Recorded | undefined
   /** Set while commits wait for several streams: their `synchronous_standby_names`, and the LSN that all have confirmed. */
   readonly awaited?: { readonly names: string; readonly confirmed: number } | undefined
   readonly limits: AgentLimits
-  /** Keys whose residency forbids this region, and whose deletion somebody waits for. Sorted, without overlaps. */
+  /**
+   * Keys that a residency rule forbids in this region, and whose rows are to be deleted without the usual delay.
+   * Sorted, without overlaps.
+   */
   readonly forbidden?: readonly KeyRange[]
 }
 
-/** Where in this database's WAL the transactions begin that another owner lacks, and a slot that has them. */
+/** The LSN at which the transactions begin that a takeover has lost, and a slot that can decode them. */
 export interface LostFrom {
   readonly slot: string
   readonly lsn: number
 }
 
+/** One change that an agent can make, with its arguments. */
 export type Action =
-  // An owner
+  // Steps of an owner.
+  //
+  // Announces to the standbys that this database takes the shard's writes, and opens the fence if `opens` is set.
   | {
       readonly kind: 'begin-ownership' | 'open-fence'
       readonly assignment: Assignment
       readonly parts: readonly (Ownership | StillCopy)[]
       readonly opens: boolean
-      /** It would open if it had the lease. That may come while it runs. */
+      /** Set if only the region's lease is missing to open the fence. The lease may arrive while the step runs. */
       readonly lacksLease?: true
     }
+  // The first stops the shard's writes for a move. The second joins the ownerships of merged ranges into one record.
   | {
       readonly kind: 'freeze-fence' | 'merge-ownerships'
       readonly assignment: Assignment
       readonly parts: readonly Ownership[]
     }
+  // Stops the writes of a range that this database has lost, and records their end.
   | { readonly kind: 'retire-ownership'; readonly copy: Ownership }
   | { readonly kind: 'close-fence' | 'remove-fence-row'; readonly shard: ShardId }
+  // Copies a range from a stopped copy of `peer`, for a new owner that has no complete copy.
   | { readonly kind: 'fetch-rows'; readonly peer: NodeId; readonly from: StillCopy | Ownership; readonly isHome?: true }
+  // Sends the mark at which a standby's permanent stream takes over from the stream of its initial copy.
   | { readonly kind: 'hand-over-keys'; readonly stream: string; readonly parts: readonly Ownership[] }
-  // A standby
+  // Steps of a standby.
+  //
+  // Records an empty copy for keys of which the tables have no rows.
   | { readonly kind: 'claim-keys'; readonly shard: ShardId; readonly keys: KeyRange }
-  // The global rows have a stream of their own: `isHome`.
+  // Deletes the old rows, and starts the initial copy. `isHome` marks the copy of the global rows, which all tenants
+  // read.
   | { readonly kind: 'copy-rows'; readonly peer: NodeId; readonly ownership: Ownership; readonly isHome?: true }
-  // Gives a complete copy up, once a copy of `ownership` can begin.
+  // Gives a complete but outdated copy up, as soon as a new copy from `peer` can begin.
   | {
       readonly kind: 'replace-copy'
       readonly peer: NodeId
@@ -124,8 +176,11 @@ export type Action =
       readonly copy: Copy
       readonly why: string
     }
+  // Both stop applying changes to a copy, and record its position. The second is for a removed standby.
   | { readonly kind: 'seal-copy' | 'unfollow-owner'; readonly copy: StreamCopy }
+  // Makes an unfinished copy void.
   | { readonly kind: 'abandon-copy'; readonly copy: Copy; readonly why: string }
+  // Makes a removed standby's copy void, if the region confirms that it is not needed.
   | { readonly kind: 'release-copy'; readonly copy: Copy }
   | {
       readonly kind: 'delete-rows'
@@ -133,13 +188,16 @@ export type Action =
       /** Where the present owners of the rows began. The step records these positions before it deletes. */
       readonly successors: readonly Position[]
     }
-  // The receiver of a stream
+  // Steps of a subscriber.
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
   | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string }
-  // Rows that may be the last copy
+  // Steps for rows that may be the last copy.
+  //
+  // Reports lost writes that cannot be listed in the quarantine. With `keeps`, the rows stay until the operator drops
+  // the entry.
   | {
       readonly kind: 'note-unlisted'
       readonly copy: VoidCopy
@@ -149,34 +207,41 @@ export type Action =
       /** With `keeps`: the present position of `successor`. */
       readonly peerAt?: Position | undefined
     }
+  // Saves the rows that `peer` lacks, or has with other values, in the quarantine.
   | {
       readonly kind: 'save-rows'
       readonly copy: VoidCopy
-      /** How far the rows of `peer` have come. If a restore goes back behind that, the unsaved rows may be the last ones. */
+      /**
+       * The position of the rows of `peer`. If it is restored to an earlier one, the rows that were not saved may be
+       * the last copy.
+       */
       readonly peerAt: Position
-      /** Undefined: this database is the owner, and will fetch the rows of `peer`. */
+      /** The ownership of `peer`. Undefined if this database is the owner, and will fetch the rows of `peer`. */
       readonly ownership: Ownership | undefined
       readonly peer: NodeId
-      /** Set if they are saved only until the database that wrote them is back. */
+      /** The position of the saved rows, if they are needed only until the database that wrote them answers again. */
       readonly at: Position | undefined
     }
+  // Drops saved rows if their writes are known to be elsewhere (`isKnown`), and otherwise leaves them to the operator.
   | { readonly kind: 'settle-saved'; readonly shard: ShardId; readonly at: string; readonly isKnown: boolean }
-  // A former owner
+  // The step of a former owner: decodes the transactions that the new owner lacks into the quarantine.
   | {
       readonly kind: 'list-lost'
-      /** The part of a retired copy that `successor` has. */
+      /** The part of this database's ended ownership that `successor` now owns. */
       readonly copy: Ownership
       readonly successor: Ownership
-      /** Undefined: there is nothing to decode. */
+      /** Where decoding begins. Undefined if nothing was lost, or the WAL is not available. */
       readonly from: LostFrom | undefined
-      /** The position of the rows if the list is empty. */
+      /** The position from which the rows can follow the new owner without a new copy, if the list turns out empty. */
       readonly unchanged: Position | undefined
       /** Why the list is not complete. */
       readonly gap: string | undefined
     }
-  // The database as a whole
+  // Steps for the whole database.
+  //
+  // Records the result of the check for a restore that follows each start of the server.
   | { readonly kind: 'set-standing'; readonly standing: Standing }
-  /** For each shard that leaves the order of `force-open`: the assignments whose lease it gets instead. */
+  /** Ends `force-open` for some shards. Each goes on under the lease of its assignments, or closes if it has none. */
   | { readonly kind: 'release-forced'; readonly released: ReadonlyMap<ShardId, readonly Assignment[]> }
   | { readonly kind: 'pause-writes' | 'resume-writes' }
   | {
@@ -187,27 +252,35 @@ export type Action =
     }
   | { readonly kind: 'narrow-filter'; readonly reader: NodeId; readonly keys: KeyRange }
   | { readonly kind: 'await-old-transactions' | 'drop-publication'; readonly name: string }
+  // The spare slot has no subscriber. It retains the WAL from which lost transactions are decoded.
   | { readonly kind: 'create-spare' }
   | { readonly kind: 'advance-spare'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
-  // Synchronous mode
+  // Steps of synchronous mode. They change `synchronous_standby_names`, and its record in the global tier.
   | { readonly kind: 'set-synchronous'; readonly names: string }
   /** Shuts the fence, ends the commits that wait without acknowledging them, and only then resets the setting. */
   | { readonly kind: 'stop-writes' }
   | { readonly kind: 'read-record' }
-  /** Without a standby, the record is deleted. */
+  /** Records that commits need not wait for `standby`. If that is undefined, the record is deleted. */
   | { readonly kind: 'record-alone'; readonly standby: NodeId | undefined }
   | { readonly kind: 'record-in-step'; readonly standby: NodeId; readonly stream: string; readonly names: string }
 
 export type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind }
 
-/** An action can be repeated, and stopped anywhere. Two steps on the same keys, or on the same thing, never run at once. */
+/** An action with the conditions for starting it. Each action can be interrupted at any point, and repeated. */
 export type Step = Action & {
+  /**
+   * What the step locks: a key range, or a name such as that of a slot. Two steps with overlapping locks never run at
+   * once.
+   */
   readonly on: KeyRange | string
-  /** It runs only after it was planned for so long without a break, and with the same `progress`. */
+  /** The step starts only after every plan has included it for this long, with the same `progress`. */
   readonly afterMs?: number
+  /**
+   * A value such as a confirmed LSN. Each change restarts the delay, so the step runs only when progress has stopped.
+   */
   readonly progress?: number
-  /** While this is set, it is due after this shorter time. The time for which it was planned before counts. */
+  /** A shorter delay that replaces `afterMs` while it is set. The time that the step has already waited counts. */
   readonly soonerMs?: number
 }
 
@@ -215,16 +288,17 @@ export type Step = Action & {
 export interface Wait {
   readonly kind: 'wait'
   readonly on: Step['on']
-  /** For people. Absent: it ends by itself in a moment. */
+  /** The cause and remedy, for the operator. Absent if the wait will end by itself in a moment. */
   readonly obstacle?: string
 }
 
 export type Planned = Step | Wait
 
-/** The databases of the pool that answer. */
+/** The states of the other databases that answered their last poll. */
 export const reachable = ({ peers }: Facts): DatabaseState[] =>
   [...peers.values()].filter((state) => typeof state === 'object')
 
+/** The state of another database, or undefined if it has not answered. */
 export function peerState({ peers }: Facts, node: NodeId): DatabaseState | undefined {
   const state = peers.get(node)
   return typeof state === 'object' ? state : undefined
@@ -236,7 +310,7 @@ export function waitForPeers({ peers }: Facts, on: Step['on'], what: string): Wa
   return { kind: 'wait', on, ...(silent.length > 0 && { obstacle: `${what}; no answer from ${silent.join('; ')}` }) }
 }
 
-/** The ownerships that run in other databases, inside these keys. The latest generation comes first. */
+/** The other databases' running ownerships, clipped to these keys. The latest generation comes first. */
 export const ownershipsIn = (facts: Facts, keys: KeyRange): Ownership[] =>
   reachable(facts)
     .flatMap((state) => ledIn(state, keys))

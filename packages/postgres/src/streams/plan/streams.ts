@@ -21,12 +21,26 @@ import { stillHas } from './fetch.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 
-/** How long a subscription has no worker before it gets its connection string again, with the present password, ms. */
+// Plans the streams that this database reads. A stream is a logical subscription with its slot at the source. The plan
+// prevents a subscription that has skipped transactions, which PostgreSQL does not report, from passing for a good one.
+//
+// Example: the standby eu is restored from a backup. Its slot at us has confirmed later transactions, and never sends
+// them again. The source's marks, which are numbered heartbeats, then jump from 40 to 90. This is a hole: the stream is
+// dropped and created anew, and its ranges are copied again.
+//
+// Each source has one `steady` stream for all key ranges. A `temporary` stream brings the initial copy of some ranges,
+// and hands them over to the steady one. A `fetch` brings rows to a new owner that has none. A copy is this database's
+// rows of one range, and follows at most one stream.
+
+/**
+ * How long a subscription may lack an apply worker before its connection string is set again with the present password,
+ * in ms.
+ */
 const RESTART_AFTER_MS = 3_000
 const OTHER_SCHEMA = 'the owner has another version of the schema. See `meridian schema status`'
 const OTHER_TABLES = 'the owner has other tables. Run `meridian postgres install` with the same file in every region'
 
-/** Why no rows can be copied from the source now. */
+/** Why the two databases' tables differ too much to copy rows, for the operator. Undefined if they match. */
 export function otherForm(local: DatabaseState, source: DatabaseState): string | undefined {
   if (source.schema.freezes !== local.schema.freezes) return OTHER_SCHEMA
   return source.tables === local.tables ? undefined : OTHER_TABLES
@@ -34,11 +48,17 @@ export function otherForm(local: DatabaseState, source: DatabaseState): string |
 
 const assignedKeys = memo(union)
 
-/** Whether the other database owns keys of this one, or may come to. The stream must be there before it does. */
+/**
+ * Whether `source` owns keys that are assigned to this database, or is a standby that may come to own them. The stream
+ * must exist before that happens.
+ */
 const sharesKeys = ({ assignments }: Facts, source: DatabaseState): boolean =>
   assignedKeys(assignments).some((keys) => overlapping(liveKeys(source.copies), keys).length > 0)
 
-/** A database that may be a backup decides nothing about the streams here. */
+/**
+ * The state of another database, if it answers and has been checked for a restore since its server started. No stream
+ * is dropped because of an unchecked one.
+ */
 function resumed(facts: Facts, node: NodeId): DatabaseState | undefined {
   const state = peerState(facts, node)
   return state?.standing === 'resumed' ? state : undefined
@@ -46,13 +66,13 @@ function resumed(facts: Facts, node: NodeId): DatabaseState | undefined {
 
 const end = (stream: Stream, why: string): Step => ({ kind: 'drop-stream', on: stream.name, stream, why })
 
-/** Makes, tends and ends the streams that this database reads. */
+/** Creates, starts, refreshes and drops the subscriptions of this database. */
 export function planStreams(facts: Facts): Planned[] {
   const { local, self } = facts
   const missing = [...facts.peers.keys()].flatMap((peer): Step[] => {
     const source = resumed(facts, peer)
     if (source === undefined || steadyFrom(local, peer) !== undefined || !sharesKeys(facts, source)) return []
-    // Without its agent a database takes no writes, and an upgrade of its server needs it free of slots.
+    // A source whose agent is stopped gets no new slot: it may be about to run `pg_upgrade`, which refuses slots.
     if (!hasAgent(source) || otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self)))
       return []
     return [
@@ -67,12 +87,14 @@ export function planStreams(facts: Facts): Planned[] {
   return [...missing, ...local.streams.flatMap((stream) => planStream(facts, stream))]
 }
 
+/** The next steps for one existing stream. The reasons to drop it come first. */
 function planStream(facts: Facts, stream: Stream): Planned[] {
   const { local, limits, self } = facts
   const { name: on, kind } = stream
   const [subscription, mark, source] = [subscriptionOf(local, on), markOf(local, on), resumed(facts, stream.source)]
   const isEmpty = copiesOn(local, on).length === 0
-  // On these keys, it waits for the step that copies them. If that ends and this is still planned, the snapshot is gone.
+  // The agent copies the global rows itself, before it creates the subscription. This step locks their keys, so it runs
+  // only if that copy has ended unfinished. The slot's snapshot is then gone.
   if (stream.isFilling)
     return [{ ...end(stream, 'the copy of the global rows was cut short'), on: homeKeys(local.keyType) }]
   if (subscription === undefined) return [end(stream, 'its subscription is gone')]
@@ -101,25 +123,33 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   if (!subscription.enabled)
     return [...planned, mayStart(facts, stream, mark) ? { kind: 'start-stream', on, stream } : { kind: 'wait', on }]
   if (source !== undefined) planned.push(...planTables(facts, stream, subscription, source))
-  // A standby confirms only what is on its disk, and the owner's commits wait for that.
+  // A standby confirms only what it has flushed. If the source's commits wait for this database, it must flush each one
+  // at once.
   const flushes = mark?.synchronous === self
   if (flushes !== subscription.flushes) planned.push({ kind: 'set-flushing', on, stream, flushes })
-  // A worker that tries a former primary again and again may be there at each look.
+  // A worker that keeps trying to connect to a former primary may appear in every poll, but has received nothing.
   if (!subscription.running || subscription.receivedLsn === null)
     planned.push({ kind: 'start-stream', on, stream, afterMs: RESTART_AFTER_MS })
   return planned
 }
 
+/**
+ * Whether the stream's slot is gone or invalidated. A poll of the source from before the slot was created proves
+ * nothing.
+ */
 const hasLostSlot = ({ name, madeMs }: Stream, source: DatabaseState): boolean =>
   source.nowMs > madeMs && usableSlot(source, name) === undefined
 
-/** The source drops the publication of a first copy whose slot comes late. */
+/**
+ * Whether the publication of an initial copy or a fetch is gone. The source drops it as unused if the slot takes too
+ * long to appear.
+ */
 function hasLostPublication(stream: Stream, { nowMs, publications }: DatabaseState): boolean {
   if (!hasOwnFilter(stream) || nowMs <= stream.madeMs) return false
   return !publications.some(({ name }) => name === temporaryPublication(stream.name))
 }
 
-/** Why the stream can never be trusted again. */
+/** Why the stream may have skipped transactions and must be replaced, for the log. Undefined if it is intact. */
 function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): string | undefined {
   const mark = markOf(local, stream.name)
   if (mark?.hasHole) return 'it has a hole'
@@ -129,7 +159,10 @@ function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): 
   return hasMissedFreeze(local, stream, source) ? 'it has missed a change of the schema' : undefined
 }
 
-/** Whether this database changed its tables at another place of the stream than the source did. */
+/**
+ * Whether this database applied a schema change at another position of the stream than the source did. `freezes` counts
+ * the schema changes that ran while all writes were paused, and the barrier identifies the pause.
+ */
 function hasMissedFreeze(local: DatabaseState, stream: Stream, source: DatabaseState): boolean {
   const { freezes } = local.schema
   if (subscriptionOf(local, stream.name)?.unready !== 0) return stream.freezes < freezes
@@ -140,8 +173,10 @@ function hasMissedFreeze(local: DatabaseState, stream: Stream, source: DatabaseS
 }
 
 /**
- * Whether the stream may fail at a row that no copy needs, or that the source wrote under an earlier version.
- * The count of errors does not tell their cause.
+ * Whether the apply worker seems to fail at a row that it will never get past: a row that no copy needs, or one that
+ * the source wrote under an earlier schema version. PostgreSQL's error count does not give the cause.
+ *
+ * @param isEmpty no copy follows the stream
  */
 function isStuck(
   local: DatabaseState,
@@ -151,17 +186,22 @@ function isStuck(
   isEmpty: boolean,
 ): boolean {
   const { level, freezes } = local.schema
+  // An odd level means that a schema change is half done.
   const isSameForm =
     level % 2 === 0 &&
     source.schema.level >= level &&
     source.schema.freezes === freezes &&
     source.columns === local.columns
-  // A source without an agent sends no marks.
+  // A source without an agent sends no marks, so a silent stream is stuck only if the source has sent a later one.
   const isBehind = (ownMark(source)?.n ?? 0) > (mark?.n ?? 0)
   const owesList = ownOwnerships(local.copies).some(({ state }) => state === 'retired')
   return errors > 0 && isSameForm && isBehind && !owesList && (isEmpty || (mark !== undefined && mark.level < level))
 }
 
+/**
+ * Whether a disabled subscription may be enabled. A temporary stream stays at its handover mark until the steady stream
+ * has reached that mark too. No stream starts while it could confirm commits that a takeover has lost.
+ */
 function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean {
   const { local, assignments } = facts
   if (mark === undefined) return true
@@ -170,14 +210,18 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
     if (steady !== undefined && (markOf(local, steady.name)?.n ?? 0) < mark.handover.n) return false
   }
   const source = peerState(facts, stream.source)
-  // A range that this database has taken may be missing from its assignments.
+  // A range that this database has taken over may be missing from its assignments for a moment, so its stored
+  // ownerships count too.
   return (
     source !== undefined &&
     ![assignments, ownGenerations(local.copies)].some((ranges) => awaitsLostCommits(source, stream, ranges))
   )
 }
 
-/** Whether commits of keys that were taken over may still wait there. The stream would skip their rows, and confirm them. */
+/**
+ * Whether synchronous commits to ranges that were taken over may still wait at the source. The stream would skip their
+ * rows but confirm them, and their clients would be told that lost writes had succeeded.
+ */
 const awaitsLostCommits = (
   source: DatabaseState,
   stream: Stream,
@@ -191,8 +235,9 @@ const awaitsLostCommits = (
   )
 
 /**
- * Before an ownership begins with these copies. Sealing has stopped their streams, but a copy may have missed the last owner.
- * A database that has just frozen them has no commit left that waits.
+ * Disables the subscriptions that could confirm a former owner's synchronous commits after this database has taken the
+ * range over. The streams that the copies followed are stopped already, but the last owner may be another database.
+ * After a planned move no commit waits, so the stream goes on.
  */
 export function planStops(facts: Facts, assignment: Assignment, copies: readonly FilledCopy[]): Step[] {
   const { local, self } = facts
@@ -210,6 +255,7 @@ export function planStops(facts: Facts, assignment: Assignment, copies: readonly
   })
 }
 
+/** Refreshes a subscription that lacks a table, once both databases have the same tables and schema changes. */
 function planTables(
   { local, limits, self }: Facts,
   stream: Stream,
@@ -226,6 +272,7 @@ function planTables(
   return isDue ? [{ kind: 'refresh-stream', on, stream }] : []
 }
 
+/** Drives a fetch to its end, or drops it if the source's rows, its slot or the schema have changed meanwhile. */
 function planFetching(facts: Facts, stream: Stream, subscription: Subscription): Planned[] {
   const { local } = facts
   const { name: on, source: peer } = stream

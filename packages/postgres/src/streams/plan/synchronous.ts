@@ -8,27 +8,44 @@ import { isForced } from './forced.ts'
 import { peerState } from './step.ts'
 import type { Facts, Recorded, Step } from './step.ts'
 
-/** A standby whose last mark is older is still catching up. Commits would wait for all of that, ms. */
+// Plans synchronous replication to a standby in another region. It prevents that standby from taking over automatically
+// while it lacks acknowledged commits.
+//
+// Example: the standby eu fails, and us stops waiting for it so that writes go on. Then us fails, and eu returns first.
+// Nothing in its own database shows eu that it has missed commits.
+//
+// So the global tier, the consensus store that all regions share, has a record of each database: `in-step` or `alone`.
+// A standby takes over automatically only if it says `in-step`. The agent records `alone` before commits stop waiting,
+// and `in-step` only after they wait again. In strict mode, the database refuses writes instead of going on alone.
+
+/**
+ * Commits begin to wait for a standby only if its last heartbeat is at most this old, in ms. Otherwise they would wait
+ * for its whole backlog.
+ */
 const BEHIND_MS_MAX = 2_000
-/** The cluster version may rise, and a recovery of the global tier may take the record back, ms. */
+/**
+ * The interval at which the record is read again, in ms. An upgraded cluster may begin to keep it, and a restore of the
+ * global tier may revert it.
+ */
 const READ_AGAIN_MS = 5_000
 
-/** All steps of this mode are on one thing, so they never overlap. */
+/** All steps that change the setting or the record lock this name, so they never overlap. */
 const on = 'synchronous_standby_names'
 
 /** Whether commits wait for a standby that this agent has named. */
 export const isSynchronous = ({ node, synchronousNames }: Overview): boolean =>
   node !== null && synchronousNames.includes(signatureOf(node))
 
-/** Whether the agent may set `synchronous_standby_names`, and nobody else uses it. It holds for the whole server. */
+/**
+ * Whether the agent may set `synchronous_standby_names`, and no other software uses it. The setting applies to the
+ * whole server.
+ */
 export const canSynchronize = (local: Overview): boolean =>
   local.maySynchronize && (local.synchronousNames === '' || isSynchronous(local))
 
 /**
- * Commits wait for the steady stream to the synchronous standby. Ranges that come and go change nothing in that.
- *
- * Only a standby that the global tier has recorded as in step takes over by itself. So the setting changes only after `alone` is
- * committed there, and `in-step` is committed only after commits wait.
+ * The next steps for `synchronous_standby_names` and its record. The setting names the standby's one permanent
+ * subscription, so it does not change when ranges move. In strict mode, all ranges close while commits do not wait.
  */
 export function planSynchronous(facts: Facts): Step[] {
   const { recorded, synchronousStandby, local } = facts
@@ -46,7 +63,10 @@ export function planSynchronous(facts: Facts): Step[] {
   return steps
 }
 
-/** The change of the setting, with the changes of the record that come before and after it. */
+/**
+ * Orders a change of the setting with the changes of the record: `alone` is written before it, and `in-step` after it.
+ * An `alone` that this agent has only read is written again, which makes a delayed `in-step` request fail.
+ */
 function inOrder(facts: Facts, recorded: Recorded, change: Step | undefined): Step[] {
   const { local, synchronousStandby: standby } = facts
   const alone: Step = { kind: 'record-alone', on, standby }
@@ -57,13 +77,19 @@ function inOrder(facts: Facts, recorded: Recorded, change: Step | undefined): St
     const inStep: Step = { kind: 'record-in-step', on, standby, stream, names: local.synchronousNames }
     return change === undefined ? [inStep] : [inStep, recorded.isOwn ? change : { ...change, ...alone }]
   }
-  // Nothing is gained by waiting for a standby that may not take over.
+  // The record says `alone`, so the standby cannot take over automatically, and the change needs no delay.
   return change === undefined ? [] : [recorded.isOwn ? { ...change, afterMs: 0 } : alone]
 }
 
+/**
+ * The setting that makes commits wait for a subscription. The second name matches no standby, and shows which agent has
+ * set it.
+ */
 const namesFor = ({ self }: Facts, stream: string): string => `ANY 1 (${stream}, ${signatureOf(self)})`
 
-/** The steady stream to the synchronous standby, if that has caught up. */
+/**
+ * The name of the synchronous standby's permanent subscription to this database, if it is connected and has caught up.
+ */
 export function joiningStream(facts: Facts): string | undefined {
   const { local, self, synchronousStandby } = facts
   const theirs = synchronousStandby && peerState(facts, synchronousStandby)
@@ -72,16 +98,24 @@ export function joiningStream(facts: Facts): string | undefined {
   return isClose && usableSlot(local, stream)?.active ? stream : undefined
 }
 
-/** The slot that commits wait for. Undefined: none will ever confirm them. */
+/**
+ * The slot whose confirmation commits wait for. Undefined if the slot or its subscription is gone, so that none will
+ * come.
+ */
 function awaitedSlot(facts: Facts, standby: NodeId): Overview['slots'][number] | undefined {
   const { slots, synchronousNames } = facts.local
   const slot = slots.find(({ name, lost }) => !lost && synchronousNames.includes(name))
   return peerState(facts, standby)?.streams.some(({ name }) => name === slot?.name) === false ? undefined : slot
 }
 
+/**
+ * The change that `synchronous_standby_names` needs, if any. Outside strict mode, a step that clears it is always
+ * pending, and becomes due when the standby has confirmed nothing for `synchronousWaitMs`.
+ */
 function nextSetting(facts: Facts): Step | undefined {
   const { local, synchronousStandby: standby, isStrict, awaited, limits } = facts
-  // In a database that is forced open, commits must not begin a wait that nobody may end.
+  // Any change can release waiting commits, which needs the lease. Under `force-open` without a lease, commits must not
+  // begin to wait either, because nothing could release them.
   if (!canSynchronize(local) || ((isSynchronous(local) || local.forced) && !mayRelease(facts))) return undefined
   const set = (names: string): Step => ({ kind: 'set-synchronous', on, names })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
@@ -90,15 +124,19 @@ function nextSetting(facts: Facts): Step | undefined {
   if (names !== undefined && names !== local.synchronousNames) return set(names)
   if (!isSynchronous(local)) return undefined
   const slot = awaitedSlot(facts, standby)
-  // A new slot waits for all running transactions, and those that wait for the old slot would never end.
+  // Creating a new slot waits for all running transactions, and commits that wait for the lost slot would never end.
   if (isStrict) return slot === undefined ? { kind: 'stop-writes', on } : undefined
-  // No commit of a range waits yet. After a takeover from that standby, the first ones would.
+  // This database owns nothing, and its standby does not answer. If it took over from that standby, its first commits
+  // would hang.
   const isIdle = ownOwnerships(local.copies).length === 0 && typeof facts.peers.get(standby) === 'string'
   if (isIdle || slot === undefined) return set('')
   return { ...set(''), afterMs: limits.synchronousWaitMs, progress: awaited?.confirmed ?? slot.confirmed ?? 0 }
 }
 
-/** Without the lease, the standby may be the owner by now. Then a commit that waits must never be acknowledged. */
+/**
+ * Whether waiting commits may be acknowledged without the standby: each range that takes writes has a valid lease.
+ * Without a lease, the standby may already have taken over, and those commits would be lost.
+ */
 const mayRelease = ({ local, assignments }: Facts): boolean =>
   ownOwnerships(local.copies).every((ownership) => {
     const leased = overlapping(assignments, ownership).filter(
@@ -107,7 +145,10 @@ const mayRelease = ({ local, assignments }: Facts): boolean =>
     return ownership.position.barrier !== undefined || holds(leased, ownership)
   })
 
-/** Whether a shard may begin to take writes: they wait for the standby, or nobody counts on that. */
+/**
+ * Whether synchronous mode lets a shard begin to take writes: commits wait for the standby, or neither strict mode nor
+ * the record promises that they do.
+ */
 export function mayOpen(facts: Facts): boolean {
   const { local, synchronousStandby: standby, isStrict, recorded } = facts
   if (standby === undefined) return true
@@ -115,7 +156,7 @@ export function mayOpen(facts: Facts): boolean {
   return isSynchronous(local) || (recorded?.state !== 'unknown' && recorded?.state !== 'in-step')
 }
 
-/** For a shard that {@link mayOpen} keeps closed. */
+/** Explains to the operator why synchronous mode keeps a shard closed, when {@link mayOpen} is false. */
 export function whyClosed({ local, synchronousStandby: standby, isStrict }: Facts): string {
   if (!isStrict) return `it opens when the global tier has recorded that commits do not wait for ${standby}`
   const remedy = canSynchronize(local)

@@ -4,11 +4,18 @@ import { isStreamName } from '../../stored/names.ts'
 import type { Overview, Writer } from '../../stored/state.ts'
 import type { Facts } from './step.ts'
 
-// While a write transaction is open, in any database of a server, no slot there gives WAL free, and none can be made.
+// Names the open transaction that holds replication up, so that the operator need not search for it. While a write
+// transaction is open in any database of a server, no logical slot there releases WAL, and no new one can be created.
+//
+// Example: someone leaves `BEGIN; UPDATE ...` open in psql, and a standby's initial copy hangs without an error. The
+// status then shows the process, and the statement that ends it.
 
-/** From this age on, a transaction is named as the cause of a wait, ms. */
+/** The age from which a transaction is reported as the reason that a copy waits, in ms. */
 const BLOCKING_MS = 30_000
-/** It is named unasked from this age on, or from the lower one if it holds that share of the limit on WAL. */
+/**
+ * When a transaction is reported although no copy waits for it: from the age `ms`, or from `withWalMs` if the WAL that
+ * it retains is at least this `share` of the limit.
+ */
 const FORGOTTEN = { ms: 300_000, withWalMs: 5_000, share: 1 / 4 }
 
 function describe({ pid, gid, database, ageMs }: Writer): { readonly what: string; readonly remedy: string } {
@@ -20,18 +27,21 @@ function describe({ pid, gid, database, ageMs }: Writer): { readonly what: strin
 
 const advice = (remedy: string): string => `Commit it, or give it up in that database with ${remedy}`
 
-/** For people: the transaction that keeps a new stream from this source waiting. */
+/** A message that names the transaction which delays a new slot in this database. Undefined if none is old enough. */
 export function blockingWriter({ node, writers: [oldest] }: Overview): string | undefined {
   if (oldest === undefined || oldest.ageMs < BLOCKING_MS) return undefined
   const { what, remedy } = describe(oldest)
   return `no copy can begin: at ${node}, ${what}. ${advice(remedy)}`
 }
 
-/** For people: a transaction of this server that holds its WAL back for too long. */
+/**
+ * A warning that names a transaction of the local server which has retained WAL for too long. Undefined if there is
+ * none.
+ */
 export function forgottenWriter({ local, limits }: Pick<Facts, 'local' | 'limits'>): string | undefined {
   const [oldest] = local.writers
   if (oldest === undefined || oldest.ageMs < FORGOTTEN.withWalMs || local.spare === null) return undefined
-  // It holds all slots, so the one that is furthest on shows how much.
+  // The transaction holds back every slot, so the slot that retains the least WAL shows how much is due to it.
   const slots = [local.spare, ...local.slots.filter(({ name }) => isStreamName(name))].filter(({ lost }) => !lost)
   const bytes = slots.length === 0 ? 0 : Math.min(...slots.map(({ retainedBytes }) => retainedBytes))
   if (oldest.ageMs < FORGOTTEN.ms && bytes < limits.slotBytesMax * FORGOTTEN.share) return undefined
