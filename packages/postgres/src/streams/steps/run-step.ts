@@ -8,6 +8,7 @@ import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
 import type { Action, ActionOf } from '../plan/step.ts'
 import { setStanding } from '../proof/boots.ts'
+import { recordSuccessors } from '../proof/successors.ts'
 import type { Batch } from '../schedule.ts'
 import type { StepContext } from './context.ts'
 import { abandon, detach, seal } from './detach.ts'
@@ -66,7 +67,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
     detach(context.db, context.local, await released(context, each(steps, 'copy'))),
   'release-copy': async (context, steps) =>
     abandon(context.db, context.local, await released(context, each(steps, 'copy'))),
-  'delete-rows': (context, steps) => forget(context, each(steps, 'copy')),
+  async 'delete-rows'(context, steps) {
+    await recordSuccessors(context.db, each(steps, 'successors').flat())
+    await forget(context, each(steps, 'copy'))
+  },
 
   'create-stream': (context, [{ peer, failover }]) => makeStream(context, { kind: 'steady', source: peer, failover }),
   'start-stream': (context, [{ stream }]) => start(context, stream),
