@@ -11,6 +11,11 @@ export type Verdict =
   /** Its transaction goes to the owner of the key, by a replay if it has begun. If that cannot be done, the statement fails with `otherwise`. */
   | { readonly kind: 'route'; readonly key: Key; readonly otherwise: SqlError; readonly reason?: Reason }
   /**
+   * Its transaction is replayed at the owner of the key, even if it is there already, to take a new snapshot. All must be answered.
+   * If that cannot be done, the statement fails with `otherwise`.
+   */
+  | { readonly kind: 'restart'; readonly key: Key; readonly otherwise: SqlError }
+  /**
    * It is judged again when `until` resolves. That is called once all earlier messages are answered, and must end by itself. If it
    * rejects with an SqlError, the statement fails with that.
    */

@@ -32,7 +32,7 @@ const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c 
   where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) any ('{RowExclusiveLock,RowShareLock}')
     and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
 
-const HOME_IS_BEHIND = new SqlError(
+export const HOME_IS_BEHIND: SqlError = new SqlError(
   SQLSTATE.tryAgain,
   'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
   'Run the transaction again. If that fails too, see: meridian status',
@@ -235,7 +235,7 @@ function marked({ tenancy }: Line, taken: Recording, visitor: Key | undefined): 
 }
 
 /** The transaction may read there what this database has committed. */
-async function isHomeCurrent(line: Line, key: Key): Promise<boolean> {
+export async function isHomeCurrent(line: Line, key: Key): Promise<boolean> {
   await line.upstream.awaitRoute(line.ended.signal, line.holding?.signal)
   const found = line.destinations.find(key)
   if (typeof found === 'string') return false

@@ -12,7 +12,7 @@ import type { Scope } from './naming.ts'
 import type { Resumed } from './phase.ts'
 import type { Recording } from './recording.ts'
 import { canStandIn } from './refusals.ts'
-import { play } from './relocation.ts'
+import { play, relocate } from './relocation.ts'
 import { plainBegin, Replay } from './replay.ts'
 import type { TenantChange } from './seams.ts'
 import { aheadOf } from './send-ahead.ts'
@@ -192,6 +192,8 @@ function judge(line: Line, statement: Statement, meaning: Meaning): SqlError | '
       const outcome = leadTo(line, verdict.key, verdict.reason)
       return outcome === 'stuck' ? verdict.otherwise : outcome === 'waits' ? outcome : undefined
     }
+    case 'restart':
+      return relocate(line, verdict.key, 'rows') === undefined ? 'waits' : verdict.otherwise
     case 'wait':
       if (line.isAnswered()) void line.aside(() => wait(line, verdict.until))
       return 'waits'
