@@ -136,6 +136,7 @@ describe('a tenant that is set inside a transaction', () => {
     ['ends with ROLLBACK', ['begin', SET, WHERE, 'rollback', WHERE], 'D 100west, D 1east, Z I'],
     ['may follow other settings', [`begin; set role app; ${SET}; ${WHERE}`], 'D 100west, Z T'],
     ['may be reset after a write', ['begin', SET, ADD, 'reset app.tenant_id', 'commit', WHERE], 'D 1east, Z I'],
+    ['may replace that of a function', ['begin', 'select set_tenant(2)', SET, WHERE], 'D 2, D 100west, Z T'],
     ['may change at one owner', ['begin', SET, ADD, 'set app.tenant_id = 101', WHERE], 'D 101west, Z T'],
     ['cannot leave its writes', ['begin', SET, ADD, 'set app.tenant_id = 2', 'commit', WHERE], 'E 25001, D 1east, Z I'],
     [

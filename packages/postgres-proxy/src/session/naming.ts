@@ -47,10 +47,7 @@ export function nameTenant(line: Line, naming: Naming): SqlError | 'waits' | und
   const { tenancy } = line
   const key = tenancy.keyOf(naming)
   if (key === undefined || isRepeated(line)) return undefined
-  if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) {
-    if (naming.isComment !== true) tenancy.noteCurrent(naming.setting, key)
-    return undefined
-  }
+  if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) return undefined
   if (tenancy.named !== undefined && !line.isAnswered()) return 'waits'
   const outcome = leadTo(line, key, 'named')
   if (outcome === 'stuck' && line.recorder.isShared) {
@@ -58,7 +55,7 @@ export function nameTenant(line: Line, naming: Naming): SqlError | 'waits' | und
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
   }
   if (outcome === 'stuck') return namedTooLate(line.globalWrite.table)
-  if (outcome === 'there' || (outcome === 'waits' && line.phase.name === 'aside')) tenancy.name(key, naming)
+  if (outcome === 'there' || (outcome === 'waits' && line.phase.name === 'aside')) tenancy.name(key)
   return outcome === 'waits' ? outcome : undefined
 }
 

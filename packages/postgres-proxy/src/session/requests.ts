@@ -70,7 +70,7 @@ function whileBegun(line: Line, begun: Recording): boolean {
   if (meaning === 'incomplete') return false
   if (meaning === 'prelude' && prelude.hasRoom) return prelude.add(line.client.reader)
   const key = typeof meaning === 'object' ? tenancy.keyOf(meaning) : undefined
-  if (typeof meaning === 'object' && key !== undefined) tenancy.name(key, meaning)
+  if (key !== undefined) tenancy.name(key)
   watch.unnamed = undefined
   line.begin()
   play(line, begun)
@@ -122,6 +122,8 @@ function whilePassing(line: Line): boolean {
   // Also inside a batch: an error can show that the last one has not ended.
   if (!prelude.isEmpty) line.sendPrelude()
   const scope = followed instanceof SqlError ? undefined : followed
+  // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
+  if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(line)) line.tenancy.noteFollowed(meaning)
   const isSent = refusal === undefined ? send(line, meaning, scope) : refuse(line, refusal)
   if (isSent && statement !== undefined) line.reads.sent(statement, refusal !== undefined)
   return isSent
@@ -147,6 +149,7 @@ function followFound(line: Line): SqlError | 'waits' | undefined {
   const { type } = line.client.reader
   if (line.found === undefined) return undefined
   const outcome = nameTenant(line, line.found)
+  line.tenancy.noteFollowed(line.found)
   if (outcome !== 'waits' || line.phase.name === 'aside') line.found = undefined
   if (outcome instanceof SqlError && !canStandIn(type)) throw outcome
   return outcome

@@ -82,6 +82,12 @@ export class Tenancy {
     return this.#changed.has(setting) ? this.#changed.get(setting) : this.keyIn(setting)
   }
 
+  /** Takes note of a setting whose tenant the transaction has followed. A comment sets none. */
+  noteFollowed(naming: Naming): void {
+    const key = this.keyOf(naming)
+    if (key !== undefined && key === this.current && naming.isComment !== true) this.noteCurrent(naming.setting, key)
+  }
+
   noteCurrent(setting: string, key: Key | undefined): void {
     this.#changed.set(setting, key)
   }
@@ -136,8 +142,7 @@ export class Tenancy {
     if (this.change !== 'undone') this.change = 'reset'
   }
 
-  name(key: Key, { setting, isComment }: Naming): void {
-    if (isComment !== true) this.noteCurrent(setting, key)
+  name(key: Key): void {
     this.namesTransactions = true
     if (this.#isCleared) this.#left = undefined
     this.#isCleared = false
