@@ -8,24 +8,28 @@ import { overlaps } from '../stored/sequence-layout.ts'
 import type { Progression } from '../stored/sequence-layout.ts'
 import { askPeer } from './ask-peer.ts'
 
-/** How often the offsets of another database are read, ms. */
+/** How often the offsets of a peer are read, in ms. `troubled` applies while an offset is shared or unknown. */
 const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
 const ANSWER_MS_MAX = 5_000
 
-/** Makes another database go on above what has strayed here. It returns the offsets there. */
+/**
+ * A local sequence may have generated ids that belong to a peer. This query moves the peer's bound past those ids, and returns
+ * the peer's offsets.
+ */
 const EXCHANGE = `
 with passed as (
   update meridian.course set reached = value + sign(step::numeric) from unnest($1::text[], $2::numeric[]) strayed (name, value)
   where sequence::text = name and (value - reached) * step >= 0)
 select sequence::text as name, step, remainder from meridian.course`
 
-/** See `meridian.course`. */
-export interface Course {
+/** The values of a sequence that belong to this database. The table `meridian.course` stores them. */
+export interface SequenceAllocation {
   readonly name: string
   /** The recorded increment. Null until the agent has recorded the sequence. */
   readonly step: string | null
   /** The remainder of this database's values, modulo `step`. Null until the agent has recorded the present increment. */
   readonly remainder: string | null
+  /** The furthest value that the sequence may have generated outside its allocation. Null if it never left it. */
   readonly strayed: string | null
 }
 
@@ -36,13 +40,13 @@ export interface PeerOffsetsOptions {
 }
 
 interface Exchange {
-  /** What was told. */
+  /** The local allocations at the time of the exchange, as JSON. Empty after a failure. */
   readonly own: string
   readonly atMs: number
   readonly offsets: ReadonlyMap<string, Progression>
 }
 
-/** Knows the offsets of the sequences of other databases, and tells those what has strayed here. */
+/** Polls the sequence offsets of all peers, and reports to them the values that were generated here outside the allocation. */
 export class PeerOffsets {
   readonly #options: PeerOffsetsOptions
   readonly #exchanges = new Map<NodeId, Exchange>()
@@ -65,9 +69,13 @@ export class PeerOffsets {
   }
 
   /** Starts the exchanges that are due. After a failure, the next call tries again. */
-  ask(courses: readonly Course[], signal: AbortSignal, ageMsMax: typeof ASK_EVERY_MS = ASK_EVERY_MS): void {
+  ask(
+    allocations: readonly SequenceAllocation[],
+    signal: AbortSignal,
+    ageMsMax: typeof ASK_EVERY_MS = ASK_EVERY_MS,
+  ): void {
     const { peers, clock } = this.#options
-    const known = courses.filter(({ remainder }) => remainder !== null)
+    const known = allocations.filter(({ remainder }) => remainder !== null)
     const own = JSON.stringify(known.map(({ name, step, remainder, strayed }) => [name, step, remainder, strayed]))
     for (const [node, { address, state }] of peers) {
       const last = this.#exchanges.get(node)
@@ -83,10 +91,10 @@ export class PeerOffsets {
     }
   }
 
-  /** Awaits readings that begin after this call. Of a database that does not answer, the last one stays. */
-  async refresh(courses: readonly Course[], signal: AbortSignal): Promise<void> {
+  /** Waits for readings that begin after this call. A peer that does not answer keeps its last reading. */
+  async refresh(allocations: readonly SequenceAllocation[], signal: AbortSignal): Promise<void> {
     await Promise.all(this.#asking.values())
-    this.ask(courses, signal, { calm: 0, troubled: 0 })
+    this.ask(allocations, signal, { calm: 0, troubled: 0 })
     await Promise.all(this.#asking.values())
   }
 
@@ -94,11 +102,11 @@ export class PeerOffsets {
   async #exchange(
     node: NodeId,
     address: Peer['address'],
-    courses: readonly Course[],
+    allocations: readonly SequenceAllocation[],
     signal: AbortSignal,
   ): Promise<Exchange['offsets'] | undefined> {
     const { clock, log } = this.#options
-    const strayed = courses.filter((each) => each.strayed !== null)
+    const strayed = allocations.filter((each) => each.strayed !== null)
     const exchange = (db: Database): Promise<Record<'name' | 'step' | 'remainder', string>[]> =>
       rows(db, EXCHANGE, [strayed.map(({ name }) => name), strayed.map((each) => each.strayed)])
     try {

@@ -9,9 +9,9 @@ import { IdFollower } from '../streams/ids/follow-ids.ts'
 import type { Session } from '../streams/session.ts'
 import { paced } from './pace.ts'
 import { PeerOffsets } from './peer-offsets.ts'
-import type { Course, PeerOffsetsOptions } from './peer-offsets.ts'
+import type { SequenceAllocation, PeerOffsetsOptions } from './peer-offsets.ts'
 
-interface Sequence extends Course {
+interface Sequence extends SequenceAllocation {
   /** The sequence's name for messages. */
   readonly shown: string
   /** False if the sequence only fills columns of shared tables. */
@@ -22,7 +22,7 @@ interface Sequence extends Course {
   /** The sequence's next value. Null if the agent may not read it. */
   readonly next: string | null
   /** The sequence has its recorded increment and remainder, and has not gone back. Also true if nothing is recorded. */
-  readonly isOnCourse: boolean
+  readonly keepsAllocation: boolean
   /** The sequence cycles, and begins again at a value that is not one of this database's. */
   readonly losesOffset: boolean
 }
@@ -45,7 +45,7 @@ with used as materialized (
   select *, case when ${IS_READABLE} then meridian.next_of(seqrelid) end as next, seqincrement % ${SEQUENCE_STEP} = 0 as is_interleaved from used
 ), judged as (
   select *, next is not null and is_interleaved and step is distinct from seqincrement as is_new,
-    step = seqincrement and ${modulo('next', 'step')} = remainder and (cycle_start is not null or (next - reached) * step >= 0) as is_on_course
+    step = seqincrement and ${modulo('next', 'step')} = remainder and (cycle_start is not null or (next - reached) * step >= 0) as keeps_allocation
   from present left join meridian.course on sequence = seqrelid
 ), forgotten as (
   delete from meridian.course where sequence not in (select seqrelid from used)
@@ -53,12 +53,12 @@ with used as materialized (
   insert into meridian.course select seqrelid, seqincrement, ${modulo('next', 'seqincrement')}, next from judged where is_new
   on conflict (sequence) do update set (step, remainder, reached) = (excluded.step, excluded.remainder, excluded.reached)
 ), advanced as (
-  update meridian.course set reached = next from judged where course.sequence = seqrelid and is_on_course
+  update meridian.course set reached = next from judged where course.sequence = seqrelid and keeps_allocation
     and next <> course.reached and (cycle_start is not null or (next - course.reached) * course.step > 0)
 )
 select seqrelid::regclass::text as name, ${shownName('c')} as shown, must_be_interleaved as "mustBeInterleaved",
   is_interleaved as "isInterleaved", seqincrement as increment, next, step, case when not is_new then remainder end as remainder,
-  is_new or is_on_course is not false as "isOnCourse", ((next - cycle_start) % seqincrement <> 0) is true as "losesOffset", strayed::text
+  is_new or keeps_allocation is not false as "keepsAllocation", ((next - cycle_start) % seqincrement <> 0) is true as "losesOffset", strayed::text
 from judged join pg_class c on c.oid = seqrelid order by 1`
 
 /** Returns a sequence to its recorded increment and remainder. Unless it cycles, it continues beyond all values that it has generated. */
@@ -89,9 +89,13 @@ export interface SequenceWatchOptions extends PeerOffsetsOptions {
   readonly session: Pick<Session, 'forSteps'>
 }
 
-/** Keeps each sequence at the offset of this database, and above what it has drawn, whatever `setval` or `ALTER SEQUENCE` do. */
+/**
+ * Prevents duplicate ids after `setval` or `ALTER SEQUENCE`. For example, a data load ends with `setval('orders_id_seq', max(id))`,
+ * and that id came from another region. The sequence now generates that region's values. The watch returns it to the offset of
+ * this database, and makes the peers skip what it has generated meanwhile.
+ */
 export class SequenceWatch {
-  /** What does not hold, with the remedy. */
+  /** The problems that the last poll found, each with its remedy. */
   notes: readonly string[] = []
   readonly #options: SequenceWatchOptions
   readonly #offsets: PeerOffsets
@@ -117,17 +121,17 @@ export class SequenceWatch {
     const { rows: sequences } = await session.forSteps.use((db) =>
       transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: POLL }), { lock_timeout: '1s' }),
     )
-    // Since it was last asked, another database may have taken the offset that seems free.
+    // A peer may have taken the seemingly free offset since the last exchange.
     if (sequences.some((each) => this.#isFixed(each))) await this.#offsets.refresh(sequences, signal)
     const notes: string[] = []
     for (const sequence of sequences) {
-      const { name, shown, isInterleaved, next, step, remainder, isOnCourse, losesOffset } = sequence
+      const { name, shown, isInterleaved, next, step, remainder, keepsAllocation, losesOffset } = sequence
       const note = (text: string): void => void notes.push(`the sequence ${shown} ${text}`)
       const twin = this.#offsets.overlappingPeer(name, step, remainder)
       const mustDiffer = sequence.mustBeInterleaved && peers.size > 0
       if (next === null) {
         if (mustDiffer) note(`cannot be read by the agent, and may repeat the values of other regions. ${SEE_CHECK}`)
-      } else if (isOnCourse) {
+      } else if (keepsAllocation) {
         if (twin !== undefined) note(SEQUENCE_ASSUMPTIONS.ownOffset(twin))
         else if (mustDiffer && !isInterleaved) note(SEQUENCE_ASSUMPTIONS.interleaved)
         else if (mustDiffer && losesOffset)
@@ -152,8 +156,8 @@ export class SequenceWatch {
   }
 
   /** Whether somebody has moved the sequence from an offset that a peer shares to a free one, as the fix of `check` does. */
-  #isFixed({ name, isOnCourse, isInterleaved, increment, next, step, remainder }: Sequence): boolean {
-    if (isOnCourse || !isInterleaved) return false
+  #isFixed({ name, keepsAllocation, isInterleaved, increment, next, step, remainder }: Sequence): boolean {
+    if (keepsAllocation || !isInterleaved) return false
     const wasShared = this.#offsets.overlappingPeer(name, step, remainder) !== undefined
     return wasShared && this.#offsets.overlappingPeer(name, increment, next) === undefined
   }

@@ -7,8 +7,8 @@ import { interleave } from '../apply/target/sequences.ts'
 import { OWN_SEQUENCES } from './enter.ts'
 import type { Before } from './enter.ts'
 
-// In a transaction of the login, all databases draw the ids of the lead. RESTART lends them, because a rollback takes
-// that back, with every later `nextval` and `setval`.
+// A migration runs in every database, and a row that it inserts must get the same id in all of them. So each database borrows the
+// lead's next value for the transaction. It uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
 
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
@@ -32,7 +32,7 @@ const readAltered = (db: Database): Promise<Altered[]> =>
      from ${OWN_SEQUENCES} where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'ShareRowExclusiveLock')`,
   )
 
-/** As {@link returnSequences}, in one round trip, if that has found no altered sequence in another database. */
+/** Does the work of {@link returnSequences} in one round trip, if the lead has altered no sequence. */
 export async function interleaveOnly(db: Database, before: Before, offset: number): Promise<void> {
   const [[altered]] = await Promise.all([
     readAltered(db),
@@ -43,9 +43,9 @@ export async function interleaveOnly(db: Database, before: Before, offset: numbe
 }
 
 /**
- * Each sequence goes on above all that was drawn, and at the offset of this database. New ones get theirs.
+ * Returns each sequence to the offset of this database, beyond all values that it has generated. New sequences get an offset.
  *
- * @returns whether the transaction has altered any, or was lent one
+ * @returns whether the transaction has altered or borrowed any sequence
  */
 export async function returnSequences(db: Database, before: Before, offset: number): Promise<boolean> {
   const changed = await readAltered(db)

@@ -32,17 +32,17 @@ export const WATCHED_SEQUENCES = `
 export const IS_READABLE = `has_sequence_privilege(seqrelid, 'select')
       and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')`
 
-/** The highest value that the columns of a group can hold, or NULL. It needs `pg_attribute` and their `pg_type`. */
+/** An SQL aggregate for the highest value that all columns of a group can hold, or NULL. It reads `pg_attribute` and `pg_type`. */
 export const COLUMNS_MAX = `min(case coalesce(nullif(typbasetype, 0), atttypid)
   when 'int2'::regtype then ${2 ** 15 - 1} when 'int4'::regtype then ${2 ** 31 - 1} end)`
 
-/** Each database draws every 16th value, from an offset of its own. */
+/** Each database generates every 16th value of a sequence, from an offset of its own. */
 export const SEQUENCE_STEP = 16n
 
-/** What a database knows of its own sequences, and of those of other databases. It can be applied again. */
+/** The tables and functions with which a database tracks its own sequences and those of its peers. The script is idempotent. */
 export const SEQUENCE_SQL = `
--- The course of each sequence: it draws values with this remainder, and none below reached. Up to strayed, it may have drawn
--- values that belong to other databases.
+-- The allocation of each sequence. It generates values with this remainder modulo step, and must not go back before reached.
+-- Up to strayed, it may have generated values that belong to other databases.
 create table if not exists meridian.course (
   sequence regclass primary key,
   step bigint not null,
@@ -51,11 +51,12 @@ create table if not exists meridian.course (
   strayed numeric
 ) with (fillfactor = 30);
 
--- The last values of the sequences of another owner, by name. It has read them after its mark n.
+-- The last value of each sequence at another owner, by the name of the sequence. That owner read the values after its mark n.
 create table if not exists meridian.drawn (source text primary key, n bigint not null, freezes integer not null, ids jsonb not null)
   with (fillfactor = 10);
 
--- The sequences whose ids are to rise. That of a tenant column is not among them: it chooses the range of a new tenant.
+-- The sequences whose ids must rise across a move. The sequence of a tenant column is excluded, because it chooses the range of
+-- a new tenant.
 create or replace function meridian.id_sequences() returns table (sequence regclass, name text, step bigint, cache bigint, top bigint)
   language plpgsql stable set search_path = pg_catalog, pg_temp set jit = off as $$
 #variable_conflict use_column
@@ -68,8 +69,8 @@ begin
     group by seqrelid, seqincrement, seqcache, seqmax having bool_or(attname = tenant_column) is not true;
 end $$;
 
--- Tells all readers how far the sequences are. The lock on the mark puts the readings into the order of their commits.
--- A reader of 0.5.0 takes the row for that of ask_readers. One that is told nothing looks at the rows instead.
+-- Reports the last values of the sequences to all subscribers. The lock on the mark makes the reports commit in the order in
+-- which they were read. A subscriber of 0.5.0 treats the row as one of ask_readers. Without a report, a new owner scans its tables.
 create or replace function meridian.tell_ids() returns void language plpgsql set lock_timeout = '${LOCK_TIMEOUT}' as $$
 declare
   news jsonb;
@@ -83,7 +84,7 @@ begin
 exception when lock_not_available or undefined_table then null;
 end $$;
 
--- Triggers run in the order of their names, and at_signal ends the row.
+-- Stores a report of tell_ids. Triggers fire in the order of their names, so this one fires before at_signal discards the row.
 create or replace function meridian.at_ids() returns trigger language plpgsql as $$
 begin
   insert into meridian.drawn select document ->> 'source', (new.news ->> 'n')::bigint, (new.news ->> 'freezes')::integer, new.news -> 'ids'

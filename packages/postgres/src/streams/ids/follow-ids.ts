@@ -6,11 +6,11 @@ import { LOCK_TIMEOUT } from '../../stored/table-locks.ts'
 import { draw, jump, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
 
 const LOOK_EVERY_MS = 1_000
-/** Values that have not changed are told again after this time, for new streams, ms. */
+/** Unchanged values are reported again after this many ms, so that new subscribers get them. */
 const AGAIN_MS = 10_000
-/** A smaller gap is left to the opening of a range. */
+/** A sequence that lags by fewer steps is advanced only when this database opens a range. */
 const STEPS_MIN = 1_000n
-/** Of one sequence, in one look. */
+/** The most calls of `nextval` for one sequence in one poll. */
 const STEPS_MAX = 200_000n
 
 const TELL = `select meridian.tell_ids(), meridian.durable() from meridian.boot where ended_ms is null and standing = 'resumed'
@@ -45,7 +45,7 @@ export class IdFollower {
       if (told === undefined) continue
       const [steps, why] = [stepsTo(sequence, told), whyStuck(sequence, told)]
       if (why !== undefined) notes.push(why)
-      // A draw fills a whole cache, and so goes beyond its goal. The other database must not follow that.
+      // `nextval` fills a whole cache, and so overshoots its goal. The databases would chase each other if they followed that.
       if (why !== undefined || steps < STEPS_MIN + cache) continue
       if (steps <= STEPS_MAX || !(await jump(db, sequence, told)))
         await briefly(() => draw(db, sequence, told, STEPS_MAX))

@@ -5,15 +5,15 @@ import type { Database } from '../../db/connection.ts'
 import { SEQUENCE_FEEDS } from '../../stored/sql/sequence-sql.ts'
 import type { IdSequence } from './id-sequences.ts'
 
-/** For all tables together, ms. */
+/** The time limit for scanning all tables together, in ms. */
 const READING_MS = 1_000
-/** A column that begins an index gets this time in any case, ms. */
+/** The first column of an index gets this many ms, even after the time limit. */
 const INDEXED_MS = 100
-/** What an owner may have drawn since it last told, if the rows cannot be read in time. */
+/** If the tables cannot be scanned in time, a sequence skips this many steps, but at most this fraction of its remaining values. */
 const MARGIN = { steps: 1_000_000n, partOfRoom: 100n }
 const TIMED_OUT = '57014'
 
-/** The columns that store the value of a sequence as it is. A default that computes something has other nodes than these. */
+/** The columns that store the value of a sequence unchanged. A default with other expression nodes computes something from it. */
 const COLUMNS = `
 select sequence::regclass::text as name, relation::regclass::text as table, quote_ident(attname) as column,
   exists (select from pg_index where indrelid = relation and indkey[0] = number and indisvalid and indpred is null) as "isIndexed"
@@ -33,13 +33,13 @@ interface Column {
 }
 
 export interface HighestIds {
-  /** By the name of the sequence. */
+  /** The id that each sequence must pass, by the name of the sequence. */
   readonly floors: ReadonlyMap<string, bigint>
-  /** The tables that were too large. Their sequences have a margin instead. */
+  /** The tables that could not be scanned in time. Their sequences skip a margin instead. */
   readonly unread: readonly string[]
 }
 
-/** Finds the ids of rows that have arrived after their owner last told of its sequences. It takes about a second at most. */
+/** Finds the ids of rows that arrived after their owner last reported its sequences. The scan takes about a second at most. */
 export async function findHighestIds(
   db: Database,
   sequences: readonly IdSequence[],
@@ -55,7 +55,7 @@ export async function findHighestIds(
     if (sequence === undefined) continue
     const { told, next, step, top } = sequence
     const known = told ?? next - step
-    // An id far above all others was set by hand. To pass it would use the sequence up.
+    // An id far above all others was set by hand. Advancing past it would exhaust the sequence.
     const sql = `select trunc(max(${column})::numeric) from ${table} where ${column} between ${next} and ${known + (top - known) / 2n}`
     const timeoutMs = Math.ceil(Math.max(endMs - clock.nowMs(), isIndexed ? INDEXED_MS : 0))
     const found = timeoutMs > 0 ? await valueWithin(db, sql, timeoutMs) : undefined

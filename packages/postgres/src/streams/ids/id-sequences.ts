@@ -5,26 +5,26 @@ import { quoteText } from '../../db/quoting.ts'
 import { durably } from '../../stored/durably.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../../stored/table-locks.ts'
 
-/** A sequence is not moved so far that it has fewer values left. Inserts of all its other tenants would fail. */
+/** A sequence is not advanced if fewer values would remain, because the inserts of all its other tenants would soon fail. */
 const LEFT_MIN = 100n
 const NOT_PERMITTED = '42501'
 
 /** A sequence of this database that gives ids to rows that move. */
 export interface IdSequence {
-  /** Quoted, with its schema. */
+  /** The sequence's quoted name, with its schema. */
   readonly name: string
   readonly step: bigint
   readonly cache: bigint
-  /** The highest value that it and its columns allow. */
+  /** The highest value that both the sequence and its columns allow. */
   readonly top: bigint
   readonly next: bigint
-  /** The highest value that another owner is known to have drawn. */
+  /** The highest value that another owner has reported for this sequence. */
   readonly told: bigint | undefined
-  /** The agent's role may draw from it. */
+  /** The agent's role may call `nextval` on the sequence. */
   readonly isUsable: boolean
 }
 
-/** A condition on `meridian.drawn`. Before a change of the schema, a name may have meant another sequence. */
+/** A condition on `meridian.drawn` that excludes reports from before a schema change, when a name may have meant another sequence. */
 export const OF_THIS_SCHEMA = 'freezes = (select freezes from meridian.schema)'
 
 const READ = `
@@ -46,11 +46,14 @@ export async function readIdSequences(db: Database): Promise<IdSequence[]> {
   }))
 }
 
-/** How many values it has to skip, so that the next one is above `floor`. The last is then not above it, so no two chase each other. */
+/**
+ * How many values the sequence must skip so that its next value is above `floor`. Its last value then stays at or below `floor`,
+ * so two databases never chase each other.
+ */
 export const stepsTo = ({ next, step }: IdSequence, floor: bigint): bigint =>
   next > floor ? 0n : (floor - next) / step + 1n
 
-/** Why it cannot be moved past `floor`, with the remedy. */
+/** Why the sequence cannot be advanced past `floor`, with the remedy. Undefined if it can. */
 export function whyStuck(sequence: IdSequence, floor: bigint): string | undefined {
   const { name, step, top, isUsable } = sequence
   if (stepsTo(sequence, floor) === 0n) return undefined
@@ -82,10 +85,10 @@ export async function drawAll(db: Database, floors: ReadonlyMap<IdSequence, bigi
 }
 
 /**
- * Moves it past `floor` at once, and ends the values that sessions have cached. `setval` alone would race with writers, and
- * repeat ids. `ALTER SEQUENCE` holds them back, but has to wait for their transactions.
+ * Advances the sequence past `floor` at once, and invalidates the values that sessions have cached. `setval` alone would race with
+ * writers and repeat ids. `ALTER SEQUENCE` blocks the writers, but has to wait for their open transactions.
  *
- * @returns false if those last too long, or if the agent's role does not own the sequence
+ * @returns false if those transactions last too long, or if the agent's role does not own the sequence
  */
 export async function jump(db: Database, { name }: IdSequence, floor: bigint, wait = LOCK_TIMEOUT): Promise<boolean> {
   const set = `select setval(seqrelid, (next + div($2 - next, seqincrement) * seqincrement)::bigint)

@@ -6,17 +6,18 @@ import { findHighestIds } from './highest-ids.ts'
 import { draw, drawAll, jump, OF_THIS_SCHEMA, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
 import type { IdSequence } from './id-sequences.ts'
 
-/** Up to the first, drawing is as quick as a jump. The second takes about a second. */
+/** Up to `few` steps, `nextval` is as quick as `ALTER SEQUENCE`. `most` steps take about a second. */
 const STEPS = { few: 20_000n, most: 2_000_000n }
 const LAST_WAIT = '1s'
 
 type Context = Pick<StepContext, 'db' | 'clock' | 'log'>
 
 /**
- * Before an ownership begins: lets each sequence go on above the ids of the former owners, at the offset of this database.
- * A barrier comes with the owner's last values. Without them, the rows tell.
+ * Prevents a tenant's ids from going back after a move. If the former owner generated 4,817 and this database is at 34, a reader
+ * of `WHERE id > 4817` would miss new rows. So before a range opens here, each sequence advances past the ids of the former
+ * owners, at its own offset. A barrier carries an owner's last values. After a takeover, the tables are scanned instead.
  *
- * @param bases where the rows stand
+ * @param bases the positions of the former owners up to which this database has their rows
  */
 export async function passIds(context: Context, bases: readonly Position[]): Promise<void> {
   const { db, clock, log } = context

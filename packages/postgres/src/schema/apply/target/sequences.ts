@@ -17,7 +17,10 @@ export async function sequenceOids(db: Database): Promise<number[]> {
   return (await value<number[]>(db, 'select array_agg(seqrelid) from pg_sequence')) ?? []
 }
 
-/** Those that this transaction has created, and those of the sharded tables that it has touched. Reading one of the fence's own locks it too. */
+/**
+ * The sequences that this transaction has created, and those of the sharded tables that it has touched. Meridian's own sequences
+ * are excluded by their schema, because merely reading one locks it too.
+ */
 const DUE = `
 with locked as (select relation from pg_locks where pid = pg_backend_pid()),
   sharded as (select relation::oid from meridian.listed_table where tenant_column is not null intersect table locked)
