@@ -17,6 +17,8 @@ describe('a residency rule', () => {
     await using bank = await startBank(regions, [1, 42])
     await regions.settled()
     await bank.wrote(us)
+    for (const site of [us, eu])
+      await site.sql('create materialized view tenants as select distinct tenant from accounts')
     regions.cutStreams('us', true)
     await bank.wrote(us)
     regions.cutOff('us', true)
@@ -47,5 +49,6 @@ describe('a residency rule', () => {
       return (await us.sql('select from ledger where id = any($1)', [newest])).length > 0
     })
     expect(await us.sql('select tenant from ledger union select tenant from accounts')).toEqual([{ tenant: '1' }])
+    expect(await us.sql('table tenants')).toEqual([{ tenant: '1' }])
   })
 })

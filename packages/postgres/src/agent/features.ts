@@ -1,5 +1,6 @@
 import { RolloutTarget } from '@meridian/agent'
 import { DriftWatch } from '../assumptions/drift.ts'
+import { MaterializedViewWatch } from '../assumptions/materialized-views.ts'
 import { watchPartitions } from '../assumptions/new-partitions.ts'
 import { SequenceWatch } from '../assumptions/sequences.ts'
 import { UncopyableRowWatch } from '../assumptions/uncopyable-rows.ts'
@@ -61,10 +62,10 @@ const globalTables: Open = (run, { config: { clock, log } }) => {
   }
 }
 
-const assumptions: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
+const assumptions: Open = ({ session, reconciler: { peers } }, { config: { database, clock, log } }) => {
   const watch = new AssumptionWatch({ session, clock, log })
   const sequences = new SequenceWatch({ session, peers, clock, log })
-  const drift = new DriftWatch({ session, peers, clock })
+  const drift = new DriftWatch({ address: database, peers, clock })
   return {
     loops: [
       (signal) => watch.run(signal),
@@ -79,6 +80,15 @@ const assumptions: Open = ({ session, reconciler: { peers } }, { config: { clock
 const uncopyableRows: Open = ({ session }, { config: { clock } }) => {
   const watch = new UncopyableRowWatch()
   return { loops: [(signal) => watch.run(session, clock, signal)], breaches: () => watch.notes }
+}
+
+const materializedViews: Open = (run, { config: { database: address, clock } }) => {
+  const {
+    session,
+    reconciler: { peers },
+  } = run
+  const watch = new MaterializedViewWatch({ session, address, peers, assignments: () => run.assignments, clock })
+  return { loops: [(signal) => watch.run(signal)], breaches: () => watch.notes }
 }
 
 /** Of `schema apply`, and of the settings of the server. */
@@ -111,6 +121,7 @@ export const FEATURES: readonly Open[] = [
   globalTables,
   assumptions,
   uncopyableRows,
+  materializedViews,
   rollouts,
   migrationLogin,
   upgrade,

@@ -11,6 +11,7 @@ import type { KeyType } from '../db/keys.ts'
 import { quoteTable } from '../db/quoting.ts'
 import { tablesWith } from '../stored/home-keys.ts'
 import { readInstallation } from '../stored/installation.ts'
+import { keysInMaterializedViews } from '../stored/materialized-views.ts'
 import { filterFor, isOwnership } from '../stored/state-queries.ts'
 import type { AgentRun } from './agent-run.ts'
 
@@ -39,11 +40,13 @@ export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Ho
   )
   const arriving = minus(await sentTo(self, run, signal), union([...local.copies, ...assignments]))
   const lost = await run.session.forSteps.use(quarantinedKeys)
+  const inViews = await run.session.forSteps.use((db) => keysInMaterializedViews(db, local.keyType))
   // A copy may have begun during the search.
   const stray = found.filter((keys) => overlapping(local.copies, keys).length === 0)
   return [
     ...kept,
     ...arriving.map((keys) => holding('leftover', keys)),
+    ...minus(inViews, union([...local.copies, ...local.unclaimed])).map((keys) => holding('leftover', keys)),
     ...lost.map((keys) => holding('quarantine', keys)),
     ...stray.map((keys) => holding('stray', keys)),
     ...(found.length > TENANTS_MAX ? [{ ...holding('stray', EVERY_KEY), keyspace: '' }] : []),

@@ -1,6 +1,6 @@
 import { LinkedAbort } from '@meridian/loop'
 import type { DatabaseAddress } from '../db/address.ts'
-import type { Database } from '../db/connection.ts'
+import type { ConnectOptions, Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 
 /**
@@ -13,11 +13,12 @@ export async function askPeer<T>(
   work: (db: Database) => Promise<T>,
   answerMsMax: number,
   signal: AbortSignal,
+  options: ConnectOptions = {},
 ): Promise<T> {
   using stop = new LinkedAbort(signal)
   const limits = { connectTimeoutMs: answerMsMax, statementTimeoutMs: answerMsMax }
   try {
-    const db = await connectUntil(address, { applicationName: 'meridian peer', ...limits }, stop.signal)
+    const db = await connectUntil(address, { applicationName: 'meridian peer', ...limits, ...options }, stop.signal)
     const answer = await work(db)
     await db.end()
     return answer

@@ -1,81 +1,121 @@
 import type { Clock } from '@meridian/loop'
 import { isMeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
-import { transaction, value } from '../db/connection.ts'
+import type { DatabaseAddress } from '../db/address.ts'
+import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { differences, explainDifferences, FINGERPRINT_SQL, readDefinitions } from '../setup/objects/definitions.ts'
+import type { Definitions, ListedTables } from '../setup/objects/definitions.ts'
+import { findRefusedObjects } from '../setup/objects/refused-objects.ts'
 import type { Peer } from '../stored/peers.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
-import type { Session } from '../streams/session.ts'
 import { askPeer } from './ask-peer.ts'
-import { DEFINITIONS_SQL, differences } from './definitions.ts'
-import type { Definitions } from './definitions.ts'
 
-const LOOK_EVERY_MS = { calm: 30_000, troubled: 5_000 }
-const ANSWER_MS_MAX = 10_000
-const NAMED_MAX = 5
+const POLL_EVERY_MS = { calm: 30_000, troubled: 5_000 }
+const ANSWER_MS_MAX = 30_000
+/** A comparison that locks or failed logins have prevented this many times in a row is reported. */
+const SKIPPED_MAX = 10
 
 export interface DriftWatchOptions {
-  readonly session: Pick<Session, 'forSteps'>
+  /** The agent's own database. */
+  readonly address: DatabaseAddress
   readonly peers: ReadonlyMap<NodeId, Pick<Peer, 'address' | 'state'>>
   readonly clock: Clock
 }
 
-/** What two looks in a row have found counts: the databases are not read at the same moment. */
+/** The differences from one peer. Only what two polls in a row find is confirmed, because the databases are read at different moments. */
 interface Found {
   readonly last: readonly string[]
   readonly confirmed: readonly string[]
 }
 
-const read = (db: Database): Promise<Definitions | undefined> =>
-  transaction(db, () => value<Definitions>(db, DEFINITIONS_SQL), { lock_timeout: LOCK_TIMEOUT })
+interface Summary extends ListedTables {
+  /** The version of the schema. Null during a rollout. */
+  readonly version: string | null
+  readonly fingerprint: string
+}
 
-/** Notices what was changed in one database only, and lets statements behave differently there. No stream stops for that. */
+const SUMMARY_SQL = `
+select common, local, concat(common, local, ${FINGERPRINT_SQL}) as fingerprint,
+  (select concat(completed, ' ', freezes) from meridian.schema where expanded = completed) as version
+from (select array(select relation::oid from meridian.listed_table order by 1) as common,
+  array(select relation::oid from meridian.local_table order by 1) as local) listed`
+
+type Reading = Summary & { readonly definitions: Definitions }
+
+/**
+ * Reports the objects that differ between this database and the others, and the objects of refused kinds.
+ * `object-kinds.ts` decides which these are. No stream stops because of them.
+ */
 export class DriftWatch {
   readonly #options: DriftWatchOptions
   readonly #found = new Map<NodeId, Found>()
+  readonly #skipped = new Map<NodeId, number>()
+  /** The last reading of each peer, and under `undefined` that of the agent's own database. */
+  readonly #readings = new Map<NodeId | undefined, Reading>()
+  #refused: readonly string[] = []
 
   constructor(options: DriftWatchOptions) {
     this.#options = options
   }
 
-  /** What differs, with the remedy. */
+  /** The findings, each with its remedy. */
   get notes(): string[] {
-    return [...this.#found].flatMap(([node, { confirmed }]) => {
-      if (confirmed.length === 0 || !this.#options.peers.has(node)) return []
-      const more = confirmed.length > NAMED_MAX ? `, and ${confirmed.length - NAMED_MAX} more` : ''
-      return (
-        `statements may behave differently in the database of ${node}, because of ${confirmed.slice(0, NAMED_MAX).join(', ')}${more}. ` +
-        'Make each the same in all databases, as with: meridian schema run'
-      )
-    })
+    const differing = [...this.#found].flatMap(([node, { confirmed }]) =>
+      confirmed.length === 0 || !this.#options.peers.has(node)
+        ? []
+        : `statements may behave differently in the database of ${node}, because of ${explainDifferences(confirmed)}`,
+    )
+    return [...this.#refused, ...differing]
   }
 
   async run(signal: AbortSignal): Promise<void> {
     for (;;) {
-      const isCalm = this.#found.values().every(({ last }) => last.length === 0)
-      await this.#options.clock.sleep(LOOK_EVERY_MS[isCalm ? 'calm' : 'troubled'], signal)
-      await this.look(signal)
+      const isCalm = this.#refused.length === 0 && this.#found.values().every(({ last }) => last.length === 0)
+      await this.#options.clock.sleep(POLL_EVERY_MS[isCalm ? 'calm' : 'troubled'], signal)
+      await this.poll(signal)
     }
   }
 
-  async look(signal: AbortSignal): Promise<void> {
-    const { session, peers } = this.#options
-    let own: Definitions | undefined
-    for (const [node, peer] of peers) {
-      if (typeof peer.state !== 'object') continue
-      let last: string[] | undefined
+  async poll(signal: AbortSignal): Promise<void> {
+    let own: Reading | undefined
+    for (const [node, peer] of this.#options.peers) {
+      let last: string[]
       try {
-        own ??= await session.forSteps.use(read)
-        const theirs = await askPeer(peer.address, read, ANSWER_MS_MAX, signal)
-        last = own && theirs && differences(own, theirs)
+        own ??= await this.#read(undefined, this.#options.address, signal)
+        if (typeof peer.state !== 'object') continue
+        const theirs = await this.#read(node, peer.address, signal)
+        this.#skipped.delete(node)
+        if (own.version === null || own.version !== theirs.version) continue
+        last = differences(own.definitions, theirs.definitions)
       } catch (error) {
         signal.throwIfAborted()
-        if (!isLockFailure(error) && !isMeridianError(error, 'UNAVAILABLE'))
-          last = [`definitions that cannot be compared (${messageOf(error)})`]
+        const skipped = (this.#skipped.get(node) ?? 0) + 1
+        this.#skipped.set(node, skipped)
+        if (skipped < SKIPPED_MAX && (isLockFailure(error) || isMeridianError(error, 'UNAVAILABLE'))) continue
+        last = [`definitions that cannot be compared (${messageOf(error)})`]
       }
-      if (last === undefined) continue
       const before = new Set(this.#found.get(node)?.last)
       this.#found.set(node, { last, confirmed: last.filter((each) => before.has(each)) })
     }
+  }
+
+  /** Reads the definitions again only if the catalogs have changed. It needs a new session to see the default settings. */
+  #read(node: NodeId | undefined, address: DatabaseAddress, signal: AbortSignal): Promise<Reading> {
+    const read = async (db: Database): Promise<Reading> => {
+      const [summary] = await rows<Summary>(db, SUMMARY_SQL)
+      if (summary === undefined) throw new Error('assertion: the summary of the catalogs has no row')
+      if (node === undefined)
+        this.#refused = (await findRefusedObjects(db, summary)).map(({ subject, message }) => `${subject} ${message}`)
+      const before = this.#readings.get(node)
+      const definitions =
+        before?.fingerprint === summary.fingerprint
+          ? before.definitions
+          : await readDefinitions(db, summary, LOCK_TIMEOUT)
+      const reading = { ...summary, definitions }
+      this.#readings.set(node, reading)
+      return reading
+    }
+    return askPeer(address, read, ANSWER_MS_MAX, signal, { showsDefaults: true })
   }
 }

@@ -18,7 +18,9 @@ import type { Finding, OnProgress } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
 import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
 import { addJoiningFindings } from './joining-findings.ts'
+import { addDefinitionFindings, objectFindings } from './object-findings.ts'
 import { failsWithoutPath, pathFindings } from './path-findings.ts'
+import { replicationFindings } from './replication-findings.ts'
 import { dumpFindings, exposureFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
 import type { WithTables } from './sequence-findings.ts'
@@ -83,6 +85,8 @@ export async function check(
   const inspected: Inspected[] = []
   for (const db of databases) inspected.push(await inspect(db, tables, onProgress))
   for (const [at, each] of inspected.entries()) each.findings.push(...differences(each, inspected, at))
+  if (inspected.every(({ keyType }) => keyType !== undefined))
+    await addDefinitionFindings(inspected, tables, trial?.addresses)
   await addJoiningFindings(inspected)
   await addSequenceFindings(inspected, tables, onProgress)
   const streamsTried = trial !== undefined && inspected.length > 1 && inspected.every(({ mayStream }) => mayStream)
@@ -145,12 +149,14 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
   findings.push(
     ...(await extensionFindings(db, file.keyspace, copied)),
+    ...(await replicationFindings(db, copied)),
     ...(await dumpFindings(db, copied)),
     ...(await foreignKeyFindings(db, relations, file, sharded, onProgress)),
     ...(await exposureFindings(
       db,
       copied.flatMap(({ owner, owned }) => (owned ? [owner] : [])),
     )),
+    ...(await objectFindings(db, file, installation !== undefined)),
     ...otherTables(relations, file, await unlistedTables(db, file)),
     ...(installation === undefined
       ? []
