@@ -25,6 +25,11 @@ interface Portal extends Prepared {
   rest?: Buffer[]
 }
 
+const tooLong = (): SqlError =>
+  new SqlError(
+    SQLSTATE.limitExceeded,
+    `meridian: a statement or its parameters may have ${BYTES_MAX / 2 ** 20} MiB. Split it`,
+  )
 const isError = ([type]: Buffer): boolean => type === SERVER.error
 const without = (answer: readonly Buffer[], ...types: readonly number[]): Buffer[] =>
   answer.filter(([type = 0]) => !types.includes(type))
@@ -54,6 +59,7 @@ export class Conversation {
   async run(signal: AbortSignal): Promise<void> {
     await this.#sync()
     for (;;) {
+      const isTooLong = await this.#dropIfTooLong(signal)
       const whole = await this.#client.next(BYTES_MAX, signal)
       const [type] = whole
       if (type === CLIENT.terminate) return
@@ -67,13 +73,23 @@ export class Conversation {
       if (type === CLIENT.sync) await this.#sync()
       else if (type === CLIENT.flush) this.#flush()
       else if (!this.#hasFailed) {
-        await this.#take(type, fields, signal).catch(async (error: unknown) => {
+        const taken = isTooLong ? Promise.reject(tooLong()) : this.#take(type, fields, signal)
+        await taken.catch(async (error: unknown) => {
           if (!(error instanceof SqlError) || error.code === SQLSTATE.protocolViolation) throw error
           this.#add(await this.#session.refuse(error))
         })
         if (type === CLIENT.query) await this.#sync()
       }
     }
+  }
+
+  /** Waits for the next message. If that is a statement above the limit, an empty message of its type replaces it. */
+  async #dropIfTooLong(signal: AbortSignal): Promise<boolean> {
+    const { reader } = this.#client
+    await this.#client.until(() => reader.advance() || undefined, signal)
+    const isTooLong = reader.size > BYTES_MAX && [CLIENT.query, CLIENT.parse, CLIENT.bind].includes(reader.type)
+    if (isTooLong) reader.replace(message(reader.type))
+    return isTooLong
   }
 
   async #take(type: number | undefined, fields: Fields, signal: AbortSignal): Promise<void> {

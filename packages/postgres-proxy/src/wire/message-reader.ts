@@ -21,6 +21,8 @@ export class MessageReader {
   /** What has not arrived of the message that is being passed, bytes. */
   #owed = 0
   #isDropping = false
+  /** What has not arrived of a message that was replaced, bytes. */
+  #discarding = 0
 
   get unread(): number {
     return this.#end - this.#at
@@ -31,7 +33,10 @@ export class MessageReader {
     return this.#owed > 0
   }
 
-  push(chunk: Buffer): void {
+  push(arrived: Buffer): void {
+    const discarded = Math.min(this.#discarding, arrived.length)
+    const chunk = discarded === 0 ? arrived : arrived.subarray(discarded)
+    this.#discarding -= discarded
     const { unread } = this
     if (unread === 0) return this.#use(chunk, chunk.length)
     // A chunk is full. So only a buffer that was made here has room.
@@ -46,6 +51,15 @@ export class MessageReader {
   unshift(messages: Buffer): void {
     const joined = Buffer.concat([messages, this.#buffer.subarray(this.#at, this.#end)])
     this.#use(joined, joined.length)
+  }
+
+  /** Makes `whole` the current message. The message that it replaces is discarded, also what has yet to arrive of it. */
+  replace(whole: Buffer): void {
+    const arrived = Math.min(this.size, this.unread)
+    this.#discarding += this.size - arrived
+    this.take(arrived)
+    this.unshift(whole)
+    this.advance()
   }
 
   /**
