@@ -9,7 +9,7 @@ import { buildConsole } from '../../packages/console/build.ts'
 /** That of the console: what npm installs has no packages for development. */
 const { rolldown }: typeof Rolldown = createRequire(new URL('../../packages/console/', import.meta.url))('rolldown')
 
-/** The programs that run as processes: source -> name in `dist`. */
+/** The programs that run as processes or as worker threads: source -> name in `dist`. */
 const PROGRAMS: Readonly<Record<string, string>> = {
   'packages/server/src/main.ts': 'main',
   'packages/server/src/backup-task/main.ts': 'backup-task',
@@ -21,6 +21,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   'packages/deploy/src/pod-start/main.ts': 'pod-start',
   'packages/deploy/src/pod-gate/main.ts': 'pod-gate',
   'packages/drill/src/faults/hook-guard.ts': 'hook-guard',
+  'packages/postgres-proxy/src/scan/worker.ts': 'scan-worker',
 }
 /** For the commands that run whole clusters on one machine. This `main` replaces the one above. */
 const LAB: Readonly<Record<string, string>> = {

@@ -667,7 +667,49 @@ describe('a session', () => {
     const client = await running.connect()
     const long = 'x'.repeat(STATEMENT_BYTES_MAX + 1)
     expect((await one(client, 'select $1::text', [long])) === long).toBe(true)
-    await expect(client.query(`select '${long}'`)).rejects.toMatchObject({ code: '54000' })
+    const tooLong = { code: '54000', severity: 'ERROR', message: expect.stringContaining('16 MiB') }
+    await expect(client.query(`select '${long}'`)).rejects.toMatchObject(tooLong)
+    await expect(client.query(`select set_config($1, $2, true)`, ['a.b', long])).rejects.toMatchObject(tooLong)
+    await client.query('begin')
+    await expect(client.query({ name: 'long', text: `select '${long}'` })).rejects.toMatchObject(tooLong)
+    await expect(client.query('select 1')).rejects.toMatchObject({ code: '25P02' })
+    await client.query('rollback')
+    expect((await client.query({ name: 'long', text: 'select 1 as a' })).rows).toEqual([{ a: 1 }])
+    await client.end()
+  })
+
+  it.each<[string, () => string[]]>([
+    ['a long list', () => [`/* meridian.key=1 */ insert into notes (missing) values ${'(1,2,3),'.repeat(400_000)}(1)`]],
+    ['many statements in one query', () => [`select missing;${'set a.b=1;'.repeat(80_000)}`]],
+    ['many different queries', () => Array.from({ length: 100 }, (_, n) => `select notify${n}${',1'.repeat(1_500)}`)],
+  ])('does not keep the event loop for %s', async (_, texts) => {
+    const peer = await rawSession(running.port, 'shop')
+    const queries = texts().map(query)
+    // Unlike the time on the clock, the CPU time of this thread does not depend on other processes.
+    let [last, longestMs] = [process.threadCpuUsage().user, 0]
+    using _timer = setInterval(() => {
+      const now = process.threadCpuUsage().user
+      ;[last, longestMs] = [now, Math.max(longestMs, (now - last) / 1000)]
+    }, 1)
+    peer.socket.write(Buffer.concat(queries))
+    for (let left = queries.length; left > 0; left--) expect(await answers(peer, isReady)).toEqual(['E 42703', 'Z I'])
+    expect(longestMs).toBeLessThan(250)
+    peer.end()
+  })
+
+  it('replays a transaction with long statements, and checks them', async () => {
+    const client = await running.connect({ database: 'shop' })
+    const list = `${'1, '.repeat(10_000)}2`
+    await client.query('begin')
+    expect(await one(client, `select $1 in (${list})`, [2])).toBe(true)
+    expect(await one(client, `insert into notes (tenant) select 100 where 2 in (${list}) returning here()`)).toBe(
+      'west',
+    )
+    await expect(client.query(`select pg_advisory_xact_lock(1) where 2 in (${list})`)).rejects.toMatchObject({
+      code: '0A000',
+    })
+    await client.query('rollback')
+    await client.end()
   })
 
   it('ends with its database session', async () => {

@@ -3,6 +3,8 @@ import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog, WORD_OF_HOME } 
 import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import { ownLogin } from '../fence-watch.ts'
+import { ScanPool } from '../scan/scan-pool.ts'
+import { INLINE_BYTES_MAX } from '../scan/scan.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
 import { unlessRefused } from '../session/aborted-transaction.ts'
@@ -23,7 +25,7 @@ const LOGIN = { ageMs: 1_000, waitMs: 2_000 }
 /** While one database owns everything, so many statements of a second are analyzed, only to be counted. */
 const SAMPLES_MAX = 200
 /** Of the samples that wait for the first catalog, characters. */
-const WAITING_MAX = 1024 * 1024
+const WAITING_MAX = 64 * 1024
 /** The analyzer calls it open. */
 const UNREADABLE = '\0'
 
@@ -35,6 +37,9 @@ export class SharedCatalog {
   failure: string | undefined
   readonly seen: SeenStatements
   readonly forSessions = new SessionCatalog()
+  readonly scanPool: ScanPool = new ScanPool()
+  /** The text of the catalog, from which the workers of the pool build their own analyzers. */
+  json: string | undefined
   /** When a session last changed a function. */
   doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
@@ -77,6 +82,8 @@ export class SharedCatalog {
 
   /** Undefined until a catalog is loaded. @param server whose settings tell how to read the text */
   analyze(prepared: Statement, { parameters }: ServerConnection): Analysis | undefined {
+    const { scanned } = prepared
+    if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analysis
     const isPrepared = prepared.types.length > 0 || prepared.sql?.includes('$1') === true
     let analysis = isPrepared ? this.#known.get(prepared) : undefined
     if (analysis !== undefined) return analysis
@@ -88,8 +95,10 @@ export class SharedCatalog {
   }
 
   /** False if the statement surely uses no advisory lock, row lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
-  mayNeedHome({ sql = '' }: Statement): boolean {
-    return this.#analyzer?.hasCodeOfHome === true || WORD_OF_HOME.test(sql)
+  mayNeedHome({ sql = '', scanned }: Statement): boolean {
+    return (
+      this.#analyzer?.hasCodeOfHome === true || (scanned?.sql === sql ? scanned.hasWordOfHome : WORD_OF_HOME.test(sql))
+    )
   }
 
   /** Whether the next statement is to be counted. */
@@ -104,11 +113,13 @@ export class SharedCatalog {
     const { sql = '' } = prepared
     const analysis = this.analyze(prepared, server)
     if (analysis !== undefined) this.seen.note(analysis.verdict)
-    else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
+    else if (sql.length <= INLINE_BYTES_MAX && (this.#waitingChars += sql.length + 1) <= WAITING_MAX)
+      this.#waiting.push(sql)
   }
 
   close(): void {
     this.#closed.abort()
+    this.scanPool.close()
   }
 
   /** In a connection of its own: the text of a view waits for the locks of its tables, and the fence's watch must not. */
@@ -123,8 +134,9 @@ export class SharedCatalog {
         // Without the fence there is no stamp. The first statement of a session tells that.
         const text = (await ask(CATALOG_STAMP_SQL).catch(unlessRefused)) ?? ''
         await this.forSessions.read(server, signal)
-        const json = await ask(CATALOG_SQL)
-        const analyzer = (this.#analyzer = new Analyzer(parseCatalog(decoded(json))))
+        const json = decoded(await ask(CATALOG_SQL))
+        const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
+        if (json !== this.json) this.json = json
         this.#stamp = { text, atMs }
         this.#known = new WeakMap()
         for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)

@@ -20,7 +20,7 @@ export type Verdict =
    * rejects with an SqlError, the statement fails with that.
    */
   | { readonly kind: 'wait'; readonly until: (signal: AbortSignal) => Promise<void> }
-  /** More of its Bind has to arrive. */
+  /** More of its Bind has to arrive, or the scan of its text has to end. */
   | { readonly kind: 'incomplete' }
   /** It fails as if the database had refused it. The session goes on. */
   | { readonly kind: 'refuse'; readonly error: SqlError }
@@ -32,5 +32,6 @@ export const RUN: Verdict = { kind: 'run' }
  * counts already. It is asked again whenever the statement has had to wait, and in a replay.
  */
 export function verdictOn(line: Line, statement: Statement): Verdict {
+  if (!line.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
   return line.reads.judge(statement)
 }

@@ -1,3 +1,4 @@
+import { rejectionError } from '../scan/rejection.ts'
 import { errorResponse, SERVER } from '../wire/messages.ts'
 import { detailOf } from './exchange.ts'
 import { fenceRefusal } from './fence-words.ts'
@@ -30,7 +31,7 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
     reader.pass(undefined)
     return true
   }
-  let changed = isError ? line.refusals.errorFor(reader) : translated
+  let changed = isError ? (line.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
   if (isError && line.hasMoved) changed ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)

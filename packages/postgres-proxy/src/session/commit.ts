@@ -93,6 +93,7 @@ export function finish(line: Line): void {
   if (line.hasSent) {
     tenancy.endTransaction()
     line.reads.finish()
+    line.longTexts.endTransaction()
   }
   line.hasSent = line.hasWaited = false
   tenancy.change = undefined

@@ -1,6 +1,7 @@
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import { ReadCheck } from '../reads/read-check.ts'
+import { LongTexts } from '../scan/long-texts.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { CLIENT, FLUSH, message, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
@@ -51,6 +52,7 @@ export class Line {
   readonly refusals = new Refusals()
   readonly globalWrite = new GlobalWrite()
   readonly reads: ReadCheck = new ReadCheck(this)
+  readonly longTexts: LongTexts = new LongTexts(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
   readonly ended = new AbortController()
@@ -102,6 +104,7 @@ export class Line {
       () => destinations.keyNames,
       () => upstream.server.parameters.get('standard_conforming_strings') === 'off',
       destinations.catalog.forSessions,
+      this.longTexts,
     )
   }
 

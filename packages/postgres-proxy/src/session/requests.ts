@@ -38,6 +38,7 @@ export function takeRequest(line: Line): boolean {
     return false
   }
   if (NEEDS_OWNER[type] === -1) throw violation(`a client may not send a message of type ${type}`)
+  if (!line.longTexts.isMessageReady()) return false
   switch (phase.name) {
     case 'passing':
     case 'refused':

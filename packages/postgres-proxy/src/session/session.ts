@@ -2,6 +2,7 @@ import { unlessAborted } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import { isCatalogFresh } from '../reads/catalog.ts'
+import { TimeSlice } from '../scan/time-slice.ts'
 import type { ServerConnection } from '../server-connection.ts'
 import { fatal, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
@@ -37,6 +38,7 @@ export interface SessionEvents {
 export class Session {
   readonly #line: Line
   readonly #events: SessionEvents
+  readonly #slice = new TimeSlice(() => this.#fromServer())
   #oids = TypeOids.NONE
   /** The next answer waits for a read lease. */
   #isWithheld = false
@@ -184,7 +186,9 @@ export class Session {
       while (!line.hasEnded) {
         const hasNext = reader.advance(line.toServer)
         if (this.#isEndDue && !reader.isInMessage) this.#tellAnswers()
-        if (!hasNext || !takeRequest(line)) break
+        if (!hasNext || !(this.#slice.isOver ? line.block() : takeRequest(line))) break
+        this.#slice.count(Math.max(reader.size, line.watch.statement?.sql?.length ?? 0))
+        line.longTexts.taken()
       }
     } catch (error) {
       this.end(error)

@@ -22,9 +22,7 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
   let at = 0
   const take = (pattern: RegExp): string | undefined => {
     pattern.lastIndex = at
-    const found = pattern.exec(sql)?.[0]
-    if (found !== undefined) at += found.length
-    return found
+    return pattern.test(sql) ? sql.slice(at, (at = pattern.lastIndex)) : undefined
   }
   const quoted = (escapes: boolean): string => {
     const quote = sql.charAt(at)
@@ -49,8 +47,13 @@ export function* sqlTokens(sql: string, backslashes: boolean, withComments = fal
 
   while (at < sql.length) {
     let text: string | undefined
-    if (take(SPACE) !== undefined) continue
-    if ((text = take(LINE_COMMENT)) !== undefined) {
+    const first = sql.charAt(at)
+    // The most frequent tokens of bulk statements need no search.
+    if (first === ' ') at++
+    else if (first === ',' || first === '(' || first === ')') yield { kind: 'sign', text: sql.charAt(at++) }
+    else if (first >= '0' && first <= '9') yield { kind: 'number', text: take(NUMBER) ?? '' }
+    else if (take(SPACE) !== undefined) continue
+    else if ((text = take(LINE_COMMENT)) !== undefined) {
       if (withComments) yield { kind: 'comment', text: text.slice(2) }
     } else if (sql.startsWith('/*', at)) {
       const start = at + 2

@@ -1,5 +1,8 @@
 import { KEY_SETTING } from '../login/key-names.ts'
 import type { KeyNames } from '../login/key-names.ts'
+import type { LongTexts } from '../scan/long-texts.ts'
+import { reject } from '../scan/rejection.ts'
+import type { ScannedText } from '../scan/scan.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { asText, CLIENT, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
@@ -19,7 +22,7 @@ export const SHORT_BYTES_MAX = 8192
 const UNNAMED_BYTES_MAX = 1024 * 1024
 export const TENANT_BYTES_MAX = 1024
 
-const MAKES_OBSTACLE = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
+export const MAKES_OBSTACLE: RegExp = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
 
 export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as a query of its own, before the transaction's first write. Use a transaction for each tenant. In a comment, write ${KEY_SETTING}='...'.`
 
@@ -64,9 +67,11 @@ export class StatementWatch {
   readonly #names: () => KeyNames
   readonly #backslashes: () => boolean
   readonly #catalog: SessionCatalog | undefined
+  readonly #longTexts: LongTexts | undefined
 
   /** @param backslashes see `sqlTokens` */
-  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog) {
+  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog, longTexts?: LongTexts) {
+    this.#longTexts = longTexts
     this.#catalog = catalog
     this.#names = names
     this.#backslashes = backslashes
@@ -120,8 +125,8 @@ export class StatementWatch {
 
   /** The message that was read last goes to the database. */
   sent(): void {
-    this.#mayHaveObstacle ||= this.statement !== undefined && MAKES_OBSTACLE.test(this.statement.sql ?? '')
     if (this.statement === undefined) return
+    this.#mayHaveObstacle ||= this.statement.scanned?.makesObstacle ?? MAKES_OBSTACLE.test(this.statement.sql ?? '')
     this.#named.sent(this.statement)
     this.#isDiscarding = this.statement.shape.deallocates === true
   }
@@ -147,8 +152,8 @@ export class StatementWatch {
 
   /** Of the message that was read last. */
   ending(): Ending | undefined {
-    const sql = (this.statement ?? this.#parsed)?.sql
-    return sql === undefined ? undefined : endingOf(sql)
+    const { sql, scanned } = this.statement ?? this.#parsed ?? UNKNOWN
+    return sql === undefined ? undefined : scanned ? scanned.ending : endingOf(sql)
   }
 
   /** The OIDs that the client has declared for the parameters of a named statement. */
@@ -166,9 +171,10 @@ export class StatementWatch {
   }
 
   #statementOf(sql: string, types: readonly number[]): Statement {
-    const effects = this.#effects(sql)
-    const shape = shapeOf(sql, this.#backslashes)
-    return { sql, types, shape, effect: effects?.key, maySetKey: effects?.maySetKey === true }
+    const scanned = this.#longTexts?.find(sql)
+    const effects = this.#effects(sql, scanned)
+    const shape = scanned?.shape ?? shapeOf(sql, this.#backslashes)
+    return { sql, scanned, types, shape, effect: effects?.key, maySetKey: effects?.maySetKey === true }
   }
 
   /** @param fields of a Parse, after its name */
@@ -206,13 +212,19 @@ export class StatementWatch {
       name === '' ? (this.#unnamedStatement ?? UNKNOWN) : this.#named.get(name))
     if (effect?.kind !== 'assignments' || effect.assignments.every(isLiteral))
       return this.#meaningOf(effect, withoutParameters)
+    if (reader.size > STATEMENT_BYTES_MAX) {
+      reject(reader, 'long')
+      return this.#bind(reader)
+    }
     const whole = reader.whole(STATEMENT_BYTES_MAX)
     return whole === undefined ? 'incomplete' : this.#meaningOf(effect, boundValues(whole, types))
   }
 
-  #effects(sql: string): SqlEffects | undefined {
+  #effects(sql: string, scanned: ScannedText | undefined): SqlEffects | undefined {
     const names = this.#names()
-    const effects = sqlEffects(sql, names, this.#backslashes, this.#catalog?.keyFunctions(names.all))
+    const effects = scanned
+      ? scanned.effects
+      : sqlEffects(sql, names, this.#backslashes, this.#catalog?.keyFunctions(names.all))
     if (effects === undefined) return undefined
     if (effects.settings.size > 0 || effects.hasUnknownSetting) this.#isDiscarding = false
     for (const name of effects.settings) {

@@ -1,3 +1,4 @@
+import type { ScannedText } from '../scan/scan.ts'
 import { Fields, SERVER } from '../wire/messages.ts'
 import type { KeyEffect } from './sql-effects.ts'
 import { UNKNOWN_SHAPE } from './sql-shape.ts'
@@ -20,6 +21,8 @@ export interface Statement {
   readonly effect: KeyEffect | undefined
   /** It may set the tenant, but only the database can tell. */
   readonly maySetKey: boolean
+  /** What a worker has found in a long text. Use it instead of reading `sql`, which can have megabytes. */
+  scanned?: ScannedText | undefined
 }
 
 export const UNKNOWN: Statement = {
@@ -70,7 +73,7 @@ export class NamedStatements {
   add(name: string, statement: Statement): void {
     const known = this.#byName.get(name)
     const isSure = known === undefined || this.#dropped.has(name) || known.sql === statement.sql
-    const kept = isSure ? statement : { ...statement, sql: undefined, shape: UNKNOWN_SHAPE }
+    const kept = isSure ? statement : { ...statement, sql: undefined, scanned: undefined, shape: UNKNOWN_SHAPE }
     this.delete(name)
     this.#byName.set(name, kept)
     this.#bytes += bytesOf(kept)

@@ -3,11 +3,11 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, Fields, HEADER_BYTES, message, messagesOf, SERVER } from '../wire/messages.ts'
 import { SqlError } from '../wire/sql-error.ts'
 import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from './statement-watch.ts'
-import { secondString } from './statements.ts'
+import { secondString, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
 import { descriptionFor, NO_CHANGES, parametersFor, rowFor } from './type-answers.ts'
 import type { TypeOids } from './type-oids.ts'
-import { MAY_BE_ABOUT_TYPES, typeQueryOf, untranslatable } from './type-query.ts'
+import { MAY_BE_ABOUT_TYPES, SQL_BYTES_MAX, typeQueryOf, untranslatable } from './type-query.ts'
 import { bindFor, parseFor, textFor, wantsText } from './type-requests.ts'
 import { BUILT_IN } from './type-values.ts'
 
@@ -62,7 +62,7 @@ export class Translation {
     if (type === CLIENT.bind) return this.#bind(reader, statement)
     if (type === CLIENT.execute) return this.#execute(reader, isAnswered)
     this.#described = undefined
-    if (type === CLIENT.query) return this.#query(statement?.sql ?? '', isAnswered)
+    if (type === CLIENT.query) return this.#query(statement ?? UNKNOWN, isAnswered)
     if (type !== CLIENT.parse && type !== CLIENT.describe) return undefined
     const whole = reader.whole(STATEMENT_BYTES_MAX)
     if (whole === undefined) return 'incomplete'
@@ -76,7 +76,8 @@ export class Translation {
   parse(whole: Buffer): Buffer | undefined {
     if (whole[HEADER_BYTES] !== 0) return parseFor(whole, undefined, this.oids)
     const sql = (this.#unnamed = secondString(whole))
-    const query = typeQueryOf(sql)
+    // A longer statement about types is refused when it is bound.
+    const query = sql.length > SQL_BYTES_MAX ? undefined : typeQueryOf(sql)
     const text = query === undefined || query instanceof SqlError ? undefined : textFor(sql, query, this.oids)
     return parseFor(whole, typeof text === 'string' ? text : undefined, this.oids)
   }
@@ -107,8 +108,8 @@ export class Translation {
     return asked === CLIENT.execute ? 'own' : description
   }
 
-  #query(sql: string, isAnswered: () => boolean): Buffer | SqlError | 'waits' | undefined {
-    const query = typeQueryOf(sql)
+  #query({ sql = '', scanned }: Statement, isAnswered: () => boolean): Buffer | SqlError | 'waits' | undefined {
+    const query = typeQueryOf(sql, scanned)
     if (query === undefined || query instanceof SqlError) return query
     const text = textFor(sql, query, this.oids)
     if (text instanceof SqlError) return text
@@ -122,7 +123,7 @@ export class Translation {
     if (start === undefined) return 'incomplete'
     const portal = new Fields(start).string()
     const { sql = '', types = [] } = statement ?? {}
-    const query = typeQueryOf(sql)
+    const query = typeQueryOf(sql, statement?.scanned)
     this.#portals.delete(portal)
     this.#described = query === undefined && start.length === reader.size && wantsText(start) ? portal : undefined
     if (query === undefined || query instanceof SqlError) return query
@@ -130,6 +131,8 @@ export class Translation {
     if (text instanceof SqlError) return text
     if (text !== sql && (secondString(start) !== '' || sql !== this.#unnamed))
       return untranslatable('this prepared statement has such an OID in its text')
+    if (reader.size > STATEMENT_BYTES_MAX)
+      return untranslatable(`the parameters of this statement about types have more than ${STATEMENT_BYTES_MAX} bytes`)
     const whole = reader.whole(STATEMENT_BYTES_MAX)
     if (whole === undefined) return 'incomplete'
     const isFree = (at: number): boolean => !query.values.some((each) => 'parameter' in each && each.parameter === at)

@@ -1,5 +1,6 @@
 import { readTypeQuery } from '@meridian/postgres/type-query'
 import type { TypeQuery } from '@meridian/postgres/type-query'
+import type { Scan } from '../scan/scan.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { sqlTokens } from './sql-tokens.ts'
 
@@ -7,7 +8,7 @@ import { sqlTokens } from './sql-tokens.ts'
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
 const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?regtype|format_type)$/
 /** The questions of drivers have a third of that, bytes. The parser needs a stack as deep as a statement. */
-const SQL_BYTES_MAX = 16 * 1024
+export const SQL_BYTES_MAX: number = 16 * 1024
 
 export const untranslatable = (why: string): SqlError =>
   new SqlError(
@@ -16,10 +17,14 @@ export const untranslatable = (why: string): SqlError =>
     "Name the type, as in 'mood'::regtype. Or ask the catalog in a statement of its own, with each OID as a parameter.",
   )
 
-/** Undefined unless the statement names the catalog of types. A word in a string or a comment does not count. */
-export function typeQueryOf(sql: string | undefined): TypeQuery | SqlError | undefined {
-  if (sql === undefined || !MAY_BE_ABOUT_TYPES.test(sql)) return undefined
-  if (!sqlTokens(sql, false).some(({ kind, text }) => kind === 'name' && ABOUT_TYPES.test(text))) return undefined
+/** Returns whether a statement names the catalog of types. A word in a string or a comment does not count. */
+export const isAboutTypes = (sql: string): boolean =>
+  MAY_BE_ABOUT_TYPES.test(sql) &&
+  sqlTokens(sql, false).some(({ kind, text }) => kind === 'name' && ABOUT_TYPES.test(text))
+
+/** Returns undefined unless the statement {@link isAboutTypes}. @param scan the scan of the text, if that is long */
+export function typeQueryOf(sql: string | undefined, scan?: Scan): TypeQuery | SqlError | undefined {
+  if (sql === undefined || !(scan?.isAboutTypes ?? isAboutTypes(sql))) return undefined
   if (sql.length > SQL_BYTES_MAX)
     return untranslatable(`this statement about types has more than ${SQL_BYTES_MAX} bytes`)
   try {

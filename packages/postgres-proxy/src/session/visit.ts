@@ -10,7 +10,8 @@ const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only',
 const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
 
 /** What the statement uses that each database has for itself, in words. */
-export function localUse({ sql }: Statement, localTables: ReadonlySet<string>): string | undefined {
+export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
+  if (scanned !== undefined) return scanned.localUse
   let [last, isInFrom] = [';', false]
   for (const { kind, text } of sqlTokens(sql ?? '', false)) {
     const word = kind === 'name' ? text.slice(text.lastIndexOf('.') + 1) : kind === 'sign' ? text : '?'

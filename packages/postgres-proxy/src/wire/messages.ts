@@ -144,6 +144,18 @@ export function messagesOf(bytes: Buffer): Buffer[] {
   return messages
 }
 
+const LONG_BYTES = 64 * 1024
+/** The last long string of each buffer. A message that waits is read many times, and its bytes never change. */
+const longStrings = new WeakMap<ArrayBufferLike, { readonly offset: number; readonly text: string }>()
+
+function longString(bytes: Buffer, start: number, end: number): string {
+  const offset = bytes.byteOffset + start
+  let known = longStrings.get(bytes.buffer)
+  if (known?.offset !== offset)
+    longStrings.set(bytes.buffer, (known = { offset, text: bytes.toString('latin1', start, end) }))
+  return known.text
+}
+
 /** Reads the fields of one message in order. Each method throws SqlError if the message ends too early. */
 export class Fields {
   readonly #bytes: Buffer
@@ -171,7 +183,7 @@ export class Fields {
     const end = this.#bytes.indexOf(0, start)
     if (end < 0) throw violation('a string in a message has no end')
     this.#at = end + 1
-    return this.#bytes.toString('latin1', start, end)
+    return end - start > LONG_BYTES ? longString(this.#bytes, start, end) : this.#bytes.toString('latin1', start, end)
   }
 
   /** A value with its length before it; undefined for NULL. */

@@ -1,0 +1,130 @@
+// All sessions share one thread, so the time that one statement takes there delays all others. Reading an INSERT of a million rows
+// takes seconds. Therefore a long text is scanned in a worker thread first, and only its own session waits for the result.
+
+import type { Line } from '../session/line.ts'
+import { RECORDING_BYTES_MAX } from '../session/recording.ts'
+import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
+import { secondString } from '../session/statements.ts'
+import type { Statement } from '../session/statements.ts'
+import { CLIENT, Fields } from '../wire/messages.ts'
+import { reject } from './rejection.ts'
+import { INLINE_BYTES_MAX } from './scan.ts'
+import type { ScanContext, ScannedText } from './scan.ts'
+
+/** After this many scans for one message, a further change of the catalog no longer delays it. */
+const SCANS_MAX = 3
+
+/** Holds the messages of one session back until their long texts are scanned. */
+export class LongTexts {
+  readonly #line: Line
+  /** The texts of the current transaction, the newest first. A replay reads them again. */
+  #recent: ScannedText[] = []
+  #isScanning = false
+  /** The text whose scan has ended without a result. */
+  #failed: string | undefined
+  /** The number of scans for the current message. */
+  #scans = 0
+
+  constructor(line: Line) {
+    this.#line = line
+  }
+
+  /** Returns the scan of a text of the current transaction, if the text is long. */
+  find(sql: string): ScannedText | undefined {
+    return sql.length > INLINE_BYTES_MAX ? this.#recent.find((each) => each.sql === sql) : undefined
+  }
+
+  /** Returns whether the current message of the client can be read now. It replaces a message that is too long. */
+  isMessageReady(): boolean {
+    const line = this.#line
+    const { reader } = line.client
+    const { type, size } = reader
+    if (this.#isScanning) return line.block()
+    if (size <= INLINE_BYTES_MAX || (type !== CLIENT.query && type !== CLIENT.parse)) return true
+    if (size > STATEMENT_BYTES_MAX) {
+      if (reader.firstByte() === undefined) return false
+      reject(reader, 'long')
+      return true
+    }
+    const whole = reader.peek(size)
+    if (whole === undefined) return false
+    const sql = type === CLIENT.query ? new Fields(whole).string() : secondString(whole)
+    return sql.length <= INLINE_BYTES_MAX || this.#scan(sql) !== undefined || line.block()
+  }
+
+  /** Returns whether a statement can be judged now. A long one is scanned again if the catalog has changed since its Parse. */
+  isStatementReady(statement: Statement): boolean {
+    const { sql = '', scanned } = statement
+    if (sql.length <= INLINE_BYTES_MAX) return true
+    if (scanned?.sql === sql && this.#isCurrent(scanned)) return true
+    const current = this.#scan(sql)
+    if (current !== undefined) statement.scanned = current
+    return current !== undefined || this.#line.block()
+  }
+
+  /** Notes that the session has taken its current message. */
+  taken(): void {
+    this.#scans = 0
+    this.#failed = undefined
+  }
+
+  /** Frees the texts of a transaction that has ended. */
+  endTransaction(): void {
+    if (this.#recent.length > 0 && this.#line.client.reader.unread === 0) this.#recent = []
+  }
+
+  /** Returns the current scan of a text. Without one it returns undefined, and resumes the session when that can go on. */
+  #scan(sql: string): ScannedText | undefined {
+    const line = this.#line
+    if (this.#failed === sql) {
+      reject(line.client.reader, 'complex')
+      this.#failed = undefined
+      queueMicrotask(() => line.events.onResume())
+      return undefined
+    }
+    const known = this.find(sql)
+    if (known !== undefined && this.#isCurrent(known)) return known
+    this.#scans++
+    void this.#run(sql, this.#context())
+    return undefined
+  }
+
+  async #run(sql: string, context: ScanContext): Promise<void> {
+    const { destinations, ended, events } = this.#line
+    this.#isScanning = true
+    try {
+      const scan = await destinations.catalog.scanPool.scan(sql, context, ended.signal)
+      // The previous text stays in any case, because an EXECUTE needs both its own text and its expansion.
+      let bytes = 0
+      const older = this.#recent.filter((each, at) => at === 0 || (bytes += each.sql.length) <= RECORDING_BYTES_MAX)
+      this.#recent = [{ ...scan, sql, context }, ...older]
+    } catch {
+      this.#failed = sql
+    }
+    this.#isScanning = false
+    events.onResume()
+  }
+
+  #isCurrent({ context: then }: ScannedText): boolean {
+    const now = this.#context()
+    return (
+      (then.catalogJson === now.catalogJson || (then.catalogJson !== undefined && this.#scans >= SCANS_MAX)) &&
+      then.keyNames.all.join() === now.keyNames.all.join() &&
+      then.encoding === now.encoding &&
+      then.hasStandardStrings === now.hasStandardStrings
+    )
+  }
+
+  #context(): ScanContext {
+    const { catalog, keyNames } = this.#line.destinations
+    const { parameters } = this.#line.server
+    return {
+      catalogJson: catalog.json,
+      keyNames,
+      keyFunctions: catalog.forSessions.keyFunctions(keyNames.all),
+      localTables: catalog.forSessions.localTables,
+      encoding: parameters.get('client_encoding'),
+      hasStandardStrings: parameters.get('standard_conforming_strings') !== 'off',
+    }
+  }
+}

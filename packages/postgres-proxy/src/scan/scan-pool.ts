@@ -1,0 +1,110 @@
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+import { systemClock, withTimeLimit } from '@meridian/loop'
+import type { Scan, ScanContext, ScanRequest } from './scan.ts'
+
+const WORKERS_MAX = 3
+/** Texts above this size leave one worker to the smaller ones, bytes. */
+const LARGE_BYTES = 256 * 1024
+const HEAP_MEGABYTES_MAX = 512
+const SCAN_MS_MAX = 60_000
+/** An idle worker ends after this time, which frees the memory of its parser. */
+const IDLE_MS = 30_000
+
+interface Thread {
+  readonly worker: Worker
+  /** The catalog that the worker has. */
+  catalogJson?: string | undefined
+  idleTimer?: NodeJS.Timeout
+}
+
+interface Job {
+  readonly isLarge: boolean
+  readonly start: () => void
+}
+
+/** Scans long texts in worker threads, which start on demand and have limits of time and memory. */
+export class ScanPool {
+  readonly #idle = new Set<Thread>()
+  readonly #waiting = new Set<Job>()
+  readonly #running = new Set<Job>()
+
+  /**
+   * Scans a text. If parsing it exceeds a limit, the text is judged by its words.
+   *
+   * @throws Error if that exceeds a limit too, or if `signal` is aborted
+   */
+  async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
+    const started = Promise.withResolvers<void>()
+    const job: Job = { isLarge: sql.length > LARGE_BYTES, start: started.resolve }
+    signal.addEventListener('abort', job.start)
+    this.#waiting.add(job)
+    this.#startJobs()
+    try {
+      await started.promise
+      const run = (mayParse: boolean): Promise<Scan> => this.#run({ ...context, sql, mayParse }, signal)
+      return await run(true).catch(() => run(false))
+    } finally {
+      signal.removeEventListener('abort', job.start)
+      this.#waiting.delete(job)
+      this.#running.delete(job)
+      this.#startJobs()
+    }
+  }
+
+  /** Ends the idle workers. A busy worker ends with the session that waits for it. */
+  close(): void {
+    for (const thread of this.#idle) this.#end(thread)
+  }
+
+  #startJobs(): void {
+    for (const job of this.#waiting) {
+      if (this.#running.size >= WORKERS_MAX) return
+      if (job.isLarge && [...this.#running].filter(({ isLarge }) => isLarge).length >= WORKERS_MAX - 1) continue
+      this.#waiting.delete(job)
+      this.#running.add(job)
+      job.start()
+    }
+  }
+
+  async #run(request: ScanRequest, signal: AbortSignal): Promise<Scan> {
+    signal.throwIfAborted()
+    const thread = [...this.#idle].at(-1) ?? this.#startThread()
+    this.#idle.delete(thread)
+    clearTimeout(thread.idleTimer)
+    try {
+      const { catalogJson } = request
+      thread.worker.postMessage(
+        catalogJson === thread.catalogJson ? { ...request, catalogJson: undefined } : request,
+        [],
+      )
+      thread.catalogJson = catalogJson
+      const answer = (limited: AbortSignal): Promise<unknown[]> => once(thread.worker, 'message', { signal: limited })
+      const [scan] = await withTimeLimit(systemClock, SCAN_MS_MAX, answer, signal)
+      thread.idleTimer = setTimeout(() => this.#end(thread), IDLE_MS).unref()
+      this.#idle.add(thread)
+      return scan as Scan
+    } catch (error) {
+      this.#end(thread)
+      throw error
+    }
+  }
+
+  #startThread(): Thread {
+    const worker = new Worker(new URL('./worker.ts', import.meta.url), {
+      // The options and preloaded modules of the process are meant for its main thread.
+      execArgv: [],
+      env: {},
+      resourceLimits: { maxOldGenerationSizeMb: HEAP_MEGABYTES_MAX, maxYoungGenerationSizeMb: 32 },
+    })
+    const thread: Thread = { worker }
+    worker.on('error', () => this.#end(thread)).unref()
+    return thread
+  }
+
+  #end(thread: Thread): void {
+    clearTimeout(thread.idleTimer)
+    this.#idle.delete(thread)
+    void thread.worker.terminate()
+  }
+}

@@ -1,0 +1,45 @@
+import type { Analysis } from '@meridian/postgres/statements'
+import type { KeyNames } from '../login/key-names.ts'
+import type { Ending, KeyFunctions, SqlEffects } from '../session/sql-effects.ts'
+import type { SqlShape } from '../session/sql-shape.ts'
+
+/** The longest text of a statement that the main thread reads by itself, bytes. */
+export const INLINE_BYTES_MAX: number = 16 * 1024
+
+/** Everything besides the text that the result of a scan depends on. */
+export interface ScanContext {
+  /** The argument of `parseCatalog`, or undefined while no catalog is loaded. */
+  readonly catalogJson: string | undefined
+  readonly keyNames: KeyNames
+  readonly keyFunctions: KeyFunctions | undefined
+  readonly localTables: ReadonlySet<string>
+  readonly encoding: string | undefined
+  readonly hasStandardStrings: boolean
+}
+
+/** What the proxy needs to know about the text of a long statement. */
+export interface Scan {
+  readonly effects: SqlEffects | undefined
+  readonly shape: SqlShape
+  readonly ending: Ending | undefined
+  readonly localUse: string | undefined
+  readonly isAboutTypes: boolean
+  readonly makesObstacle: boolean
+  readonly hasWordOfHome: boolean
+  /** Undefined while no catalog is loaded. */
+  readonly analysis: Analysis | undefined
+}
+
+/** A long text with the result of its scan. */
+export interface ScannedText extends Scan {
+  readonly sql: string
+  readonly context: ScanContext
+}
+
+/** The message to a worker. Its `catalogJson` is undefined if the worker has that catalog already. */
+export interface ScanRequest extends ScanContext {
+  /** One character for each byte. */
+  readonly sql: string
+  /** False if the text is to be judged only by its words. */
+  readonly mayParse: boolean
+}

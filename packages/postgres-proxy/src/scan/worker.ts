@@ -1,0 +1,32 @@
+// The program of a worker thread. It answers each `ScanRequest` with a `Scan`, using the same functions that read short texts.
+
+import { parentPort } from 'node:worker_threads'
+import { Analyzer, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
+import { endingOf, sqlEffects } from '../session/sql-effects.ts'
+import { shapeOf } from '../session/sql-shape.ts'
+import { MAKES_OBSTACLE } from '../session/statement-watch.ts'
+import { UNKNOWN } from '../session/statements.ts'
+import { isAboutTypes } from '../session/type-query.ts'
+import { localUse } from '../session/visit.ts'
+import { decodeSql } from '../wire/decode-sql.ts'
+import type { Scan, ScanRequest } from './scan.ts'
+
+let analyzer: Analyzer | undefined
+
+function scan(request: ScanRequest): Scan {
+  const { sql, catalogJson, hasStandardStrings } = request
+  if (catalogJson !== undefined) analyzer = new Analyzer(parseCatalog(catalogJson))
+  const hasBackslashes = (): boolean => !hasStandardStrings
+  return {
+    effects: sqlEffects(sql, request.keyNames, hasBackslashes, request.keyFunctions),
+    shape: shapeOf(sql, hasBackslashes),
+    ending: endingOf(sql),
+    localUse: localUse({ ...UNKNOWN, sql }, request.localTables),
+    isAboutTypes: isAboutTypes(sql),
+    makesObstacle: MAKES_OBSTACLE.test(sql),
+    hasWordOfHome: WORD_OF_HOME.test(sql),
+    analysis: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.mayParse ? undefined : 0),
+  }
+}
+
+parentPort?.on('message', (request: ScanRequest) => parentPort?.postMessage(scan(request), []))
