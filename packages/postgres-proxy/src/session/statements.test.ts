@@ -32,3 +32,10 @@ test('a statement in use outlives any number of others, and a forgotten one coun
   }
   expect([named.keyCount, named.get('s0').effect]).toEqual([31, { kind: 'refused' }])
 })
+
+test('a forgotten statement does not escape the checks of its locks', () => {
+  const named = new NamedStatements()
+  named.add('lock', statementOf('select pg_advisory_lock(1)'))
+  for (let at = 0; at < 32; at++) named.add(`s${at}`, { ...UNKNOWN, sql: ' '.repeat(1 << 20) })
+  expect(named.get('lock').effect).toEqual({ kind: 'refused' })
+})

@@ -42,7 +42,7 @@ export function secondString(start: Buffer): string {
 
 const bytesOf = ({ sql }: Statement): number => ENTRY_BYTES + (sql?.length ?? 0)
 
-/** Stands for a statement that may have set the tenant, and whose text had to be forgotten. */
+/** Stands for a statement whose text had to be forgotten. It may set the tenant or take a lock, so it needs the owner of all tenants. */
 const FORGOTTEN: Statement = { ...UNKNOWN, effect: { kind: 'refused' } }
 
 /** The named statements of a session. */
@@ -81,7 +81,7 @@ export class NamedStatements {
     while (this.#bytes > TEXTS_BYTES_MAX) {
       const [oldest = name] = this.#dropped.size > 0 ? this.#dropped : this.#byName.keys()
       const { effect, maySetKey } = this.#byName.get(oldest) ?? UNKNOWN
-      if (effect !== undefined || maySetKey) this.#unknown = FORGOTTEN
+      if (effect !== undefined || maySetKey || !this.#dropped.has(oldest)) this.#unknown = FORGOTTEN
       this.delete(oldest)
     }
   }
