@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 import { StartPatience } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
-import { cutText, ERROR_CODES, MeridianError } from '@meridian/topology'
+import { cutText, ERROR_CODES, MeridianError, messageOf } from '@meridian/topology'
 
 import { frontReportSchema } from './front/config.ts'
 import type { FrontReport } from './front/config.ts'
@@ -19,15 +19,22 @@ const MAIN = fileURLToPath(new URL('front/main.ts', import.meta.url))
 /** The front as seen by its supervisor. It runs as long as the pipe to its standard input is open. */
 export class FrontProcess {
   readonly pid: number
-  readonly toxiproxyPid: number
   readonly exited: Promise<void>
   readonly #child: ChildProcess
+  readonly #logFile: string
+  #toxiproxyPid: number
 
-  private constructor(child: ChildProcess, exited: Promise<void>, ready: Extract<FrontReport, { ready: true }>) {
+  private constructor(
+    child: ChildProcess,
+    exited: Promise<void>,
+    logFile: string,
+    ready: Extract<FrontReport, { ready: true }>,
+  ) {
     this.#child = child
     this.exited = exited
     this.pid = ready.pid
-    this.toxiproxyPid = ready.toxiproxyPid
+    this.#logFile = logFile
+    this.#toxiproxyPid = ready.toxiproxyPid
     // A killed front could not stop its child.
     void exited.then(() => killIfThere(this.toxiproxyPid))
   }
@@ -53,8 +60,8 @@ export class FrontProcess {
       child.once('exit', () => resolve())
     })
     try {
-      const report = await firstReport(child, exited, logFile)
-      if (report.ready) return new FrontProcess(child, exited, report)
+      const report = await nextReport(child, exited, logFile)
+      if (report.ready) return new FrontProcess(child, exited, logFile, report)
       const code = ERROR_CODES.find((each) => each === report.code) ?? 'INTERNAL'
       throw new MeridianError(code, report.message, { details: report.details })
     } catch (error) {
@@ -64,13 +71,33 @@ export class FrontProcess {
     }
   }
 
+  get toxiproxyPid(): number {
+    return this.#toxiproxyPid
+  }
+
+  /** Replaces toxiproxy-server by a new process, which has no proxies. @throws MeridianError UNAVAILABLE */
+  async restartToxiproxy(): Promise<void> {
+    this.#child.stdin?.write('restart\n')
+    try {
+      const report = await nextReport(this.#child, this.exited, this.#logFile)
+      if (!report.ready) throw new Error(report.message)
+      this.#toxiproxyPid = report.toxiproxyPid
+    } catch (cause) {
+      throw new MeridianError(
+        'UNAVAILABLE',
+        `toxiproxy-server did not restart: ${messageOf(cause)}. Start the lab again`,
+        { cause },
+      )
+    }
+  }
+
   /** Idempotent; resolves when the front and toxiproxy-server have ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     await end(this.#child, this.exited)
   }
 }
 
-async function firstReport(child: ChildProcess, exited: Promise<void>, logFile: string): Promise<FrontReport> {
+async function nextReport(child: ChildProcess, exited: Promise<void>, logFile: string): Promise<FrontReport> {
   const { stdout } = child
   if (stdout === null) throw new Error('assertion: the front has no standard output')
   return new Promise((resolve, reject) => {
@@ -81,6 +108,8 @@ async function firstReport(child: ChildProcess, exited: Promise<void>, logFile: 
     const lines = createInterface({ input: stdout })
     lines.once('line', (line) => {
       clearInterval(timer)
+      lines.close()
+      stdout.resume()
       const report = frontReportSchema.safeParse(parseJson(line))
       if (report.success) resolve(report.data)
       else reject(new Error(`not a report: ${JSON.stringify(cutText(line, 200))}`))

@@ -122,6 +122,20 @@ describe('a lab of three regions', () => {
     await expect(over('us-east', 'us-east', await freePort())).rejects.toThrow('SOCKS reply 5')
   })
 
+  test('a Toxiproxy that no longer answers is restarted, with the cuts and delays of all links', async () => {
+    await lab.links.cutPair('us-east', 'eu-west')
+    await lab.links.cut('us-east', 'ap-southeast', 'refuse')
+    const stuck = lab.pids.toxiproxy
+    process.kill(stuck, 'SIGSTOP')
+    await lab.links.healPair('us-east', 'eu-west')
+    expect([stuck, lab.pids.toxiproxy].map(alive)).toEqual([false, true])
+    const cut = { egressPort: egressPort(lab, 'us-east'), host: 'ap-southeast.wan.test', port: 80, timeoutMs: 20_000 }
+    await expect(Probe.open(cut)).rejects.toThrow('SOCKS reply 5')
+    await lab.links.heal('us-east', 'ap-southeast')
+    for (const row of (await lab.calibrate({ samples: 1 })).rows)
+      expect(row.minMs).toBeGreaterThanOrEqual(row.nominalMs)
+  })
+
   test('after a cut with `refuse`, the proxy refuses connections at once', async () => {
     await lab.links.cut('us-east', 'eu-west', 'refuse')
     const refused = Probe.open({

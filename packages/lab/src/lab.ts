@@ -80,7 +80,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
   await replaceFile(configFile, `${JSON.stringify(config, undefined, 2)}\n`, PRIVATE_FILE)
 
   const front = await FrontProcess.start(configFile, join(logDir, 'wan-front.log'), options.env)
-  const links = new Links(new ToxiproxyApi(ports.toxiproxyApi), specs)
+  const links = new Links(new ToxiproxyApi(ports.toxiproxyApi), specs, () => front.restartToxiproxy())
   try {
     await links.open()
   } catch (error) {

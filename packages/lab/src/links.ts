@@ -13,6 +13,9 @@ export interface LinkSpec {
   readonly returnDelayMs: number
 }
 
+/** The most restarts of Toxiproxy in a row before a change of a link fails. */
+const RESTARTS_MAX = 5
+
 export type CutStyle = Exclude<Cut, false>
 
 /** Region ids have neither dots nor slashes, so the name is safe in a path and can be split into the pair again. */
@@ -22,29 +25,29 @@ export const linkName = (source: string, target: string): string => `${source}.$
  * The links between regions as desired states, which are applied to Toxiproxy. Every method is idempotent and resolves
  * when the proxy is in the state. After a failure the desired state stays set, and `reconcile` tries again.
  *
- * Toxiproxy cannot change a toxic while it cannot write to some connection of the proxy. The call then never returns,
- * and the proxy accepts no more connections. The front makes that rare (see `splice`). When it happens, the proxy is
- * replaced. The cut then holds, but its connections are closed, which a black hole would not do. If a connection
- * arrives before the replacement is complete, Toxiproxy stops answering. Every method then fails with UNAVAILABLE, and
- * only a new lab helps.
+ * Toxiproxy deadlocks if it changes a toxic while it cannot write to some connection of the proxy. For example, a client
+ * closes its connection with delayed bytes still on their way, just as the link is cut. The call then never returns, and
+ * the proxy accepts no more connections. So a proxy that does not answer is replaced. If that fails too, Toxiproxy is
+ * restarted and all links are created again. Cuts and delays hold throughout, but the affected connections are closed.
  *
  * NOT emulated: loss and reordering of packets, the round trip of the handshake, congestion windows. A black hole drops
  * bytes, but when an end point closes its connection or dies, the far side still sees the connection end.
  */
 export class Links {
-  readonly #api: ToxiproxyApi
   readonly #links: ReadonlyMap<string, Link>
+  readonly #restartToxiproxy: () => Promise<void>
+  #restarting: Promise<void> | undefined
 
-  constructor(api: ToxiproxyApi, specs: readonly LinkSpec[]) {
-    this.#api = api
-    this.#links = new Map(specs.map((spec) => [linkName(spec.source, spec.target), new Link(api, spec)]))
+  constructor(api: ToxiproxyApi, specs: readonly LinkSpec[], restartToxiproxy: () => Promise<void>) {
+    this.#restartToxiproxy = restartToxiproxy
+    this.#links = new Map(
+      specs.map((spec) => [linkName(spec.source, spec.target), new Link(api, spec, () => this.#restart())]),
+    )
   }
 
   /** Creates every proxy: first the delays, then the listener. */
   async open(): Promise<void> {
-    const links = [...this.#links.values()]
-    await this.#api.populate(links.map((link) => link.address))
-    await this.reconcile()
+    if ((await this.#createAll()) !== undefined) await this.#restart()
   }
 
   /** Brings every proxy to its desired state; proxies that match are not changed. */
@@ -98,6 +101,25 @@ export class Links {
     await Promise.all([...this.#links.values()].map((link) => link.set({ cut: false })))
   }
 
+  /** Creates all proxies in their desired states. Returns the first failure, when every link has finished. */
+  async #createAll(): Promise<PromiseRejectedResult | undefined> {
+    const results = await Promise.allSettled([...this.#links.values()].map((link) => link.create()))
+    return results.find((result) => result.status === 'rejected')
+  }
+
+  /** Restarts Toxiproxy until all links are in their desired states. Links that fail at the same time share one restart. */
+  #restart(): Promise<void> {
+    const restart = async (): Promise<void> => {
+      for (let attempt = 1; ; attempt++) {
+        await this.#restartToxiproxy()
+        const failure = await this.#createAll()
+        if (failure === undefined) return
+        if (attempt === RESTARTS_MAX) throw failure.reason
+      }
+    }
+    return (this.#restarting ??= restart().finally(() => (this.#restarting = undefined)))
+  }
+
   #link(source: string, target: string): Link {
     const link = this.#links.get(linkName(source, target))
     if (link === undefined)
@@ -116,11 +138,13 @@ class Link {
   readonly spec: LinkSpec
   readonly address: ProxyAddress
   readonly #api: ToxiproxyApi
+  readonly #restartAll: () => Promise<void>
   #state: LinkState
   /** Calls on one proxy run one after the other, so that a heal cannot overtake the cut before it. */
   #last: Promise<unknown> = Promise.resolve()
 
-  constructor(api: ToxiproxyApi, spec: LinkSpec) {
+  constructor(api: ToxiproxyApi, spec: LinkSpec, restartAll: () => Promise<void>) {
+    this.#restartAll = restartAll
     this.#api = api
     this.spec = spec
     this.#state = { outwardDelayMs: spec.outwardDelayMs, returnDelayMs: spec.returnDelayMs, cut: false }
@@ -140,17 +164,33 @@ class Link {
     await this.reconcile()
   }
 
-  async reconcile(): Promise<void> {
+  async create(): Promise<void> {
     await this.#inOrder(async () => {
-      try {
-        await this.#apply()
-      } catch (error) {
-        if (!isMeridianError(error, 'UNAVAILABLE')) throw error
-        await this.#api.remove(this.address)
-        await this.#api.populate([this.address])
-        await this.#apply()
-      }
+      await this.#api.populate([this.address])
+      await this.#apply()
     })
+  }
+
+  async reconcile(): Promise<void> {
+    for (let restarts = 0; ; restarts++) {
+      try {
+        return await this.#inOrder(() => this.#applyOrReplace())
+      } catch (error) {
+        if (!isMeridianError(error, 'UNAVAILABLE') || restarts === RESTARTS_MAX) throw error
+      }
+      await this.#restartAll()
+    }
+  }
+
+  async #applyOrReplace(): Promise<void> {
+    try {
+      await this.#apply()
+    } catch (error) {
+      if (!isMeridianError(error, 'UNAVAILABLE')) throw error
+      await this.#api.remove(this.address)
+      await this.#api.populate([this.address])
+      await this.#apply()
+    }
   }
 
   async #apply(): Promise<void> {

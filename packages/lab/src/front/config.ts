@@ -23,7 +23,7 @@ export const frontConfigSchema = z.strictObject({
 
 export type FrontConfig = z.infer<typeof frontConfigSchema>
 
-/** The only output line of the front: all ports are open, or the error. */
+/** The line that the front prints after its start, and after each restart of Toxiproxy: all ports are open, or the error. */
 export const frontReportSchema = z.discriminatedUnion('ready', [
   z.object({ ready: z.literal(true), pid: z.int(), toxiproxyPid: z.int() }),
   z.object({

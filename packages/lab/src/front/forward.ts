@@ -34,7 +34,7 @@ async function pass(socket: Socket, routes: Routes, to: Destination, gatewayOnly
     return
   }
   try {
-    if (gatewayOnly && !(await comesFrom(routes.source, socket))) socket.destroy()
+    if (gatewayOnly && !comesFrom(routes.source, socket)) socket.destroy()
     else splice(socket, await route.open())
   } catch {
     // A cut link refuses connections. This listener has already accepted, so it can only close.

@@ -1,11 +1,12 @@
 /**
  * The WAN front: every egress, ingress and forward of a lab. It is a separate process, because a blocked event loop
  * here pauses every Raft group of the world. It is also the parent of toxiproxy-server, which would otherwise survive a
- * killed supervisor. The front ends when its standard input ends.
+ * killed supervisor. The front ends when its standard input ends. Each line there makes it restart toxiproxy-server.
  *
  * Usage: node main.ts CONFIG.json < pipe-of-the-supervisor
  */
 import { readFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
 
 import { isMeridianError, messageOf } from '@meridian/topology'
 
@@ -53,6 +54,18 @@ async function stop(exitCode: number): Promise<void> {
   process.exit(exitCode)
 }
 
+/** Starts toxiproxy-server, in place of the one that runs. The front ends if that process ends by itself. */
+async function startToxiproxy({ binary, apiPort, logFile }: FrontConfig['toxiproxy']): Promise<void> {
+  if (stopping) return
+  const starting = Promise.resolve(toxiproxy)
+    .then((previous) => previous?.stop())
+    .then(() => ToxiproxyProcess.start(binary, apiPort, logFile))
+  toxiproxy = starting
+  const running = await starting
+  report({ ready: true, pid: process.pid, toxiproxyPid: running.pid })
+  void running.exited.then(() => (toxiproxy === starting ? stop(1) : undefined))
+}
+
 process.on('SIGINT', () => {})
 process.on('SIGTERM', () => void stop(0))
 // When the supervisor is gone, writes to stdout fail; that must not keep this process alive.
@@ -63,10 +76,11 @@ process.stdin.resume()
 try {
   const config = frontConfigSchema.parse(JSON.parse(readFileSync(process.argv[2] ?? '', 'utf8')))
   await listenAll(config)
-  toxiproxy = ToxiproxyProcess.start(config.toxiproxy.binary, config.toxiproxy.apiPort, config.toxiproxy.logFile)
-  const running = await toxiproxy
-  report({ ready: true, pid: process.pid, toxiproxyPid: running.pid })
-  void running.exited.then(() => stop(1))
+  await startToxiproxy(config.toxiproxy)
+  for await (const _ of createInterface({ input: process.stdin })) {
+    process.stderr.write(`${new Date().toISOString()} toxiproxy-server does not answer, and is restarted\n`)
+    await startToxiproxy(config.toxiproxy)
+  }
 } catch (error) {
   const message = messageOf(error)
   const [code, details] = isMeridianError(error) ? [error.code, error.details] : ['INTERNAL', {}]

@@ -60,8 +60,9 @@ export function leaderAmong(found: readonly EtcdMemberStatus[], memberCount: num
   if (leader !== undefined) return leader
   const name = (id = 'nobody') => found.find((member) => member.memberId === id)?.name ?? id
   const views = found.map((member) => `${member.name} follows ${name(member.leaderId)}`)
+  const silent = 'a member answers only once it has reached the others, so check the logs of etcd and of the WAN'
   throw new MeridianError(
     'UNAVAILABLE',
-    `no leader: ${found.length} of ${memberCount} members answer; ${views.join(', ')}`,
+    `no leader: ${found.length} of ${memberCount} members answer; ${views.join(', ') || silent}`,
   )
 }
