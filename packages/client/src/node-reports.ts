@@ -1,6 +1,7 @@
-import type { QuarantinedEntry, ShardPosition } from '@meridian/protocol'
+import type { LostChunk, QuarantinedEntry, ShardPosition } from '@meridian/protocol'
 import { shardClient } from '@meridian/rpc'
 import type { ChannelPool } from '@meridian/rpc'
+import { MeridianError } from '@meridian/topology'
 import type { ShardId } from '@meridian/topology'
 import type { AttemptOptions, CallOptions } from './region-calls.ts'
 
@@ -28,6 +29,7 @@ export class NodeReports {
 
   /**
    * Entries of the shard that this node has in quarantine because a higher generation lacks them, in order of position.
+   * Each entry is whole, even if it is too large for one message.
    */
   async *quarantine(address: string, shard: ShardId, options?: CallOptions): AsyncGenerator<QuarantinedEntry> {
     const client = this.#client(address)
@@ -42,7 +44,7 @@ export class NodeReports {
         },
         attempt(options),
       )
-      yield* entries
+      for (const entry of entries) yield await this.#whole(address, shard, entry, options)
       last = entries.at(-1)
       if (!more || last === undefined) return
     }
@@ -51,6 +53,31 @@ export class NodeReports {
   /** Deletes the quarantine that the node keeps for a shard, permanently. Returns the number of entries. */
   async dropQuarantine(address: string, shard: ShardId, options?: CallOptions): Promise<bigint> {
     return (await this.#client(address).dropQuarantine({ shardId: shard }, attempt(options))).entries
+  }
+
+  /** Replaces the placeholders of an entry that was too large for its page. */
+  async #whole(
+    address: string,
+    shardId: ShardId,
+    listed: QuarantinedEntry,
+    options?: CallOptions,
+  ): Promise<QuarantinedEntry> {
+    if (listed.transaction?.chunked !== true) return listed
+    const { id, committedWallMs } = listed.transaction
+    const request = { shardId, limit: 1, afterIndex: 0n, afterToken: undefined, chunkOf: listed.entry?.index }
+    const chunks: LostChunk[] = []
+    do {
+      const chunkOffset = chunks.at(-1)?.nextOffset ?? 0n
+      const { chunk } = await this.#client(address).listQuarantine({ ...request, chunkOffset }, attempt(options))
+      if (chunk === undefined)
+        throw new MeridianError(
+          'UNAVAILABLE',
+          `transaction ${id} was dropped while it was read; list the quarantine again`,
+        )
+      chunks.push(chunk)
+    } while (chunks.at(-1)?.nextOffset !== undefined)
+    const text = (field: 'document' | 'sql'): string => Buffer.concat(chunks.map((chunk) => chunk[field])).toString()
+    return { ...listed, transaction: { id, committedWallMs, document: text('document'), sql: text('sql') } }
   }
 
   #client(address: string) {

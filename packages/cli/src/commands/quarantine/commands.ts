@@ -22,7 +22,7 @@ import { listLost } from './list-lost.ts'
 import { transactionScript } from './print-lost.ts'
 import { keptJson, keptLines, mergeKept, owedLines, quarantineJson, quarantineLines, transactionsOf } from './print.ts'
 import type { QuarantinedShard } from './print.ts'
-import { addressOf, keyspacesWith, nodeCall, quarantineIn, regionsOf } from './view.ts'
+import { addressOf, keyspacesWith, nodeCall, pageCall, quarantineIn, regionsOf } from './view.ts'
 
 const LIMIT_DEFAULT = 100
 const LIMIT_MAX = 100_000
@@ -85,7 +85,7 @@ function addList(group: Command): void {
       await using connection = await connectAnywhere(context, { need: 'map' })
       const { client } = connection
       noteRegion(context)
-      if (!isChoice) return await listEntries(context, client, shard, sql, isAll ? LIMIT_MAX : options.limit)
+      if (!isChoice) return await listEntries(context, client, shard, sql, isAll ? Infinity : options.limit)
       const found = await findLost(context, client, paths, options)
       listLost(context, client, found, { sql, owner, limit: isAll ? Infinity : options.limit })
     })
@@ -232,7 +232,7 @@ async function entriesOf(
     keepers.map(async ({ region, node }) => {
       const entries: QuarantinedEntry[] = []
       const address = addressOf(client, region, node)
-      for await (const entry of client.nodes.quarantine(address, shard, nodeCall(context))) {
+      for await (const entry of client.nodes.quarantine(address, shard, pageCall(context))) {
         entries.push(entry)
         // Asks for one entry more than is shown, to learn whether there are more.
         if (entries.length > count) break

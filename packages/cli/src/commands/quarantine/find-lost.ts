@@ -18,7 +18,7 @@ import type { TenantPath } from '../tenant/tenant-path.ts'
 import { persistently } from '../../change/following.ts'
 import type { PendingList, QuarantinedShard, SilentNode } from './print.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { addressOf, nodeCall, quarantineIn, regionsOf } from './view.ts'
+import { addressOf, pageCall, quarantineIn, regionsOf } from './view.ts'
 import { isChosen } from './choice.ts'
 import type { Choice } from './choice.ts'
 import { wholeTransactions } from './whole-transactions.ts'
@@ -109,7 +109,7 @@ async function entriesOf(
   const left = [...shards]
   const read = async (): Promise<void> => {
     for (let next = left.pop(); next !== undefined; next = left.pop()) {
-      for await (const entry of client.nodes.quarantine(address, parseShardId(next.shardId), nodeCall(context)))
+      for await (const entry of client.nodes.quarantine(address, parseShardId(next.shardId), pageCall(context)))
         entries.push(entry)
     }
   }

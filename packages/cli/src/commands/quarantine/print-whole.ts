@@ -43,6 +43,10 @@ export const wholeScript = (transactions: readonly OwnedTransaction[], warnings:
   ...transactions.flatMap((each) =>
     each.unlisted === undefined
       ? blockOf([each], ` in ${each.region}; tenants: ${tenantsText(each)}; owned by ${each.owners.join(' and ')}`)
-      : [`-- ${each.region}: ${printable(each.unlisted)}`, ''],
+      : [`-- ${each.region}: ${printable(each.unlisted)}`, ...savedRowsHint(each), ''],
   ),
 ]
+
+/** Rows that a standby has saved belong to no known transaction, so a script has no statements for them. */
+const savedRowsHint = ({ tenants }: WholeTransaction): string[] =>
+  tenants.some((tenant) => tenant !== null) ? ['-- These rows are not in this script: see them with --json.'] : []

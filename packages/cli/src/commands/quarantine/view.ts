@@ -76,6 +76,12 @@ export function nodeCall({ options, signal }: CommandContext) {
   return { timeoutMs: Math.min(options.timeoutMs, ANSWER_MS_MAX), signal }
 }
 
+/** The limits of a call that reads entries. Its node has just answered, and a page of several megabytes can take long. */
+export const pageCall = ({ options, signal }: CommandContext): ReturnType<typeof nodeCall> => ({
+  timeoutMs: options.timeoutMs,
+  signal,
+})
+
 /** All, or the one of --region. */
 export const regionsOf = ({ options }: CommandContext, { router }: MeridianClient): readonly RegionId[] =>
   options.region === undefined ? [...router.map.global.regions.keys()] : [options.region]

@@ -1,13 +1,12 @@
 import { getOrInsert, isMeridianError, keyBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { byStart, keysOf } from '../../db/key-sets.ts'
 import { keyOfTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
-import { ALL_ROWS, newId } from '../../stored/names.ts'
+import { newId } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import type { Copy } from '../../stored/state.ts'
 import type { ActionOf } from '../plan/step.ts'
@@ -16,7 +15,7 @@ import { storeCopies, voided } from '../steps/copies.ts'
 import { copySlot } from '../steps/slots.ts'
 import { changeOf, DROPPED, tableFacts } from './changes.ts'
 import type { Change } from './changes.ts'
-import { parseMessage } from './pgoutput.ts'
+import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 import { scriptOf } from './script.ts'
 
@@ -41,7 +40,6 @@ export function unlistedDocument(unlisted: string, { start, end }: KeyRange, cha
 
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
-const MESSAGES_PER_FETCH = 500
 /** Every server reads values in these forms alike. `meridian.replay` sets the same. */
 export const OUTPUT = {
   datestyle: 'ISO',
@@ -123,46 +121,36 @@ export async function* decode<P extends Part>(
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
   const relations = new Map<number, Relation>()
-  await db.query(
-    `declare messages no scroll cursor for select data
-     from pg_logical_slot_peek_binary_changes($1, null, null, 'proto_version', '1', 'publication_names', $2)`,
-    [slot, ALL_ROWS],
-  )
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
   const found = new Map<P, Map<number, Change>>()
   let place = 0
   let chars = 0
-  for (let isLast = false; !isLast;) {
-    const fetched = await rows<{ data: Buffer }>(db, `fetch ${MESSAGES_PER_FETCH} from messages`)
-    isLast = fetched.length < MESSAGES_PER_FETCH
-    for (const message of fetched.map(({ data }) => parseMessage(data))) {
-      if (message.kind === 'begin') [head, place] = [message, 0]
-      else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
-      else if ('oid' in message) {
-        const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
-        if (relation === undefined) continue
-        for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
-          place += 1
-          for (const part of partsOf(change, keyType, parts)) {
-            if (head.commitLsn < part.lsn) continue
-            getOrInsert(found, part, () => new Map()).set(place, change)
-            // Its statement is about as long.
-            chars += 2 * JSON.stringify(change).length
-          }
+  for await (const message of peekMessages(db, slot)) {
+    if (message.kind === 'begin') [head, place] = [message, 0]
+    else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
+    else if ('oid' in message) {
+      const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
+      if (relation === undefined) continue
+      for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
+        place += 1
+        for (const part of partsOf(change, keyType, parts)) {
+          if (head.commitLsn < part.lsn) continue
+          getOrInsert(found, part, () => new Map()).set(place, change)
+          // Its statement is about as long.
+          chars += 2 * JSON.stringify(change).length
         }
       }
-      if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
-      for (const [part, byPlace] of found) {
-        const changes = [...byPlace.values()]
-        const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()] })
-        const statements = scriptOf(changes, [...tables.values()])
-        yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
-      }
-      found.clear()
-      chars = 0
     }
+    if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
+    for (const [part, byPlace] of found) {
+      const changes = [...byPlace.values()]
+      const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()] })
+      const statements = scriptOf(changes, [...tables.values()])
+      yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
+    }
+    found.clear()
+    chars = 0
   }
-  await db.query('close messages')
 }
 
 /** A row that passes from one part to another is a delete and an insert: a takeover may have lost only one of them. */

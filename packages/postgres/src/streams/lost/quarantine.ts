@@ -9,10 +9,11 @@ import { changeCopies, voided } from '../steps/copies.ts'
 import { tableFacts } from './changes.ts'
 import { keepLostCounts } from './count-lost.ts'
 import { UNLISTED } from './list-lost.ts'
+import { readChunk } from './read-chunk.ts'
 import { currentScript } from './script.ts'
 
 const ENTRIES_MAX = 1_000
-/** A page ends after so many bytes. An entry that is larger alone stays in the database, bytes. */
+/** A page ends after so many bytes. An entry that is larger alone is read in chunks. */
 const PAGE_BYTES_MAX = 1_500_000
 
 export async function countLost(db: Database): Promise<Map<ShardId, number>> {
@@ -25,6 +26,8 @@ export async function countLost(db: Database): Promise<Map<ShardId, number>> {
 
 export async function listQuarantine(db: Database, request: ListQuarantineRequest): Promise<ListQuarantineResponse> {
   const shard = parseShardId(request.shardId)
+  if (request.chunkOf !== undefined)
+    return { entries: [], more: false, chunk: await readChunk(db, shard, request.chunkOf, request.chunkOffset ?? 0n) }
   const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX)
   const after = request.afterToken === undefined ? 0n : BigInt.asIntN(64, request.afterIndex)
   type Row = Record<'n' | 'generation' | 'superseded_by' | 'id', string> & {
@@ -56,6 +59,8 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
     transaction: {
       id,
       committedWallMs: row.committed_ms,
+      ...(document === null && { chunked: true }),
+      // Clients before 0.7.0 read no chunks, and show this placeholder.
       document:
         document ?? JSON.stringify({ tooLarge: `Read it in the database: select * from meridian.lost where n = ${n}` }),
       sql: currentScript(document ?? '', statements ?? '', tables),

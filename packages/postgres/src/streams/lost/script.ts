@@ -3,7 +3,8 @@ import { isSame } from '../../setup/catalog.ts'
 import { DROPPED } from './changes.ts'
 import type { Change, TableFacts } from './changes.ts'
 
-const HEAD = '-- Triggers and cascades do not run again: their rows are among these.'
+/** The first line of every script, except those that release 0.4.0 stored. */
+export const SCRIPT_HEAD = '-- Triggers and cascades do not run again: their rows are among these.'
 
 /** A statement that makes a change again. It is one line, and has no character that a terminal would hide. */
 interface Redo {
@@ -34,12 +35,12 @@ export function scriptOf(
   })
   const calls = [...tenants].map(([call, own]) => `SELECT meridian.replay(${call}, ARRAY[${[...own].join(', ')}]);`)
   const encoding = statements.some((sql) => /\P{ASCII}/u.test(sql)) ? [`SET LOCAL client_encoding = 'UTF8';`] : []
-  return [HEAD, ...encoding, ...calls, ...settings, ...statements].join('\n')
+  return [SCRIPT_HEAD, ...encoding, ...calls, ...settings, ...statements].join('\n')
 }
 
 /** Release 0.4.0 stored bare statements, and money as the database prints it. Such a script is made again from its changes. */
 export function currentScript(document: string, stored: string, tables: readonly TableFacts[]): string {
-  if (stored === '' || stored.startsWith(HEAD)) return stored
+  if (stored === '' || stored.startsWith(SCRIPT_HEAD)) return stored
   const { changes } = JSON.parse(document) as { changes?: Change[] }
   return changes === undefined ? stored : scriptOf(changes, tables, ['SET LOCAL lc_monetary TO DEFAULT;'])
 }

@@ -585,12 +585,30 @@ export interface ListQuarantineRequest {
   limit: number;
   /** Index and token of the last entry of the page before; no token: from the beginning. */
   afterIndex: bigint;
-  afterToken: Token | undefined;
+  afterToken:
+    | Token
+    | undefined;
+  /** The index of an entry that is `chunked`. The answer then has one `chunk` of that entry, and no entries. */
+  chunkOf?:
+    | bigint
+    | undefined;
+  /** Where the chunk begins: 0, or `next_offset` of the chunk before. */
+  chunkOffset?: bigint | undefined;
 }
 
 export interface ListQuarantineResponse {
   entries: QuarantinedEntry[];
   more: boolean;
+  /** Only with `chunk_of`. Absent if that entry has been dropped. */
+  chunk?: LostChunk | undefined;
+}
+
+/** The next bytes of both texts of a `LostTransaction`, in UTF-8. A chunk can end inside a character. */
+export interface LostChunk {
+  document: Buffer;
+  sql: Buffer;
+  /** Absent in the last chunk. */
+  nextOffset?: bigint | undefined;
 }
 
 export interface QuarantinedEntry {
@@ -623,6 +641,8 @@ export interface LostTransaction {
   document: string;
   /** Statements that make the same changes, each ending in ";", without BEGIN and COMMIT. Empty: there are none. */
   sql: string;
+  /** The entry is too large for a page, so `document` and `sql` are placeholders. Read them with `chunk_of`. */
+  chunked?: boolean | undefined;
 }
 
 export interface DropQuarantineRequest {
@@ -5282,7 +5302,7 @@ export const DropMergedShardResponse: MessageFns<DropMergedShardResponse> = {
 };
 
 function createBaseListQuarantineRequest(): ListQuarantineRequest {
-  return { shardId: "", limit: 0, afterIndex: 0n, afterToken: undefined };
+  return { shardId: "", limit: 0, afterIndex: 0n, afterToken: undefined, chunkOf: undefined, chunkOffset: undefined };
 }
 
 export const ListQuarantineRequest: MessageFns<ListQuarantineRequest> = {
@@ -5301,6 +5321,18 @@ export const ListQuarantineRequest: MessageFns<ListQuarantineRequest> = {
     }
     if (message.afterToken !== undefined) {
       Token.encode(message.afterToken, writer.uint32(34).fork()).join();
+    }
+    if (message.chunkOf !== undefined) {
+      if (BigInt.asUintN(64, message.chunkOf) !== message.chunkOf) {
+        throw new globalThis.Error("value provided for field message.chunkOf of type uint64 too large");
+      }
+      writer.uint32(40).uint64(message.chunkOf);
+    }
+    if (message.chunkOffset !== undefined) {
+      if (BigInt.asUintN(64, message.chunkOffset) !== message.chunkOffset) {
+        throw new globalThis.Error("value provided for field message.chunkOffset of type uint64 too large");
+      }
+      writer.uint32(48).uint64(message.chunkOffset);
     }
     return writer;
   },
@@ -5350,6 +5382,22 @@ export const ListQuarantineRequest: MessageFns<ListQuarantineRequest> = {
             message.afterToken = Token.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.chunkOf = reader.uint64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.chunkOffset = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5364,7 +5412,7 @@ export const ListQuarantineRequest: MessageFns<ListQuarantineRequest> = {
 };
 
 function createBaseListQuarantineResponse(): ListQuarantineResponse {
-  return { entries: [], more: false };
+  return { entries: [], more: false, chunk: undefined };
 }
 
 export const ListQuarantineResponse: MessageFns<ListQuarantineResponse> = {
@@ -5374,6 +5422,9 @@ export const ListQuarantineResponse: MessageFns<ListQuarantineResponse> = {
     }
     if (message.more !== false) {
       writer.uint32(16).bool(message.more);
+    }
+    if (message.chunk !== undefined) {
+      LostChunk.encode(message.chunk, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -5405,6 +5456,85 @@ export const ListQuarantineResponse: MessageFns<ListQuarantineResponse> = {
             }
 
             message.more = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.chunk = LostChunk.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLostChunk(): LostChunk {
+  return { document: Buffer.alloc(0), sql: Buffer.alloc(0), nextOffset: undefined };
+}
+
+export const LostChunk: MessageFns<LostChunk> = {
+  encode(message: LostChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.document.length !== 0) {
+      writer.uint32(10).bytes(message.document);
+    }
+    if (message.sql.length !== 0) {
+      writer.uint32(18).bytes(message.sql);
+    }
+    if (message.nextOffset !== undefined) {
+      if (BigInt.asUintN(64, message.nextOffset) !== message.nextOffset) {
+        throw new globalThis.Error("value provided for field message.nextOffset of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.nextOffset);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LostChunk {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLostChunk();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.document = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.sql = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.nextOffset = reader.uint64() as bigint;
             continue;
           }
         }
@@ -5514,7 +5644,7 @@ export const QuarantinedEntry: MessageFns<QuarantinedEntry> = {
 };
 
 function createBaseLostTransaction(): LostTransaction {
-  return { id: "", committedWallMs: 0, document: "", sql: "" };
+  return { id: "", committedWallMs: 0, document: "", sql: "", chunked: undefined };
 }
 
 export const LostTransaction: MessageFns<LostTransaction> = {
@@ -5530,6 +5660,9 @@ export const LostTransaction: MessageFns<LostTransaction> = {
     }
     if (message.sql !== "") {
       writer.uint32(34).string(message.sql);
+    }
+    if (message.chunked !== undefined) {
+      writer.uint32(40).bool(message.chunked);
     }
     return writer;
   },
@@ -5577,6 +5710,14 @@ export const LostTransaction: MessageFns<LostTransaction> = {
             }
 
             message.sql = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.chunked = reader.bool();
             continue;
           }
         }
