@@ -142,6 +142,8 @@ export class Operations {
       readonly poweredOff: boolean
       readonly evenStranded: boolean
       readonly evenAlive?: boolean
+      /** The region that gets every range of which it is a standby. By default, each range goes to its best copy. */
+      readonly target?: RegionId | undefined
       readonly dryRun: boolean
     },
     options?: CallOptions,

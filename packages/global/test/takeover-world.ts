@@ -3,7 +3,7 @@ import { ManualClock } from '@meridian/loop/testing'
 import { coordinate, StampedStore } from '@meridian/store'
 import { MemoryCluster } from '@meridian/store/memory'
 import { AUDIT_KEY, encodeSettings, regionId, SETTINGS_KEY } from '@meridian/topology'
-import type { PoolName } from '@meridian/topology'
+import type { PoolName, RangeId, RegionId } from '@meridian/topology'
 import { expect } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from './world.ts'
 import { RegionAgent } from '../src/region-lease/region-agent.ts'
@@ -17,7 +17,7 @@ const BEGIN = Date.parse('2027-02-28T12:00:00Z')
 const ASKED = { reason: 'cables', operation: '', validateOnly: false }
 
 /** us-east owns a range, and eu-west is its standby. */
-export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
+export async function takeoverWorld(clusterVersion = 4, pool?: PoolName, standbys: readonly RegionId[] = [WEST]) {
   const clock = new ManualClock()
   const stack = new AsyncDisposableStack()
   const {
@@ -38,12 +38,17 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
   await put(SETTINGS_KEY, encodeSettings({ ...leases, clusterVersion, moratorium: false, earlier: [] }))
   await ownership.mutate(
     nextOperation(),
-    { kind: 'create-keyspace', keyspace: CITIES, owner: EAST, standbys: [WEST], ...(pool && { placement: { pool } }) },
+    { kind: 'create-keyspace', keyspace: CITIES, owner: EAST, standbys, ...(pool && { placement: { pool } }) },
     signal,
   )
   const hooks = { offsetMs: 0, beforeCommit: (() => Promise.resolve()) as (count: number) => Promise<unknown> }
   const wallMs = () => BEGIN + clock.nowMs() + hooks.offsetMs
-  const standbyFacts = () => ({
+  /** The positions of the standbys. The server learns them only when it polls. */
+  const positions = new Map<RegionId, bigint>()
+  let polled = new Map(positions)
+  const refreshCopies = (): Promise<void> => Promise.resolve(void (polled = new Map(positions)))
+  const standbyFacts = (_: RangeId, region: RegionId) => ({
+    position: { generation: 1n, index: polled.get(region) ?? 0n, isStreaming: false },
     hasPage: true,
     isOwnerEndless: view.ranges.list(CITIES).some((range) => view.isEndless(range)),
     ...(view.synchronous(EAST, pool)?.inStep !== WEST && pool && { outOfStep: 'is not in step' }),
@@ -52,7 +57,7 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
   // The gate is asked after the decision, and before its commit.
   let commits = 0
   const gate = { acquire: () => hooks.beforeCommit((commits += 1)).then(() => undefined), returned: () => {} }
-  const authority = new Authority({ ...parts, region: WEST, timing: TAKEOVER_TIMING, gate })
+  const authority = new Authority({ ...parts, region: WEST, timing: TAKEOVER_TIMING, gate, refreshCopies })
   const scope = stack.use(new LoopScope(silentLogger, (_, error) => expect.unreachable(String(error))))
   const candidate = { role: AUTHORITY_ROLE, value: 'a', ttlMs: 5000, clock, log: silentLogger, random: () => 0.5 }
   scope.start('watch', (ended) => authority.watch(ended))
@@ -86,6 +91,7 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
     ownership,
     call,
     hooks,
+    positions,
     authority,
     seconds,
     put,
@@ -93,7 +99,8 @@ export async function takeoverWorld(clusterVersion = 4, pool?: PoolName) {
     owner: () => view.ranges.list(CITIES)[0]?.owner,
     pause: (request: object) => calls.pauseTakeovers({ ...ASKED, ...request }, call),
     resume: (validateOnly = false) => calls.resumeTakeovers({ validateOnly }, call),
-    failOver: (poweredOff = false) => verbs.failOver({ region: EAST, reason: '', poweredOff }, signal),
+    failOver: (poweredOff = false, target?: RegionId) =>
+      verbs.failOver({ region: EAST, reason: '', poweredOff, target }, signal),
     audit: () => JSON.parse(Buffer.from(view.record(AUDIT_KEY)?.value ?? []).toString()),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   }

@@ -133,6 +133,7 @@ export function composeOperations(sources: OperationSources): Operations {
     address,
     timing: TAKEOVER_TIMING,
     standbyFacts,
+    refreshCopies: (ranges, signal) => loads.refresh(ranges, signal),
     askAboutSilence: silenceQuestions(sources, pool),
     importance: (range) => loads.load(range)?.writesPerS ?? 0,
     ...(sources.gate === undefined ? {} : { gate: sources.gate }),
@@ -173,7 +174,8 @@ export function composeOperations(sources: OperationSources): Operations {
   const kinds = [keyspaceDeletion({ store, view, promised, clock })]
   const jobs = new Jobs({ store, view, ownership, kinds, hlc, wallMs })
   const jobDriver = new JobDriver({ store, view, ownership, jobs, clock, log: log.child({ component: 'jobs' }) })
-  const verbs = new RegionVerbs({ store, view, hlc, address, ports, standbyFacts, objection, clock, wallMs })
+  const doubt = (target: RegionId): string | undefined => authority.doubtAbout(target)
+  const verbs = new RegionVerbs({ store, view, hlc, address, ports, standbyFacts, objection, doubt, clock, wallMs })
   const spares = { view, ownership, authority, replaceAfterMs, nodesOf, clock, log: log.child({ component: 'spares' }) }
   const evacuate = aside('evacuations', (leadership, ended) => evacuationDriver.run(leadership, ended))
   return {

@@ -99,8 +99,13 @@ export function restoreCallsOfTwo(parts: () => SecondPersonParts, calls: Restore
 const removeText = (region: string): string => `remove ${regionId(region)}`
 
 /** Each option that adds to the harm is part of it. */
-function failOverText({ region, poweredOff, evenAlive, evenStranded }: FailOverRegionRequest): string {
-  const options = [poweredOff && '--powered-off', evenAlive && '--even-alive', evenStranded && '--even-stranded']
+function failOverText({ region, poweredOff, evenAlive, evenStranded, target }: FailOverRegionRequest): string {
+  const options = [
+    poweredOff && '--powered-off',
+    evenAlive && '--even-alive',
+    evenStranded && '--even-stranded',
+    target !== undefined && `--to ${regionId(target)}`,
+  ]
   return ['fail over', regionId(region), ...options.filter(Boolean)].join(' ')
 }
 

@@ -11,10 +11,11 @@ import {
   oneOf,
   optional,
   RecordCodec,
+  regionId,
   text,
   UNRECORDED_LEASE_MS,
 } from '@meridian/topology'
-import type { Field, Grant, NodeId, Revision } from '@meridian/topology'
+import type { Field, Grant, NodeId, RegionId, Revision } from '@meridian/topology'
 
 /**
  * - `live`: the region's agents renew it.
@@ -35,6 +36,8 @@ export interface Bar {
   readonly reason: string
   /** An operator attests that nothing of the region runs. So nobody has to wait for its leases to run out. */
   readonly poweredOff: boolean
+  /** The standby that the operator has named as the new owner. Servers before 0.7.0 ignore this field. */
+  readonly target?: RegionId
 }
 
 /** A node's fence has a longer lease, so that it takes writes while processes of the region are stopped on purpose. */
@@ -65,11 +68,11 @@ export interface RegionLeaseRecord {
 }
 
 const barField: Field<Bar> = {
-  write: ({ reason, poweredOff }) => ({ reason, poweredOff }),
+  write: ({ reason, poweredOff, target }) => ({ reason, poweredOff, ...(target !== undefined && { target }) }),
   read: (value) => {
-    const { reason, poweredOff } = Object(value) as Readonly<Record<string, unknown>>
+    const { reason, poweredOff, target } = Object(value) as Readonly<Record<string, unknown>>
     if (typeof reason !== 'string' || typeof poweredOff !== 'boolean') throw new Error('is not a bar')
-    return { reason, poweredOff }
+    return { reason, poweredOff, ...(typeof target === 'string' && { target: regionId(target) }) }
   },
 }
 

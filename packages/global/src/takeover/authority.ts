@@ -3,7 +3,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import { guardedTxn } from '@meridian/store'
 import type { Leadership, Operation, Store } from '@meridian/store'
 import { isMeridianError, memberKey, regionLeaseKey } from '@meridian/topology'
-import type { RangeId, RegionId, Revision } from '@meridian/topology'
+import type { RangeDescriptor, RangeId, RegionId, Revision } from '@meridian/topology'
 import { BUDGET_HOLD_PREFIX, budgetHoldKey } from '../region-lease/budget-hold.ts'
 import type { GlobalView } from '../global-view.ts'
 import { encodeJournal, takeoverKey, takeoverOperation } from '../journal/journal.ts'
@@ -19,7 +19,7 @@ import { secondRegion } from './second-region.ts'
 import type { AskAboutSilence } from './second-region.ts'
 import { takeBatches } from './take-batches.ts'
 import { TakenRanges } from './taken-ranges.ts'
-import { forecastLoss, initialTakeover, step } from './takeover-core.ts'
+import { doubtAbout, forecastLoss, initialTakeover, step } from './takeover-core.ts'
 import type {
   LossForecast,
   RegionEffect,
@@ -67,6 +67,8 @@ export interface AuthorityOptions {
   readonly address: string
   readonly timing: TakeoverTiming
   readonly standbyFacts: (range: RangeId, region: RegionId) => StandbyFacts
+  /** Polls the standbys of these ranges, so that `standbyFacts` has their present positions. */
+  readonly refreshCopies?: (ranges: readonly RangeDescriptor[], signal: AbortSignal) => Promise<void>
   /** Ranges with a higher value are taken first. Default: all are equal. */
   readonly importance?: (range: RangeId) => number
   readonly gate?: TakeGate
@@ -102,6 +104,8 @@ export class Authority {
   #lookedMs = 0
   #nextLook = Promise.withResolvers<void>()
   readonly #forcedTerms = new Set<string>()
+  /** For each region, the revision of the lease for which its standbys were last polled. */
+  readonly #polledFor = new Map<RegionId, Revision>()
   readonly #taken: TakenRanges
   /** What another region has said of a silence shortly before the end of its wait, and when it was asked. */
   readonly #early = new WeakMap<LeaseWatch, { readonly atMs: number; readonly evidence: Promise<string | undefined> }>()
@@ -141,6 +145,11 @@ export class Authority {
   /** What would be taken over, and what not, if the region was lost now. Undefined if it never had a lease. */
   forecast(region: RegionId): LossForecast | undefined {
     return forecastLoss(this.#state, region, this.#world(this.#state.watches), this.#options.clock.nowMs())
+  }
+
+  /** Why an equally good standby is preferred to this region. Undefined: there is no reason. */
+  doubtAbout(region: RegionId): string | undefined {
+    return doubtAbout(this.#state, region, this.#options.clock.nowMs())
   }
 
   /** Takes ranges until `signal` aborts. See `Duty`. */
@@ -329,6 +338,7 @@ export class Authority {
         return outcome.revision
       }
       case 'take': {
+        if (effect.forced && (await this.#pollStandbys(effect, signal))) return undefined
         // For a silent region, `declare` was the takeover. For a barred one, it is the first change of a range.
         if (effect.forced && !this.#forcedTerms.has(`${region} ${term}`)) this.#committed(effect)
         this.#forcedTerms.add(`${region} ${term}`)
@@ -355,6 +365,25 @@ export class Authority {
         return outcome.revision
       }
     }
+  }
+
+  /**
+   * Polls the standbys once for each failover by hand. With --powered-off there is no wait, so the last regular poll may be older
+   * than the owner's last writes.
+   *
+   * @returns whether the standbys were polled, so that the takeover has to be planned again
+   */
+  async #pollStandbys({ region, modRevision }: RegionEffect, signal: AbortSignal): Promise<boolean> {
+    const { view, refreshCopies } = this.#options
+    if (refreshCopies === undefined || this.#polledFor.get(region) === modRevision) return false
+    const ranges = view.ranges
+      .list()
+      .filter(({ owner, pool, standbys }) => owner === region && pool !== undefined && standbys.length > 1)
+    if (ranges.length === 0) return false
+    await refreshCopies(ranges, signal)
+    this.#polledFor.set(region, modRevision)
+    this.#pause.interrupt()
+    return true
   }
 
   #owned(region: RegionId): number {

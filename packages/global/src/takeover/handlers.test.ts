@@ -23,6 +23,15 @@ it('an operator can fail over a region, and can see the plan first', async () =>
     ['eu', []],
     ['ap', []],
   ])
+  expect(dry.candidates.map(({ rangeId, region, objection }) => `${rangeId} ${region} ${objection}`.trim())).toEqual([
+    '1 eu',
+    '1 ap',
+    '2 ap',
+    '2 eu has no standby page of it',
+  ])
+  const named = await handlers.failOverRegion({ ...request, target: 'ap' }, call)
+  expect(named.takes.map(({ target }) => target)).toEqual(['ap', 'ap'])
+  await expect(handlers.failOverRegion({ ...request, target: 'us' }, call)).rejects.toThrow('Name one of: ap, eu')
   opened.silent.add('ap-n1')
   const stranded = await handlers.failOverRegion(request, call)
   expect(stranded.takes[1]?.obstacles).toEqual(['ap has no write quorum for 1 shard, such as 2.0'])

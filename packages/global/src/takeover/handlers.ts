@@ -1,4 +1,4 @@
-import type { PlannedTransfer, RegionServiceDefinition } from '@meridian/protocol'
+import type { FailOverCandidate, PlannedTransfer, RegionServiceDefinition } from '@meridian/protocol'
 import type { HandlersOf } from '@meridian/rpc'
 import type { Store } from '@meridian/store'
 import { formatMs, MeridianError, operationId, regionId, regionLeaseKey, waitMsOf } from '@meridian/topology'
@@ -12,12 +12,13 @@ import { checkedReason, knownRegion } from '../request-checks.ts'
 import { planWorldOf, shardsIn, toWirePlanned } from '../transfer/plan-request.ts'
 import type { NodesOf } from '../upgrade/finalize-upgrade.ts'
 import type { Authority } from './authority.ts'
+import { behindText, OWNER_ENDLESS } from './choose-standby.ts'
 import { doubtAboutSilence } from './confirm-silence.ts'
 import type { RegionProbes } from './confirm-silence.ts'
 import { regionLoss } from './region-loss.ts'
 import type { FailOverPlan, RegionVerbs } from './region-verbs.ts'
 import { confirms } from './second-region.ts'
-import { OWNER_ENDLESS, shownLagMs, troubleText } from './takeover-plan.ts'
+import { shownLagMs, troubleText } from './takeover-plan.ts'
 
 export interface TakeoverParts extends JournalParts {
   readonly globalView: JournalParts['globalView'] & Pick<GlobalView, 'record'>
@@ -57,18 +58,24 @@ export function takeoverHandlers(
       const region = knownRegion(server, request.region)
       const reason = checkedReason(request.reason)
       const { dryRun, poweredOff, evenStranded, evenAlive } = request
+      const target = request.target === undefined ? undefined : knownRegion(server, request.target)
       // The lost region may have led G.
       await Promise.all([server.ownership.catchUp(call.signal), server.authority.catchUp(call.signal)])
       const refusal = evenAlive && !poweredOff ? '' : await refusalOf(server, region, call.signal)
       if (dryRun) {
         await refreshCopiesOf(server, region, call.signal)
-        const plan = await server.verbs.planFailOver(region, call.signal)
-        return { operation: undefined, takes: takesOf(server, region, plan, poweredOff), refusal }
+        const plan = await server.verbs.planFailOver(region, call.signal, target)
+        return {
+          operation: undefined,
+          takes: takesOf(server, region, plan, poweredOff),
+          candidates: candidatesOf(server, plan),
+          refusal,
+        }
       }
       if (refusal !== '') throw new MeridianError('REGION_BUSY', refusal)
-      const { term } = await server.verbs.failOver({ region, reason, poweredOff, evenStranded }, call.signal)
+      const { term } = await server.verbs.failOver({ region, reason, poweredOff, evenStranded, target }, call.signal)
       const entry = await remembered(server, takeoverOperation(region, term), call.signal)
-      return { operation: toldOperation(server, entry), takes: [], refusal }
+      return { operation: toldOperation(server, entry), takes: [], candidates: [], refusal }
     },
 
     probeRegion: async (request) => {
@@ -161,4 +168,23 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
         writesPerS: world.writesPerS(range.rangeId),
       })
     })
+}
+
+/** Every standby of every range of the plan, with its lag and what speaks against it. */
+function candidatesOf({ copies }: TakeoverParts, plan: FailOverPlan): FailOverCandidate[] {
+  return [...plan.candidates].flatMap(([rangeId, ranked]) =>
+    ranked.map((candidate): FailOverCandidate => {
+      const { region, facts, objection = '', doubt } = candidate
+      const silence = facts.trouble?.state === 'unknown' ? `is not known to work: ${facts.trouble.why}` : undefined
+      return {
+        rangeId,
+        region,
+        objection,
+        remarks: [behindText(candidate, ranked), doubt, silence].filter((text) => text !== undefined),
+        synchronous: facts.synchronous === true,
+        lagMs: shownLagMs(facts),
+        lagEntries: copies.load(rangeId)?.lagEntries.get(region),
+      }
+    }),
+  )
 }

@@ -10,8 +10,11 @@ import type { GlobalView } from '../global-view.ts'
 import { encodeJournal, takeoverKey, takeoverOperation } from '../journal/journal.ts'
 import { decodeRegionLease, encodeRegionLease, passedOn } from '../region-lease/region-lease.ts'
 import type { RegionLeaseRecord } from '../region-lease/region-lease.ts'
+import { rankStandbys } from './choose-standby.ts'
+import type { Candidate } from './choose-standby.ts'
+import { checkNamedTarget } from './named-target.ts'
 import { planTakes } from './takeover-plan.ts'
-import type { StandbyFacts, TakePlan } from './takeover-plan.ts'
+import type { StandbyFacts, TakePlan, TakeRight, TakeWorld } from './takeover-plan.ts'
 import type { TransferPorts } from '../transfer/transfer-driver.ts'
 import type { NodePlace, TransferPage } from '../transfer/transfer-state.ts'
 
@@ -25,6 +28,8 @@ export interface RegionVerbsOptions {
   readonly standbyFacts: (range: RangeDescriptor['rangeId'], region: RegionId) => StandbyFacts
   /** Why a region may not get ranges now. Undefined: it may. */
   readonly objection: (region: RegionId) => string | undefined
+  /** Why an equally good standby is preferred to a region. Undefined: there is no reason. */
+  readonly doubt?: (region: RegionId) => string | undefined
   readonly clock: Clock
   readonly wallMs: () => number
 }
@@ -36,11 +41,15 @@ export interface FailOverRequest {
   readonly poweredOff: boolean
   /** Fail over even if no region can take some of the ranges. */
   readonly evenStranded?: boolean
+  /** The region that gets every range of which it is a standby. Other ranges go to their best copy. */
+  readonly target?: RegionId | undefined
 }
 
 export interface FailOverPlan extends TakePlan {
   /** Ranges that no region can take now, with the reason. */
   readonly stranded: readonly { readonly range: RangeDescriptor; readonly why: string }[]
+  /** The standbys of each range, the best first. */
+  readonly candidates: ReadonlyMap<RangeDescriptor['rangeId'], readonly Candidate[]>
 }
 
 const ATTEMPTS_MAX = 8
@@ -94,13 +103,14 @@ export class RegionVerbs {
    * Returns where the region's ranges would go, and which of them no region can take. The next leader of a shard has to
    * seal a quorum. So this asks the nodes of each target whether a quorum of every shard answers.
    */
-  async planFailOver(region: RegionId, signal: AbortSignal): Promise<FailOverPlan> {
-    const { view, standbyFacts, objection } = this.#options
+  async planFailOver(region: RegionId, signal: AbortSignal, named?: RegionId): Promise<FailOverPlan> {
+    const { view, standbyFacts, objection, doubt = () => undefined } = this.#options
+    if (named !== undefined) checkNamedTarget(view, region, named)
     const ranges = view.ranges.list().filter(({ owner }) => owner === region)
-    const plan = planTakes(
-      { region, forced: true, poweredOff: true, goneMs: 0 },
-      { ranges, standbyFacts, objection, importance: () => 0, holds: [] },
-    )
+    const right: TakeRight = { region, forced: true, poweredOff: true, goneMs: 0, target: named }
+    const world: TakeWorld = { ranges, standbyFacts, objection, doubt, importance: () => 0, holds: [] }
+    const plan = planTakes(right, world)
+    const candidates = new Map(ranges.map((range) => [range.rangeId, rankStandbys(range, right, world)]))
     const targets = new Map(
       plan.batches.flatMap(({ takes }) => takes.map((take) => [take.rangeId, take.target] as const)),
     )
@@ -114,7 +124,7 @@ export class RegionVerbs {
         { range, why: `${target} has no write quorum for ${counted(shards.length, 'shard')}, such as ${shards[0]}` },
       ]
     })
-    return { ...plan, stranded }
+    return { ...plan, stranded, candidates }
   }
 
   /**
@@ -125,8 +135,8 @@ export class RegionVerbs {
    * @throws MeridianError NOT_ENOUGH_NODES when ranges would be stranded; REGION_UNKNOWN
    */
   async failOver(request: FailOverRequest, signal: AbortSignal): Promise<RegionLeaseRecord> {
-    const { region, reason, poweredOff } = request
-    const { stranded } = await this.planFailOver(region, signal)
+    const { region, reason, target } = request
+    const { stranded } = await this.planFailOver(region, signal, target)
     if (stranded.length > 0 && request.evenStranded !== true) {
       const named = stranded.slice(0, NAMED_MAX).map(({ range, why }) => `range ${range.rangeId}: ${why}`)
       throw new MeridianError(
@@ -135,10 +145,15 @@ export class RegionVerbs {
       )
     }
     return this.#changeLease(region, signal, (record) => {
-      if (record.status === 'barred' && (!poweredOff || record.bar?.poweredOff === true)) return undefined
-      // A later attestation belongs to the same bar.
+      const poweredOff = request.poweredOff || record.bar?.poweredOff === true
+      if (record.bar?.poweredOff === poweredOff && record.bar.target === target) return undefined
+      // A later attestation, or another target, belongs to the same bar.
       const term = record.status === 'barred' ? record.term : record.term + 1n
-      return passedOn(record, { term, status: 'barred', bar: { reason, poweredOff } })
+      return passedOn(record, {
+        term,
+        status: 'barred',
+        bar: { reason, poweredOff, ...(target !== undefined && { target }) },
+      })
     })
   }
 

@@ -285,7 +285,13 @@ function decide(
 
 function rightTo(region: RegionId, { record, sinceMs }: LeaseWatch, nowMs: number): TakeRight {
   const goneMs = Math.floor(nowMs - sinceMs)
-  return { region, forced: record.status === 'barred', poweredOff: record.bar?.poweredOff === true, goneMs }
+  return {
+    region,
+    forced: record.status === 'barred',
+    poweredOff: record.bar?.poweredOff === true,
+    goneMs,
+    target: record.bar?.target,
+  }
 }
 
 function takeWorldOf(state: TakeoverState, world: TakeoverWorld, nowMs: number): TakeWorld {
@@ -393,7 +399,7 @@ function objectionTo(
 }
 
 /** A region that was lost a moment ago may soon be lost again: others are preferred to it. */
-function doubtAbout(state: TakeoverState, region: RegionId, nowMs: number): string | undefined {
+export function doubtAbout(state: TakeoverState, region: RegionId, nowMs: number): string | undefined {
   const returnedMs = state.returnedMs.get(region)
   return returnedMs !== undefined && nowMs - returnedMs < state.timing.coolDownMs ? 'has only just returned' : undefined
 }

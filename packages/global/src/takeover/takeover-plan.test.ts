@@ -254,3 +254,98 @@ test('ranges are taken over by importance, then by range id, in full batches of 
   const many = Array.from({ length: 2 * RANGES_PER_COMMIT_MAX + 1 }, (_, index) => `${index + 1}@us/eu`).join(' ')
   expect(plan(many).batches.map(({ takes }) => takes.length)).toEqual([RANGES_PER_COMMIT_MAX, RANGES_PER_COMMIT_MAX, 1])
 })
+
+const applied = (index: bigint, more: Partial<StandbyFacts> = {}): Partial<StandbyFacts> => ({
+  position: { generation: 2n, index, isStreaming: false },
+  lagging: false,
+  ...more,
+})
+const streaming = (index: bigint): Partial<StandbyFacts> => ({ position: { generation: 2n, index, isStreaming: true } })
+const [BY_HAND, TO_EU] = [{ forced: true }, { forced: true, target: regionId('eu') }]
+const [ALONE, LAGS] = [{ outOfStep: 'is not in step' }, { lagging: true }]
+const [STRAINED, UNFIT] = [{ strain: 'is strained' }, { unfit: 'is unfit' }]
+
+test.each<[string, Partial<StandbyFacts>, Partial<StandbyFacts>, Partial<TakeRight>, string]>([
+  [
+    'neither is in step',
+    applied(5n, ALONE),
+    applied(9n, ALONE),
+    BY_HAND,
+    'to ap, eu is behind ap, although it is not in step',
+  ],
+  ['the first is slightly behind', applied(8n), applied(9n), {}, 'to ap, eu is behind ap'],
+  ['both lag', applied(5n, LAGS), applied(9n, LAGS), {}, 'to ap, eu is behind ap, although it lags'],
+  ['both are equal', applied(9n), applied(9n), {}, 'to eu, its first standby'],
+  ['both keep up with a running owner', streaming(8n), streaming(9n), {}, 'to eu, its first standby'],
+  ['the first is unknown', {}, applied(9n), {}, 'to ap, eu has not reported its position'],
+  [
+    'the first still has the log of an earlier owner',
+    { position: { generation: 1n, index: 99n, isStreaming: false } },
+    applied(9n),
+    {},
+    'to ap, eu is behind ap',
+  ],
+  [
+    'the first still copies',
+    { unfinished: true },
+    LAGS,
+    BY_HAND,
+    'to ap, eu has not finished its copy of it, although it lags',
+  ],
+  [
+    'the synchronous one has every acknowledged write',
+    applied(9n),
+    applied(8n, { synchronous: true }),
+    {},
+    'to ap, its synchronous standby',
+  ],
+  ['a strained one is slightly ahead', applied(9n, STRAINED), applied(8n), {}, 'to ap, eu is strained'],
+  [
+    'a strained one is far ahead',
+    applied(1n, LAGS),
+    applied(99n, STRAINED),
+    {},
+    'to ap, eu is behind ap, although it is strained',
+  ],
+  [
+    'the much better one is excluded',
+    applied(1n, LAGS),
+    applied(99n, UNFIT),
+    BY_HAND,
+    'left: ap has a newer copy than eu, but is unfit. To accept the loss, add --to eu',
+  ],
+  [
+    'the operator accepts that',
+    applied(1n, LAGS),
+    applied(99n, UNFIT),
+    TO_EU,
+    'to eu, named by the operator, although it lags',
+  ],
+  [
+    'the operator names the worse one',
+    applied(5n),
+    applied(9n, { synchronous: true }),
+    TO_EU,
+    'to eu, named by the operator',
+  ],
+  ['the named one is excluded', applied(9n, UNFIT), applied(9n), TO_EU, 'left: eu is unfit'],
+  [
+    'the named one is no standby of this range',
+    applied(5n),
+    applied(9n),
+    { forced: true, target: regionId('sa') },
+    'to ap, eu is behind ap',
+  ],
+])('the choice between two copies: %s', (_, eu, ap, right, note) => {
+  const planned = planTakes(
+    { region: regionId('us'), forced: false, poweredOff: false, goneMs: 0, ...right },
+    {
+      ranges: [range('1@us/eu/ap')],
+      standbyFacts: (__, region) => ({ hasPage: true, ...(region === 'eu' ? eu : ap) }),
+      importance: () => 0,
+      holds: [],
+      objection: () => undefined,
+    },
+  )
+  expect(planned.note).toBe(`1 ${note}`)
+})

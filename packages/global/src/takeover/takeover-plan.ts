@@ -17,6 +17,7 @@ import type {
   Taking,
 } from '@meridian/topology'
 import type { BudgetHold } from '../region-lease/budget-hold.ts'
+import { chooseStandby } from './choose-standby.ts'
 
 /** `stopped`: a node names an obstacle. `unknown`: a node has not answered. */
 interface CopyTrouble {
@@ -32,6 +33,14 @@ export const troubleText = (region: RegionId, { state, why }: CopyTrouble): stri
 export const shownLagMs = ({ lagMsMax, trouble }: StandbyFacts): number | undefined =>
   trouble?.state === 'unknown' ? undefined : lagMsMax
 
+/** How much of the owner's log a copy has applied. Positions of one range can be compared without any clock. */
+interface CopyPosition {
+  readonly generation: bigint
+  readonly index: bigint
+  /** The owner still runs and the copy keeps up with it. Two such copies differ only by what is in flight. */
+  readonly isStreaming: boolean
+}
+
 /** What this server knows of a standby region's copy of a range. */
 export interface StandbyFacts {
   /** It has a standby page under the range's generation. So nodes there were told to copy the range. */
@@ -42,6 +51,8 @@ export interface StandbyFacts {
   readonly lagMs?: number
   /** `lagMs` for a report: the owner may have written after its last sign of life, until its lease ended. */
   readonly lagMsMax?: number
+  /** The replication position that the copy last reported. Undefined: not known. */
+  readonly position?: CopyPosition
   /** The owner's commits wait for it. */
   readonly synchronous?: boolean
   /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */
@@ -69,6 +80,8 @@ export interface TakeRight {
   readonly poweredOff: boolean
   /** Time since the region was first seen without authority, ms. */
   readonly goneMs: number
+  /** The standby that an operator has named. A range that has this standby goes to no other. */
+  readonly target?: RegionId | undefined
 }
 
 export interface TakeWorld {
@@ -144,76 +157,11 @@ export function planTakes(right: TakeRight, world: TakeWorld): TakePlan {
 function judge(range: RangeDescriptor, right: TakeRight, world: TakeWorld): TakeVerdict {
   const waits = stillGoing(range, right, world)
   if (waits !== undefined) return { kind: 'leave', why: waits, person: range.failover === 'manual' && !right.forced }
+  const verdict = chooseStandby(range, right, world)
   // Every standby is within the residency of its range (T13), so only the reason needs the rules.
   const allowed = allowedRegions(range)
-  const restricted = allowed === undefined ? '' : `; its residency allows only ${allowed.join(', ')}`
-  if (range.standbys.length === 0) return { kind: 'leave', why: `it has no standby${restricted}`, person: true }
-  const objections: string[] = []
-  let isBeyondLimit = false
-  const fit: { region: RegionId; doubt: string | undefined }[] = []
-  for (const region of range.standbys) {
-    const facts = world.standbyFacts(range.rangeId, region)
-    const copy: CopyVerdict = range.status === 'vacant' ? {} : judgeCopy(facts, range, right)
-    const objection = world.objection(region) ?? facts.unfit ?? copy.objection
-    // Any other choice may lose acknowledged writes.
-    if (objection === undefined && copy.doubt === undefined && facts.synchronous === true)
-      return { kind: 'take', target: region, why: 'its synchronous standby' }
-    if (objection === undefined) fit.push({ region, doubt: copy.doubt ?? facts.strain ?? world.doubt?.(region) })
-    else objections.push(`${region} ${objection}`)
-    isBeyondLimit ||= copy.isBeyondLimit === true && objection === copy.objection
-  }
-  // A standby with a doubt is better than none: until a region owns the range, nobody can write to it.
-  const best = fit.find(({ doubt }) => doubt === undefined) ?? fit[0]
-  const passedOver = fit
-    .slice(0, best === undefined ? 0 : fit.indexOf(best))
-    .map(({ region, doubt }) => `${region} ${doubt}`)
-  const against = [...objections, ...passedOver]
-  if (best === undefined)
-    return {
-      kind: 'leave',
-      why: against.join(', ') + restricted,
-      person: false,
-      ...(isBeyondLimit && { isBeyondLimit }),
-    }
-  const place = best.region === range.standbys[0] ? 'its first standby' : against.join(', ')
-  return {
-    kind: 'take',
-    target: best.region,
-    why: best.doubt === undefined ? place : `${place}, although it ${best.doubt}`,
-  }
-}
-
-/** Said of a standby. */
-export const OWNER_ENDLESS = 'waits until the agent of the owner has ended its endless lease, or for --powered-off'
-
-interface CopyVerdict {
-  /** Why the region cannot go on with its copy. */
-  readonly objection?: string
-  readonly doubt?: string
-  readonly isBeyondLimit?: boolean
-}
-
-function judgeCopy(facts: StandbyFacts, range: RangeDescriptor, { forced, poweredOff }: TakeRight): CopyVerdict {
-  const { hasPage, stopped, lagging, unfinished } = facts
-  if (!hasPage) return { objection: 'has no standby page of it' }
-  // Whatever the copy looks like: a backup may have brought it back.
-  if (facts.isOwnerEndless === true && !poweredOff) return { objection: OWNER_ENDLESS }
-  // Nobody could write there. If the old owner comes back first, it goes on.
-  if (stopped === 'all') return { objection: 'has no write quorum for it' }
-  // It would go on without data of any age, not only without the last writes. Only a person may choose that.
-  if (unfinished === true) return { [forced ? 'doubt' : 'objection']: 'has not finished its copy of it' }
-  const excess = facts.outOfStep ?? excessLag(facts, range)
-  if (excess !== undefined) return forced ? { doubt: excess } : { objection: excess, isBeyondLimit: true }
-  if (stopped === 'some') return { doubt: 'has no write quorum for some of its shards' }
-  return lagging === true ? { doubt: 'lags' } : {}
-}
-
-/** Why the copy is not within the lag limit of its range. Undefined: it is, or there is no limit. */
-function excessLag({ lagMs }: StandbyFacts, { maxLagMs }: RangeDescriptor): string | undefined {
-  if (maxLagMs === undefined || (lagMs !== undefined && lagMs <= maxLagMs)) return undefined
-  const limit = `the lag limit of ${formatMs(maxLagMs)}`
-  // Without the figure itself: each new text is a commit to the journal.
-  return lagMs === undefined ? `is not known to be within ${limit}` : `is further behind than ${limit}`
+  if (verdict.kind === 'take' || allowed === undefined) return verdict
+  return { ...verdict, why: `${verdict.why}; its residency allows only ${allowed.join(', ')}` }
 }
 
 /** Why the old owner may still write to this range. Undefined: it surely does not. */

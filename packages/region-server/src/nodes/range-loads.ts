@@ -50,6 +50,7 @@ export interface ShardPlaces {
 export interface LogPosition {
   readonly shardId: string
   readonly lastIndex: bigint
+  readonly lastToken?: { readonly generation: bigint } | undefined
   readonly commitIndex: bigint
   readonly installing?: boolean
   readonly behindMs?: number | undefined

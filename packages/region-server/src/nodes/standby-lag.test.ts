@@ -134,3 +134,15 @@ test('an owner counts as forced open until its standby says otherwise', () => {
   })
   expect(seen).toEqual(['open', 'open', undefined])
 })
+
+test('a copy keeps its position while it is silent, and streams only while its owner answers', () => {
+  const shards = [{ shardId, leader: 'us', standbys: new Map([[EU, ['eu']]]) }]
+  const position = { shardId, lastIndex: 7n, lastToken: { generation: 2n }, commitIndex: 7n, behindMs: 0 }
+  let known: Freshness | undefined
+  const seen = [['us', 'eu'], ['us'], ['eu']].map((answering) => {
+    const heard = new Map(answering.map((address) => [address, new Map([[shardId, position]])]))
+    known = freshnessAfter(known, { generation: range.generation, shards }, heard, 0)
+    return known.copies.get(EU)?.position
+  })
+  expect(seen).toEqual([true, false, false].map((isStreaming) => ({ generation: 2n, index: 7n, isStreaming })))
+})

@@ -1,9 +1,14 @@
 import { decodeRegionLease } from '@meridian/global'
-import type { GlobalView } from '@meridian/global'
+import type { GlobalView, StandbyFacts } from '@meridian/global'
 import { shardsStopped } from '@meridian/region'
 import { factsOf, getOrInsert, nodesById, nodesIn, regionLeaseKey, UnreadableRecords } from '@meridian/topology'
 import type { Generation, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
 import type { Heard, LogPosition, RangePlaces } from './range-loads.ts'
+
+/** While the owner answers, a copy that is at most this far behind keeps up with it, ms. */
+const STREAMING_MS_MAX = 1000
+
+type CopyPosition = NonNullable<StandbyFacts['position']>
 
 /**
  * What the nodes of a range have told about time. All times are of the wall clock, ms. They are moments and not durations, so
@@ -22,6 +27,7 @@ interface CopyFreshness {
   /** A quorum of the region's replicas has every write that was acknowledged before. */
   readonly upToMs: number
   readonly toldMs: number
+  readonly position: CopyPosition
   readonly synchronous: boolean
   /** See `ShardPosition.steady`. */
   readonly isSteady?: boolean
@@ -39,6 +45,7 @@ export function freshnessAfter(
   const before = earlier?.generation === generation ? earlier : undefined
   const told = (address: string | undefined, shard: string): LogPosition | undefined =>
     address === undefined ? undefined : heard.get(address)?.get(shard)
+  const leaders = shards.flatMap(({ shardId, leader }) => told(leader, shardId) ?? [])
   const copies = new Map<RegionId, CopyFreshness>()
   for (const region of shards[0]?.standbys.keys() ?? []) {
     const replicas = shards.map(({ shardId, standbys }) => (standbys.get(region) ?? []).map((at) => told(at, shardId)))
@@ -48,7 +55,13 @@ export function freshnessAfter(
     const ownerForced = known?.ownerForced ?? replicas.flat().find((position) => position?.ownerForced)?.ownerForced
     const forced = ownerForced === undefined ? {} : { ownerForced }
     if (known !== undefined)
-      copies.set(region, { upToMs: known.upToMs, toldMs: known.toldMs, synchronous: false, ...forced })
+      copies.set(region, {
+        upToMs: known.upToMs,
+        toldMs: known.toldMs,
+        position: { ...known.position, isStreaming: false },
+        synchronous: false,
+        ...forced,
+      })
     if (quorums.length < shards.length) continue
     const behindMs = Math.max(...quorums.map((position) => position.behindMs ?? Infinity))
     const synchronous = quorums.every((position) => position.synchronous === true)
@@ -56,12 +69,16 @@ export function freshnessAfter(
     copies.set(region, {
       upToMs: askedMs - behindMs,
       toldMs: askedMs,
+      position: {
+        generation: quorums.map(({ lastToken }) => lastToken?.generation ?? 0n).reduce((a, b) => (a < b ? a : b)),
+        index: quorums.reduce((sum, { lastIndex }) => sum + lastIndex, 0n),
+        isStreaming: leaders.length === shards.length && behindMs <= STREAMING_MS_MAX,
+      },
       synchronous,
       ...(isSteady && { isSteady }),
       ...forced,
     })
   }
-  const leaders = shards.flatMap(({ shardId, leader }) => told(leader, shardId) ?? [])
   const commits = leaders.reduce((sum, { commitIndex }) => sum + commitIndex, 0n)
   const led = leaders.length === shards.length ? { commits, atMs: askedMs } : before?.led
   const hasWritten = before?.led !== undefined && led !== undefined && led.commits > before.led.commits
@@ -79,6 +96,7 @@ export interface StandbyLag {
   /** See `StandbyFacts.lagMs`. */
   readonly lagMs: number
   readonly lagMsMax: number
+  readonly position?: CopyPosition
   readonly synchronous?: boolean
   readonly isSteady?: boolean
   readonly ownerForced?: string
@@ -115,6 +133,7 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
     return {
       lagMs: behind(untilMs),
       lagMsMax: behind(Math.max(untilMs, endMs)),
+      position: copy.position,
       ...(copy.synchronous && { synchronous: true }),
       ...(copy.isSteady && { isSteady: true }),
       ...(copy.ownerForced !== undefined && { ownerForced: copy.ownerForced }),

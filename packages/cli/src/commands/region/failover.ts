@@ -10,16 +10,18 @@ import { confirm } from '../../input/confirm.ts'
 import { connect } from '../../connection/connection.ts'
 import { LOOK_EVERY_MS, persistently } from '../../change/following.ts'
 import { operationJson, operationPage, operationSubject, phaseText } from '../../print/operations.ts'
-import { isFree, plannedJson, plannedLines, plannedOf } from '../../print/planned.ts'
+import { isFree, plannedLines, plannedOf } from '../../print/planned.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { callOptions } from '../../change/range-results.ts'
+import { candidateLines, takesJson } from './print-candidates.ts'
 
 interface FailoverOptions {
   readonly dryRun?: boolean
   readonly poweredOff?: boolean
   readonly evenStranded?: boolean
   readonly evenAlive?: boolean
+  readonly to?: RegionId
   readonly yes?: boolean
 }
 
@@ -28,12 +30,13 @@ export function addRegionFailover(group: Command): void {
     .command('failover')
     .summary('Take over the ranges of a lost region by hand.')
     .description(
-      'Ends the lease of a region that was not declared lost automatically, then gives its ranges to standby regions. ' +
-        'Writes that no standby has copied are lost to them; the old region keeps these writes in quarantine when it ' +
+      'Ends the lease of a region that was not declared lost automatically, then gives each range to the standby with the most writes. ' +
+        'Writes that this standby has not copied are lost; the old region keeps these writes in quarantine when it ' +
         'returns. Two regions have to confirm that nothing of it answers. Exits with 6 when ranges are left.',
     )
     .argument('<region>', 'the lost region', regionId)
-    .option('--dry-run', 'only show which ranges would go where, and what prevents it')
+    .option('--dry-run', 'only show the standbys of each range, where it would go, and what prevents it')
+    .option('--to <region>', 'give this standby all ranges that it copies, even if another has more writes', regionId)
     .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease')
     .option('--even-stranded', 'go on even if no region can take some of the ranges')
     .option('--even-alive', 'go on even if the region may still run; has no effect with --powered-off')
@@ -46,6 +49,7 @@ export function addRegionFailover(group: Command): void {
   withExamples(
     command,
     'meridian region failover us-east --dry-run',
+    'meridian region failover us-east --to eu-west',
     'meridian region failover us-east --powered-off --reason "fire" --yes',
   )
 }
@@ -57,26 +61,33 @@ async function failover(
   options: FailoverOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = context
-  const { poweredOff = false, evenStranded = false, evenAlive = false } = options
+  const { poweredOff = false, evenStranded = false, evenAlive = false, to } = options
   const { reason } = context.options
   const ask = (dryRun: boolean): Promise<FailOverRegionResponse> =>
-    operations.failOver(region, { reason, poweredOff, evenStranded, evenAlive, dryRun }, callOptions(context))
-
-  const { takes, refusal } = await ask(true)
-  const plan = plannedOf(takes)
-  if (options.dryRun === true) {
-    terminal.show(
-      () => ({ takes: plan.map(plannedJson), refusal: refusal || null }),
-      () => plannedLines(plan, terminal.layout),
+    operations.failOver(
+      region,
+      { reason, poweredOff, evenStranded, evenAlive, target: to, dryRun },
+      callOptions(context),
     )
+
+  const { takes, candidates, refusal } = await ask(true)
+  const plan = plannedOf(takes)
+  if (to !== undefined && candidates.length === 0 && plan.some(({ target }) => target !== undefined))
+    throw new MeridianError('VERSION_MISMATCH', 'the server is too old for --to. Upgrade it, or leave out --to')
+  const planLines = (): string[] => [
+    ...plannedLines(plan, terminal.layout),
+    ...candidateLines(plan, candidates, terminal.layout),
+  ]
+  if (options.dryRun === true) {
+    terminal.show(() => ({ takes: takesJson(plan, candidates), refusal: refusal || null }), planLines)
     if (refusal !== '') terminal.note(refusal)
     if (refusal !== '' || !plan.every(isFree)) context.exitWith(EXIT_CODES.findings)
     return
   }
   if (refusal !== '') throw new MeridianError('REGION_BUSY', refusal)
-  if (!terminal.json && options.yes !== true) terminal.print(...plannedLines(plan, terminal.layout))
+  if (!terminal.json) terminal.printAll([...planLines(), ''])
   const wait = poweredOff ? 'The takeover does not wait for its lease.' : 'The takeover waits for its lease to end.'
-  const question = `${region} loses ${counted(plan.length, 'range')} and all writes that its standbys have not copied. ${wait}`
+  const question = `${region} loses ${counted(plan.length, 'range')} and all writes that the chosen standbys have not copied. ${wait}`
   await confirm(context, options.yes ?? false, question, region)
 
   const { operation: begun } = await ask(false)
@@ -101,7 +112,7 @@ async function failover(
     throw error
   }
   terminal.show(
-    () => ({ operation: operationJson(seen) }),
+    () => ({ operation: operationJson(seen), takes: takesJson(plan, candidates) }),
     () => operationPage(seen, context.now().getTime(), terminal.layout),
   )
   for (const { range, lagMs, target } of plan)

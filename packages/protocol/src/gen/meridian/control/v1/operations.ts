@@ -199,6 +199,8 @@ export interface FailOverRegionRequest {
   evenStranded: boolean;
   /** Also when two regions do not confirm that it is silent; refused with REGION_BUSY otherwise. Counts only without powered_off. */
   evenAlive: boolean;
+  /** The region that gets every range of which it is a standby. Other ranges, and all if it is absent, go to their best copy. */
+  target?: string | undefined;
 }
 
 export interface FailOverRegionResponse {
@@ -210,6 +212,26 @@ export interface FailOverRegionResponse {
   takes: PlannedTransfer[];
   /** Of a dry run: why the failover would be refused with REGION_BUSY. Else empty. */
   refusal: string;
+  /** Of a dry run: all standbys of each range, the best first. */
+  candidates: FailOverCandidate[];
+}
+
+/** A standby of a range, as a possible new owner. Its texts complete a sentence that begins with the region. */
+export interface FailOverCandidate {
+  rangeId: number;
+  region: string;
+  /** Why the standby cannot take the range. Empty if it can. */
+  objection: string;
+  /** What speaks against the standby without excluding it, such as "is behind eu-west". */
+  remarks: string[];
+  /** The owner's commits waited for this standby. */
+  synchronous: boolean;
+  /** How far the standby is behind the owner at most, ms. Absent: not known. */
+  lagMs?:
+    | number
+    | undefined;
+  /** The log entries that the standby lacks, for nodes that report no time. Absent: not known. */
+  lagEntries?: bigint | undefined;
 }
 
 export interface ProbeRegionRequest {
@@ -2197,7 +2219,15 @@ export const EvacuatedRange: MessageFns<EvacuatedRange> = {
 };
 
 function createBaseFailOverRegionRequest(): FailOverRegionRequest {
-  return { region: "", reason: "", poweredOff: false, dryRun: false, evenStranded: false, evenAlive: false };
+  return {
+    region: "",
+    reason: "",
+    poweredOff: false,
+    dryRun: false,
+    evenStranded: false,
+    evenAlive: false,
+    target: undefined,
+  };
 }
 
 export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
@@ -2219,6 +2249,9 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
     }
     if (message.evenAlive !== false) {
       writer.uint32(320).bool(message.evenAlive);
+    }
+    if (message.target !== undefined) {
+      writer.uint32(50).string(message.target);
     }
     return writer;
   },
@@ -2284,6 +2317,14 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
             message.evenAlive = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2298,7 +2339,7 @@ export const FailOverRegionRequest: MessageFns<FailOverRegionRequest> = {
 };
 
 function createBaseFailOverRegionResponse(): FailOverRegionResponse {
-  return { operation: undefined, takes: [], refusal: "" };
+  return { operation: undefined, takes: [], refusal: "", candidates: [] };
 }
 
 export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
@@ -2311,6 +2352,9 @@ export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
     }
     if (message.refusal !== "") {
       writer.uint32(322).string(message.refusal);
+    }
+    for (const v of message.candidates) {
+      FailOverCandidate.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -2350,6 +2394,137 @@ export const FailOverRegionResponse: MessageFns<FailOverRegionResponse> = {
             }
 
             message.refusal = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.candidates.push(FailOverCandidate.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFailOverCandidate(): FailOverCandidate {
+  return {
+    rangeId: 0,
+    region: "",
+    objection: "",
+    remarks: [],
+    synchronous: false,
+    lagMs: undefined,
+    lagEntries: undefined,
+  };
+}
+
+export const FailOverCandidate: MessageFns<FailOverCandidate> = {
+  encode(message: FailOverCandidate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.rangeId !== 0) {
+      writer.uint32(8).uint32(message.rangeId);
+    }
+    if (message.region !== "") {
+      writer.uint32(18).string(message.region);
+    }
+    if (message.objection !== "") {
+      writer.uint32(26).string(message.objection);
+    }
+    for (const v of message.remarks) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.synchronous !== false) {
+      writer.uint32(40).bool(message.synchronous);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(49).double(message.lagMs);
+    }
+    if (message.lagEntries !== undefined) {
+      if (BigInt.asUintN(64, message.lagEntries) !== message.lagEntries) {
+        throw new globalThis.Error("value provided for field message.lagEntries of type uint64 too large");
+      }
+      writer.uint32(56).uint64(message.lagEntries);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailOverCandidate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailOverCandidate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.rangeId = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.region = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.objection = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.remarks.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.synchronous = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.lagMs = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.lagEntries = reader.uint64() as bigint;
             continue;
           }
         }
