@@ -38,7 +38,12 @@ export class Links {
   readonly #restartToxiproxy: () => Promise<void>
   #restarting: Promise<void> | undefined
 
-  constructor(api: ToxiproxyApi, specs: readonly LinkSpec[], restartToxiproxy: () => Promise<void>) {
+  /** @param restartToxiproxy replaces the process by a new one. Without it, failed calls are only repeated. */
+  constructor(
+    api: ToxiproxyApi,
+    specs: readonly LinkSpec[],
+    restartToxiproxy: () => Promise<void> = () => Promise.resolve(),
+  ) {
     this.#restartToxiproxy = restartToxiproxy
     this.#links = new Map(
       specs.map((spec) => [linkName(spec.source, spec.target), new Link(api, spec, () => this.#restart())]),
