@@ -92,6 +92,11 @@ describe('the synchronous mode', () => {
       /1 left: eu may lack acknowledged writes/.test(await regions.command('ops list --json')),
     )
     expect(JSON.parse(await regions.command('range list shop --json')).ranges).toMatchObject([{ owner: 'us' }])
+    const plan = 'region failover us --even-alive --dry-run --to eu'
+    expect(await regions.command(plan, [0, 6])).toMatch(/eu +(chosen|excluded) .*may lack acknowledged writes/)
+    expect(JSON.parse(await regions.command(`${plan} --json`, [0, 6])).takes).toMatchObject([
+      { candidates: [{ region: 'eu', synchronous: false }] },
+    ])
 
     regions.cutOff('us', false)
     regions.cutStreams('eu', false)

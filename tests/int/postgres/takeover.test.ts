@@ -132,7 +132,9 @@ describe('the SQL of the lost transactions', () => {
     await us.sql(
       `update big set flag = true, id = 2; update whole set note = 'x' where n = 1; delete from whole where n = 2`,
     )
-    await us.sql(`insert into big select 'z', n, null, repeat('y', 1000) from generate_series(1, 1200) n`)
+    // The last row needs several messages, which end inside its characters.
+    await us.sql(`insert into big select 'z', n, null, repeat('y', 1000) from generate_series(1, 1200) n;
+                  insert into big values ('z', 0, null, repeat(E'€😀é\\n', 400000))`)
     const read = `select ${[weird, 'whole', 'big'].map((table) => `(select md5(string_agg(t::text, '' order by t::text collate "C")) from ${table} t)`).join(' || ')} as rows`
     const expected = await us.sql(read)
     regions.cutOff('us', true)
@@ -144,6 +146,7 @@ describe('the SQL of the lost transactions', () => {
     expect(new Set(lost.map(({ id }) => id)).size).toBe(4)
     const sql = await regions.command('quarantine list shop --sql')
     expect(sql.match(/^BEGIN;$/gm)).toHaveLength(4)
+    expect(JSON.parse(await regions.command('quarantine list shop/other --json')).transactions).toEqual([])
     await eu.sql(sql)
     expect(await eu.sql(read)).toEqual(expected)
   })

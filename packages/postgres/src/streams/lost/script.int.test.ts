@@ -14,6 +14,7 @@ import type { PostgresServer } from '../../testing/index.ts'
 import { publish } from '../steps/publications.ts'
 import { decode, OUTPUT } from './list-lost.ts'
 import { listQuarantine } from './quarantine.ts'
+import { readChunk } from './read-chunk.ts'
 
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
@@ -203,4 +204,7 @@ it('is made again for an entry that release 0.4.0 stored', async () => {
   const { entries } = await listQuarantine(db, { shardId: SHARD.id, limit: 0, afterIndex: 0n, afterToken: undefined })
   await run(operator, entries[0]?.transaction?.sql ?? '')
   expect(await rows(app, 'table audit')).toHaveLength(2)
+  const chunk = await readChunk(db, SHARD.id, entries[0]?.entry?.index ?? 0n, 0n)
+  expect(chunk?.sql.toString()).toBe(entries[0]?.transaction?.sql)
+  expect(await readChunk(db, SHARD.id, 99n, 0n)).toBeUndefined()
 })
