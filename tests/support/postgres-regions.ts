@@ -125,8 +125,8 @@ export interface PostgresRegions extends AsyncDisposable {
   lost(): Promise<Lost[]>
   /** What `verify` finds: for each row its table and what is wrong, and what could not be compared. */
   differences(): Promise<string[]>
-  /** Takes the ranges of a region that is cut off. */
-  failOver(name: Name): Promise<void>
+  /** Takes the ranges of a region that is cut off. They go to the best copy, unless `to` names a standby. */
+  failOver(name: Name, to?: Name): Promise<void>
 }
 
 /** Servers that the tests of a file or group share. The list is filled before the first test. These tests get more time. */
@@ -382,10 +382,10 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       )
       return [...rows, ...orphans.map(({ table, key }) => `${table} ${key} orphan`), ...unchecked]
     },
-    async failOver(name) {
+    async failOver(name, to) {
       await until(
         `${name} is failed over`,
-        () => command(`region failover ${name} --powered-off --yes --reason test`),
+        () => command(`region failover ${name} --powered-off --yes --reason test${to ? ` --to ${to}` : ''}`),
         ['REGION_BUSY', 'RANGE_BUSY', 'REGION_UNKNOWN'],
       )
     },

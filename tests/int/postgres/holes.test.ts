@@ -123,7 +123,7 @@ describe('a copy that differs', () => {
     await ap.stopAgent()
     regions.cutOff('us', true)
     regions.cutStreams('eu', false)
-    await regions.failOver('us')
+    await regions.failOver('us', 'eu')
     await regions.write(eu, 3, [])
     await ap.startAgent()
     await regions.has(ap, [1, 3])

@@ -215,6 +215,7 @@ describe('the home', () => {
     await spread(regions, 'ap')
     await regions.command(`shard split ${at(20)}`)
     await regions.command('range standbys shop/ --set eu,ap')
+    await regions.command(`range standbys ${at(20)} --set eu`)
     await regions.command(`range policy ${at(20)} --failover auto`)
     await regions.settled()
     await using watcher = watch(ap)
@@ -226,7 +227,7 @@ describe('the home', () => {
     regions.cutStreams('eu', false)
     // The tenants first, while there is no home.
     await until('a tenant is served', () => eu.sql('insert into members values (20, 1)'))
-    await regions.failOver('us')
+    await regions.failOver('us', 'eu')
     await until('the new home takes writes', () => eu.sql('insert into users values (2001)'))
     await arrived(regions, ap, 'users where id = 2001')
     regions.cutOff('us', false)

@@ -79,7 +79,7 @@ async function loseOwner(regions: Regions): Promise<void> {
   regions.cutStreams('us', true)
   await bank.wrote(us)
   regions.cutOff('us', true)
-  await regions.failOver('us')
+  await regions.failOver('us', 'eu')
   await bank.wrote(eu)
 }
 
