@@ -47,16 +47,14 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       problemsOf(asked),
     ])
     const textsOf = (...kinds: string[]) => problems?.flatMap(({ kind, text }) => (kinds.includes(kind) ? text : []))
-    const [halts, tables] = [
-      textsOf('rollout-halted'),
-      textsOf('connections-full', 'table-unlisted', 'table-changed', 'home-copy-missing'),
-    ]
+    const [halts, tables] = [textsOf('rollout-halted'), textsOf('table-unlisted', 'table-changed', 'home-copy-missing')]
     world = {
       regions,
       operations,
       backups,
       halts,
       tables,
+      lockedOut: textsOf('connections-full'),
       strangers: textsOf('peer-unknown'),
       forced: textsOf('forced-open'),
       stops: problems?.filter(({ kind }) => kind === 'planned-stop'),

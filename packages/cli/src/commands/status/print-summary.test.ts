@@ -16,6 +16,7 @@ it.each([
   [told({ membersDown: ['eu-2'] }), 'Needs attention: etcd is down at eu-2.'],
   [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
+  [{ lockedOut: ['shop in us'] }, 'Needs attention: a database has no connection left for its agent.'],
   [told({ health: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: undefined }, 'Not known: a server has answered only in part.'],
 ])('the first line of status, case %#', (more, expected) => {

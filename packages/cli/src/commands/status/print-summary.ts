@@ -6,7 +6,7 @@ import type { Layout } from '../../print/table.ts'
 
 /** One line that says whether all is well. A part that gave no answer is never well. */
 export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
-  const { regions, operations, backups, halts, tables = [], strangers = [], forced = [] } = world
+  const { regions, operations, backups, halts, tables = [], lockedOut = [], strangers = [], forced = [] } = world
   const answers = regions.flatMap(({ region, answer }) => (answer.ok ? [{ region, ...answer }] : []))
   const impaired = answers.filter(
     ({ status, health }) =>
@@ -19,6 +19,7 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const down = new Set(answers.flatMap(({ membersDown = [] }) => membersDown))
   const problems = [
     forced.length > 0 && 'a database is forced open',
+    lockedOut.length > 0 && 'a database has no connection left for its agent',
     named('no answer from', silent),
     named('problems in', impaired),
     down.size > 0 && `etcd is down at ${[...down].join(', ')}`,

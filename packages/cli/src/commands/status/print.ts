@@ -45,6 +45,8 @@ export interface WorldStatus {
   readonly halts?: readonly string[] | undefined
   /** Findings about tables: those of no kind, and global ones that a region lacks. */
   readonly tables?: readonly string[] | undefined
+  /** One text for each database that has no connection slot for its agent. */
+  readonly lockedOut?: readonly string[] | undefined
   /** One text for each agent that does not know a database of its pool. */
   readonly strangers?: readonly string[] | undefined
   /** One text for each database that is forced open. */
@@ -53,7 +55,8 @@ export interface WorldStatus {
   readonly stops?: readonly Pick<Problem, 'region' | 'text'>[] | undefined
 }
 
-export function statusJson({ regions, operations, backups, halts, tables, strangers, forced, stops }: WorldStatus) {
+export function statusJson(world: WorldStatus) {
+  const { regions, operations, backups, halts, tables, lockedOut = [], strangers, forced, stops } = world
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
@@ -61,6 +64,7 @@ export function statusJson({ regions, operations, backups, halts, tables, strang
     ...(votersIn(regions) && { voters: votersIn(regions) }),
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
+    ...(lockedOut.length > 0 && { connectionFindings: lockedOut }),
     ...(strangers && { unknownPeers: strangers }),
     ...(forced && { forcedOpen: forced }),
     ...(stops && { plannedStops: stops.map(({ region, text }) => ({ region, text })) }),
@@ -129,6 +133,7 @@ export function statusLines(
     backups = [],
     halts = [],
     tables = [],
+    lockedOut = [],
     strangers = [],
     forced = [],
     stops = [],
@@ -154,7 +159,12 @@ export function statusLines(
   const pause = pauseIn(regions)
   if (pause !== undefined) lines.push('', ...pauseLines(pause, layout))
   lines.push(...overdueLines(backups, wallMs, layout), ...haltedLines(halts, layout))
-  for (const [title, texts] of Object.entries({ 'forced open': forced, tables, agents: strangers })) {
+  for (const [title, texts] of Object.entries({
+    'forced open': forced,
+    connections: lockedOut,
+    tables,
+    agents: strangers,
+  })) {
     if (texts.length > 0)
       lines.push('', layout.paint('bad', title), ...texts.flatMap((text) => complaintLines(text, layout.width)))
   }
