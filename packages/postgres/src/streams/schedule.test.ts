@@ -90,3 +90,9 @@ it('gathers the seals of a takeover while one batch of them runs', () => {
   schedule.ended(first, 2)
   expect(schedule.take([high], schedule.running, 3)).toEqual([[high]])
 })
+
+it('never starts a subscription beside the beginning of an ownership', () => {
+  const steps = (['start-stream', 'begin-ownership'] as const).map((kind) => ({ kind, on: kind }) as Step)
+  for (const planned of [steps, steps.toReversed()])
+    expect(new Schedule(() => 0).take(planned, [], 0)).toEqual([planned.slice(0, 1)])
+})

@@ -27,11 +27,18 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
 const FAILURE_KEPT_MS = 2_000
 const RUNNING_MAX = { long: 6, short: 8 }
 const BATCH_MAX = 4_096
-/** No fence opens beside a pause, or while writes are stopped. The spare slot must not pass the start of an ownership that the plan does not know yet. */
+/**
+ * The kinds of running steps that keep a step from starting.
+ *
+ * - No fence opens beside a pause, or while writes are stopped.
+ * - The spare slot must not pass the start of an ownership that the plan does not know yet.
+ * - No subscription starts beside a takeover, because it could confirm the former owner's lost commits.
+ */
 const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   'pause-writes': ['begin-ownership', 'open-fence'],
   'stop-writes': ['begin-ownership', 'open-fence'],
-  'begin-ownership': ['pause-writes', 'stop-writes'],
+  'begin-ownership': ['pause-writes', 'stop-writes', 'start-stream'],
+  'start-stream': ['begin-ownership'],
   'open-fence': ['pause-writes', 'stop-writes'],
   'advance-spare': ['begin-ownership'],
 }

@@ -280,6 +280,16 @@ describe('a stream', () => {
   })
 })
 
+it('delays the start of a synchronous stream while a sealed copy has no assignment', () => {
+  const delays = ['', STREAM].map((synchronousNames) => {
+    const facts = factsOf(EU, { copies: [sealed], ...subscription({ enabled: false }) }, { synchronousNames })
+    return plan({ ...facts, assignments: [] })
+      .filter((step) => step.kind === 'start-stream')
+      .map(nameOf)
+  })
+  expect(delays).toEqual([['start-stream'], ['start-stream later']])
+})
+
 describe('a slot', () => {
   const lsn = AGENT_LIMITS.slotBytesMax + 1
   const behind = { confirmed: 0, retainedBytes: lsn }

@@ -1,5 +1,5 @@
 import type { NodeId } from '@meridian/topology'
-import { overlapping, union } from '../../db/key-sets.ts'
+import { minus, overlapping, union } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { homeKeys } from '../../stored/home-keys.ts'
 import { publicationOf, steadyPublication, temporaryPublication } from '../../stored/names.ts'
@@ -8,6 +8,7 @@ import {
   hasAgent,
   hasOwnFilter,
   isPublished,
+  ledIn,
   markOf,
   ownMark,
   steadyFrom,
@@ -120,8 +121,13 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
       afterMs: limits.idleMs,
       progress: mark?.n ?? 0,
     })
-  if (!subscription.enabled)
-    return [...planned, mayStart(facts, stream, mark) ? { kind: 'start-stream', on, stream } : { kind: 'wait', on }]
+  if (!subscription.enabled) {
+    if (!mayStart(facts, stream, mark)) return [...planned, { kind: 'wait', on }]
+    return [
+      ...planned,
+      { kind: 'start-stream', on, stream, ...(mayBeTakingOver(facts, stream) && { afterMs: limits.idleMs }) },
+    ]
+  }
   if (source !== undefined) planned.push(...planTables(facts, stream, subscription, source))
   // A standby confirms only what it has flushed. If the source's commits wait for this database, it must flush each one
   // at once.
@@ -215,6 +221,18 @@ function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean
   return (
     source !== undefined &&
     ![assignments, ownGenerations(local.copies)].some((ranges) => awaitsLostCommits(source, stream, ranges))
+  )
+}
+
+/**
+ * Whether the source's commits wait for this stream, and a copy of a range that the source still owns is stopped here
+ * and has no assignment. Either this standby was removed, or it is taking over and its assignment is missing for a moment.
+ */
+function mayBeTakingOver(facts: Facts, stream: Stream): boolean {
+  const source = peerState(facts, stream.source)
+  if (source?.synchronousNames.includes(stream.name) !== true) return false
+  return minus(facts.local.copies, assignedKeys(facts.assignments)).some(
+    (copy) => copy.state === 'sealed' && ledIn(source, copy).length > 0,
   )
 }
 
