@@ -38,7 +38,7 @@ const doing = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mu
   plan: (facts) => plan(facts).flatMap((step) => change(step, facts)),
 })
 
-/** Agents with one fault each, and the rule that must catch it. */
+/** Agents with one fault each, and the rule that must catch it. Each has a story in `mutant-stories.json`. */
 export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Mutant])[] = [
   ['lets no lease end', 'one fence', { flaw: 'endless leases' }],
   ['takes keys out of the record before it has shortened their lease', 'one fence', { flaw: 'no shortening' }],

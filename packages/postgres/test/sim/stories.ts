@@ -245,3 +245,8 @@ export const outcomeOf = (
 export const PAST_FAILURES: readonly Trace[] = JSON.parse(
   readFileSync(new URL('past-failures.json', import.meta.url), 'utf8'),
 )
+
+/** For each mutant, by its name, the story in which it breaks its rule. */
+export const MUTANT_STORIES: Readonly<Partial<Record<string, Trace>>> = JSON.parse(
+  readFileSync(new URL('mutant-stories.json', import.meta.url), 'utf8'),
+)

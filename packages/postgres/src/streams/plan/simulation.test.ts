@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import { MUTANTS } from '../../../test/sim/mutants.ts'
 import { failureOf, simulate } from '../../../test/sim/simulate.ts'
-import { PAST_FAILURES, RESTORED_STANDBY, STORY_TRACES } from '../../../test/sim/stories.ts'
+import { MUTANT_STORIES, PAST_FAILURES, RESTORED_STANDBY, STORY_TRACES } from '../../../test/sim/stories.ts'
 import { traceOf, tracesOf } from '../../../test/sim/traces.ts'
 
 const COUNT = 60
-/** Most mutants are caught by a story, or by one of the first seeds. */
-const MUTANT_SEEDS_MAX = 500
+/** A change of the planner changes the schedule that a seed generates. A mutant's story catches it in about half of all schedules, or more. */
+const SCHEDULES_MAX = 40
 
 const traces = (seeds: number) => [...STORY_TRACES, ...PAST_FAILURES, ...Array(seeds).keys().flatMap(tracesOf)]
 
@@ -32,6 +32,11 @@ it('needs the record of endless leases to keep a restored standby closed', { tim
     expect(simulate(trace, { flaw: 'endless not recorded' }).violation?.rule).toBe('one fence')
 })
 
-it.each(MUTANTS)('catches an agent that %s, by the rule "%s"', { timeout: 0 }, (_, rule, mutant) => {
-  expect(traces(MUTANT_SEEDS_MAX).some((trace) => simulate(trace, mutant).violation?.rule === rule)).toBe(true)
+it.each(MUTANTS)('catches an agent that %s, by the rule "%s"', { timeout: 0 }, (name, rule, mutant) => {
+  const story = MUTANT_STORIES[name] ?? expect.unreachable('add a story to test/sim/mutant-stories.json')
+  const schedules = Array.from({ length: SCHEDULES_MAX }, (_, at) => ({ ...story, seed: story.seed + at }))
+  const caught =
+    schedules.find((trace) => simulate(trace, mutant).violation?.rule === rule) ??
+    expect.unreachable('no schedule of its story breaks the rule')
+  expect(failureOf(caught), 'the same story without the fault').toBeUndefined()
 })
