@@ -5,19 +5,26 @@ import type { Database } from '../db/connection.ts'
 import { PROXY_LOCKS, SHARED_LOCKS } from './fence/locks.ts'
 import { COPY_LEASE } from './sql/copy-lease-sql.ts'
 
-/** Whether proxies check what sessions without a tenant read in a database. */
+/** Whether proxies check what sessions read in a database. */
 export interface ReadChecks {
   readonly isOn: boolean
+  /** Whether sessions that name a tenant are checked too. After an upgrade from 0.6.0, their statements are only counted. */
+  readonly checksNamed: boolean
   /** Its agent is of an earlier release, which purges rows under a reader. */
   readonly hasOldAgent: boolean
   /** Statements that the checks would have held, led elsewhere or refused. A crash or a switch begins the count anew. */
   readonly unchecked: number
 }
 
+/** The schema of 0.6.0 lacks this table. */
+const hasNamedChecks = async (db: Database): Promise<boolean> =>
+  (await value<boolean>(db, `select to_regclass('meridian.named_checks') is not null`)) === true
+
 export async function readChecks(db: Database): Promise<ReadChecks> {
+  const named = (await hasNamedChecks(db)) ? '(select n.is_on from meridian.named_checks n)' : 'false'
   const [found] = await rows<ReadChecks>(
     db,
-    `select is_on as "isOn", node is not null and not has_agent as "hasOldAgent",
+    `select is_on as "isOn", is_on and ${named} as "checksNamed", node is not null and not has_agent as "hasOldAgent",
        coalesce(pg_sequence_last_value('meridian.unchecked'), 0)::float8 as unchecked from meridian.read_checks, meridian.agent`,
   )
   if (found === undefined) throw new Error('assertion: meridian.read_checks has no row')
@@ -26,10 +33,11 @@ export async function readChecks(db: Database): Promise<ReadChecks> {
 
 /** Proxies follow within a second. */
 export async function switchChecks(db: Database, isOn: boolean): Promise<void> {
-  await db.query(
-    `update meridian.read_checks set is_on = $1 where is_on <> $1 returning setval('meridian.unchecked', 0)`,
-    [isOn],
-  )
+  for (const table of (await hasNamedChecks(db)) ? ['read_checks', 'named_checks'] : ['read_checks'])
+    await db.query(
+      `update meridian.${table} set is_on = $1 where is_on <> $1 returning setval('meridian.unchecked', 0)`,
+      [isOn],
+    )
 }
 
 /** For an agent that calls {@link outlastCopyLeases}. */
@@ -39,10 +47,13 @@ export async function announceAgent(db: Database): Promise<void> {
 
 /** For `status`: none if the checks are on. */
 export async function uncheckedLines(db: Database, keyspace: string): Promise<string[]> {
-  const { isOn, unchecked } = await readChecks(db)
-  if (isOn) return []
+  const { isOn, checksNamed, unchecked } = await readChecks(db)
+  if (checksNamed) return []
+  const risk = isOn
+    ? 'sessions that name a tenant are not checked, and may read old or missing rows of other tenants'
+    : 'sessions without a tenant are not checked, and may read old or missing rows'
   return [
-    `sessions without a tenant are not checked, and may read old or missing rows. The checks would have stepped in at ${counted(unchecked, 'statement')}. ` +
+    `${risk}. The checks would have stepped in at ${counted(unchecked, 'statement')}. ` +
       `Switch them on: meridian postgres read-checks ${keyspace} --on`,
   ]
 }

@@ -171,13 +171,13 @@ function addReadChecksCommand(postgres: Command): void {
   const checks = onDatabases(
     postgres,
     'read-checks',
-    'Show or switch the checks of sessions without a tenant.',
-    'With the checks on, proxies let such a session read only a complete and current copy. A new keyspace begins with them on. ' +
+    'Show or switch the checks of statements that can reach a copy.',
+    'With the checks on, proxies let a session read only a complete and current copy. A new keyspace begins with them on. ' +
       'An upgraded one only counts the statements that they would hold, lead elsewhere or refuse.',
   )
   checks
     .option('--on', 'switch them on; all agents must be upgraded')
-    .option('--off', 'switch them off: such sessions may then read old or missing rows')
+    .option('--off', 'switch them off: sessions may then read old or missing rows')
     .action(async (named: string[], options: ReadChecksOptions, self: Command) =>
       (await import('./read-checks.ts')).runReadChecks(contextOf(self), named, options),
     )

@@ -29,18 +29,18 @@ export async function runReadChecks(
     if (on || off) for (const db of all.values()) await switchChecks(db, on)
     const databases = await Promise.all(
       [...all].map(async ([database, db]) => {
-        const { isOn, unchecked } = await readChecks(db)
-        return { database, isOn, unchecked }
+        const { isOn, checksNamed, unchecked } = await readChecks(db)
+        return { database, isOn, checksNamed, unchecked }
       }),
     )
     context.terminal.show(
       () => ({ databases }),
       () =>
-        databases.map(({ database, isOn, unchecked }) =>
+        databases.map(({ database, isOn, checksNamed, unchecked }) =>
           printable(
-            isOn
+            checksNamed
               ? `${database}: the checks are on.`
-              : `${database}: the checks are off. They would have stepped in at ${counted(unchecked, 'statement')}.`,
+              : `${database}: the checks are off${isOn ? ' for sessions that name a tenant' : ''}. They would have stepped in at ${counted(unchecked, 'statement')}.`,
           ),
         ),
     )

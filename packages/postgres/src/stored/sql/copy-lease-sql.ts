@@ -9,6 +9,8 @@ const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog
 export interface CopyLook {
   /** Whether the checks of this database are on. */
   readonly isOn: boolean
+  /** Whether they are on for sessions that name a tenant too. The schema of 0.6.0 does not report it. */
+  readonly checksNamed?: boolean
   /**
    * - `owner`: its fence has every range. `ageMs` is 0 if all are open under a lease.
    * - `complete`: it follows the owners of the others.
@@ -64,6 +66,9 @@ create table if not exists meridian.read_checks (
   has_agent boolean not null default false
 );
 insert into meridian.read_checks (is_on) select not exists (select from meridian.installation) on conflict do nothing;
+-- The same for sessions that name a tenant. A new column above would block the proxies' polls until the upgrade commits.
+create table if not exists meridian.named_checks (single boolean primary key default true check (single), is_on boolean not null);
+insert into meridian.named_checks (is_on) select not exists (select from meridian.installation) on conflict do nothing;
 create unlogged sequence if not exists meridian.unchecked minvalue 0;
 create unlogged sequence if not exists meridian.purges;
 -- By this clock: the end of the last copy lease, and the time before which a copy is too old for another.
@@ -151,7 +156,7 @@ begin
   end if;
   if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, ${2 ** 31})); end if;
   -- After a move, the copy may follow the new owner before the closed shard has left the fence.
-  return jsonb_build_object('isOn', (select is_on from meridian.read_checks),
+  return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
