@@ -35,11 +35,13 @@ describe('a session without a tenant', () => {
     await regions.settled()
     expect(await failure(app, 'select from accounts for update')).toMatch(/^0A000 .* locks rows that several regions/)
     expect(await failure(early, 'execute plain')).toBe('none')
+    expect(await failure(early, 'execute held (1)')).toBe('none')
+    expect(await failure(early, 'execute held (57)')).toMatch(/^0A000 .* its session cannot go there/)
     for (const hidden of [
-      'execute held (57)',
+      'begin; lock accounts in exclusive mode; commit',
       'prepare late as select from accounts for share; execute late',
       'do $$ begin perform from accounts where tenant = 57 for update; end $$',
-      `select from accounts where tenant = 57 ${'and true '.repeat(2000)} for update`,
+      `select from accounts where true ${'and true '.repeat(2000)} for update`,
     ])
       expect(await failure(early, hidden), hidden.slice(0, 80)).toMatch(/^0A000 .* locks rows that several regions/)
     expect(await failure(app, 'update accounts set balance = balance')).toMatch(/^0A000 /)
@@ -113,6 +115,56 @@ describe('a session without a tenant', () => {
     expect(await failure(app, 'update accounts set balance = 0 where tenant = 57')).toMatch(/^0A000/)
     await app.query('rollback')
     expect(await one(app, TOTAL)).toBe(1004)
+  })
+
+  it('writes and locks a row that its owner has committed a moment ago', async () => {
+    const repeatable = String.raw`-cdefault_transaction_isolation=repeatable\ read`
+    const sessions = [
+      await connect(),
+      await connect('shop/1'),
+      await connect('shop', '-cmeridian.max_age=1h'),
+      await connect('shop', repeatable),
+    ]
+    const code = CODE[57].replace(/57$/, '99')
+    for (const [app, sql] of [
+      ...sessions.map((each) => [each, 'delete from accounts where code = $1']),
+      [sessions[0], 'delete from accounts where code::text = $1'],
+      [sessions[0], 'select from accounts where code = $1 for update'],
+    ]) {
+      await regions.until(
+        'the copy lacks the row',
+        async () => (await one(app, 'select count(*)::int from accounts')) === 2,
+      )
+      // This lock holds the stream up, without hiding the table from the statement.
+      await using stream = new AsyncDisposableStack()
+      const holder = stream.adopt(await regions.us.database.connect('postgres'), (db) => db.end())
+      await holder.query('begin; lock public.members in share mode')
+      await regions.eu.sql(
+        `update members set person = person where tenant = 57; insert into accounts values (57, '${code}')`,
+      )
+      const answer = app.query(sql, [code])
+      // Another session's round trips give a wrong answer the time to arrive.
+      await (await connect()).query('select from people')
+      await holder.query('rollback')
+      expect((await answer).rowCount, sql).toBe(1)
+    }
+    await sessions[0].query('delete from accounts where code = $1', [code])
+  })
+
+  it('reads system columns, and runs a function that locks, at the owner', async () => {
+    for (const site of regions.sites)
+      await site.sql(`create function take(t bigint) returns int language plpgsql as $$ begin
+        perform from accounts where tenant = t for update;
+        if not found then insert into accounts (tenant) values (t); end if; return ${WHERE}; end $$; grant execute on function take to app`)
+    const version = `select xmin, ctid, ${WHERE} from accounts where code = '${CODE[57]}'`
+    for (const app of [await connect(), await connect('shop/0')]) {
+      expect(await one(app, 'select take($1)', [57])).toBe(eu)
+      expect((await app.query(version)).rows).toEqual(await regions.eu.sql(version))
+      expect(await failure(app, 'select ctid from accounts')).toMatch(/^0A000 .* system column ctid/)
+      expect(await failure(app, `begin isolation level serializable; ${TOTAL}; commit`)).toMatch(
+        /^0A000 .* serializable/,
+      )
+    }
   })
 
   it('is told the cause when it asks for a distant id, or writes at a second owner after a rollback', async () => {
@@ -205,11 +257,29 @@ describe('a session without a tenant', () => {
     await regions.until('the checks are on', async () => (await failure(app, lock)).startsWith('0A000'))
   })
 
+  it('is only counted with a tenant, if the keyspace comes from 0.6.0', async () => {
+    const [app, lock] = [await connect('shop/1'), 'select from accounts for update']
+    const command = `postgres read-checks ${regions.us.database.url()}`
+    await regions.us.sql('update meridian.named_checks set is_on = false')
+    await regions.until('the checks are off', async () => (await failure(app, lock)) === 'none')
+    expect(await failure(await connect(), lock)).toMatch(/^0A000/)
+    await regions.until('it is counted', async () =>
+      /name a tenant.* [1-9]\d* statement/.test(await regions.command(command)),
+    )
+    await regions.command(`${command} --on`)
+    await regions.until('the checks are on', async () => (await failure(app, lock)).startsWith('0A000'))
+  })
+
   it('is not checked after an upgrade, until its agent is new and a person says so', async () => {
     const database = await servers[0].createDatabase('upgraded', SCHEMA)
     const db = await database.connect()
     const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['accounts'] })
     await install(db, tables, { keyType: 'bigint' })
+    await db.query('drop table meridian.named_checks; update meridian.installation set version = 4')
+    await install(db, tables, { keyType: 'bigint' })
+    expect(await uncheckedLines(db, 'shop')).toEqual([
+      expect.stringContaining('sessions that name a tenant are not checked'),
+    ])
     await db.query(
       `drop table meridian.read_checks; update meridian.installation set version = 3; update meridian.agent set node = 'old'`,
     )

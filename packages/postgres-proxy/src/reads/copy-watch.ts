@@ -14,7 +14,7 @@ export const COPY_EVERY_MS = 20
 const STAMP = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
 /** What the looks at one database have shown. Its times are by `systemClock`. */
-export interface CopyView extends Pick<CopyLook, 'isOn' | 'state' | 'isUnread' | 'receipts'> {
+export interface CopyView extends Pick<CopyLook, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last look was sent. */
   readonly lookedAtMs: number
   /** The same of the last that found the copy complete. A move interrupts that for a moment. */
@@ -67,7 +67,7 @@ export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, fl
 export function viewAfter(before: typeof NEVER, look: CopyLook, sentAtMs: number): CopyView {
   const { isOn, state, isUnread, receipts, ageMs } = look
   const { completeAtMs, currentAtMs, leasedAtMs } = before
-  const seen = { isOn, state, isUnread, receipts, lookedAtMs: sentAtMs }
+  const seen = { isOn, checksNamed: isOn && look.checksNamed === true, state, isUnread, receipts, lookedAtMs: sentAtMs }
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
   const atMs = sentAtMs - ageMs
   return {

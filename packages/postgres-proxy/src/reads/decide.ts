@@ -14,11 +14,19 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
  */
 export type Owner = 'here' | 'frozen' | 'elsewhere' | 'unasked' | 'missing' | 'unknown'
 
-/** Of a statement of a session without a tenant, in a database that does not own every range. */
+/** The situation of a statement in a database that does not own every range. */
 export interface Situation {
   readonly owner: Owner
   /** `absent`: no complete copy is planned here. */
   readonly copy: 'current' | 'late' | 'absent'
+  /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
+  readonly hasLatest: boolean
+  /** No copy lease shows that the database follows the home. */
+  readonly mayLackGlobalRows: boolean
+  /** The session or its transaction has named a tenant. */
+  readonly hasTenant: boolean
+  /** It is the reading database, for which the writers of the proxy's region wait. */
+  readonly isReading: boolean
   /** The copy was looked at after the statement had arrived. */
   readonly hasLooked: boolean
   /** Its fence has every range, but one is frozen or has no lease. */
@@ -26,7 +34,7 @@ export interface Situation {
   /** The statement has waited for the hold time. */
   readonly isOverdue: boolean
   readonly isAtHome: boolean
-  /** The transaction has left its reading database. */
+  /** The transaction has left the database of its session or tenant. */
   readonly isAway: boolean
   /** It has neither written nor locked here, and was not led here for that. */
   readonly mayLeave: boolean
@@ -43,13 +51,29 @@ export type Decision =
   | { readonly kind: 'run' | 'look-up' | 'wait' | 'go-to-owner' | 'go-home' | 'go-back' }
   | { readonly kind: 'refuse'; readonly error: SqlError }
 
-export type Judged = Pick<Verdict, 'reach' | 'writes' | 'locks' | 'regional' | 'why'> & {
+export type Judged = Pick<
+  Verdict,
+  | 'reach'
+  | 'writes'
+  | 'locks'
+  | 'regional'
+  | 'why'
+  | 'ownerOnly'
+  | 'homeOnly'
+  | 'unproven'
+  | 'needsLatest'
+  | 'searchesGlobal'
+  | 'onlyInserts'
+> & {
   readonly pins: readonly unknown[]
 }
 
 const RUN: Decision = { kind: 'run' }
 const WAIT: Decision = { kind: 'wait' }
-const NAME_IT = `Name one tenant, in WHERE or by SET LOCAL meridian.key`
+const GO_HOME: Decision = { kind: 'go-home' }
+const RUNS_UNPROVEN = 'may write or lock rows'
+const NAME_IT = 'Confine each tenant table to one tenant in WHERE'
+const ALLOW_OLD = `Or allow older rows: SET ${COPY_LEASE.maxAge} = '1h'.`
 const IN_EACH = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
 const SPLIT = 'Use two transactions, or keep the tenants in one region.'
 
@@ -65,30 +89,52 @@ function causeOf({ why }: Judged, { owner }: Situation): string {
   return 'names a tenant of another region, in a transaction that cannot go there'
 }
 
-/** Pure. A statement runs at the owner of its rows, or on a complete and current copy of them, or not at all. */
+/** Returns what a statement does that only the owner of its rows can do. It continues "this statement". */
+function reasonForOwner({ locks, ownerOnly, unproven, reach }: Judged, at: Situation): string | undefined {
+  if (locks.has('tenant')) return 'locks rows'
+  if (ownerOnly !== undefined) return `${ownerOnly} for rows`
+  if (at.isSerializable && reach !== 'insert' && reach !== 'none') return 'reads as serializable rows'
+  // By naming a tenant, a session has chosen the owner for what the analyzer cannot follow.
+  const isChosen = at.hasTenant && !at.isAway && (reach === 'none' || at.owner === 'unknown')
+  return unproven === undefined || isChosen ? undefined : RUNS_UNPROVEN
+}
+
+/** Whether the statement must not miss a row that its owner has committed a moment ago. */
+export const needsLatest = (statement: Judged, at: Situation): boolean =>
+  statement.needsLatest === true ||
+  (at.owner === 'missing' && (statement.writes.has('tenant') || reasonForOwner(statement, at) !== undefined))
+
+/**
+ * Decides where a statement runs: at the owner of its rows, on a complete and current copy of them, or not at all. This prevents
+ * answers such as `DELETE 0` from a copy that does not have the row yet. The function is pure.
+ */
 export function decide(statement: Judged, at: Situation): Decision {
-  const { reach, writes, locks } = statement
-  if (locks.has('global') && !at.isAtHome)
-    return at.mayLeave
-      ? { kind: 'go-home' }
-      : never('this transaction locks global rows, and writes or locks rows in another region than the home', SPLIT)
+  const { reach, writes, locks, homeOnly } = statement
+  const forHome = at.isAtHome ? undefined : decideHome(statement, at)
+  if (forHome !== undefined) return forHome
   if (statement.regional !== undefined && at.isAway)
     return at.mayLeave ? { kind: 'go-back' } : staysBehind(statement.regional)
-  if (reach === 'none') return RUN
-  // The database draws the tenant of a sign-up, and its fence then leads the way.
+  const reason = reasonForOwner(statement, at)
+  if (reach === 'none')
+    return reason === undefined || at.keepsToOwned ? RUN : atOwner(statement, { ...at, owner: 'unknown' }, reason)
+  // The database generates the tenant of a sign-up, and its fence then leads the way.
   if (reach === 'insert' && statement.pins.length === 0) return RUN
   if (at.keepsToOwned && reach !== 'insert' && !writes.has('global')) return RUN
   if (at.owner === 'here') return RUN
-  if (locks.has('tenant') || (at.isSerializable && reach !== 'insert')) return atOwner(statement, at)
-  const mayGo = at.mayLeave && at.regional === undefined && !locks.has('global')
+  // The fence refuses each new row of a tenant that is not here.
+  if (at.hasTenant && !at.isAway && statement.onlyInserts === true && at.owner === 'unknown') return RUN
+  if (reason !== undefined) return atOwner(statement, at, reason)
+  const staysHome = locks.has('global') || homeOnly !== undefined
+  const mayGo = at.mayLeave && at.regional === undefined && !staysHome
+  if (at.owner === 'unasked' && (writes.has('tenant') || needsLatest(statement, at))) return { kind: 'look-up' }
   if (writes.has('tenant') && at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (writes.has('tenant') && at.owner === 'elsewhere') {
     if (at.regional !== undefined) return staysBehind(at.regional)
     if (mayGo) return { kind: 'go-to-owner' }
     // A complete copy may hold the rows, so the fence can tell whether there are any.
-    if (at.copy === 'absent' || locks.has('global')) return twoOwners('writes')
+    if (at.copy === 'absent' || staysHome) return twoOwners('writes rows')
   }
-  if (at.copy === 'current' && !at.hasOldSnapshot) return RUN
+  if (at.copy === 'current' && !at.hasOldSnapshot) return onCopy(statement, at)
   if (at.owner === 'unasked') return { kind: 'look-up' }
   // To leave costs a replay, and the lease may only need its renewal.
   if ((at.owner === 'elsewhere' || at.owner === 'frozen') && mayGo && (at.hasLooked || at.copy !== 'late'))
@@ -96,20 +142,47 @@ export function decide(statement: Judged, at: Situation): Decision {
   return withoutCopy(statement, at)
 }
 
-/** Only the owner's locks keep writers out, and one at a standby stops its stream. */
-function atOwner(statement: Judged, at: Situation): Decision {
-  const verb = statement.locks.has('tenant') ? 'locks' : 'reads as serializable'
+/** Decides for a statement outside the home. Returns undefined if it need not go there. */
+function decideHome({ locks, homeOnly, searchesGlobal, reach }: Judged, at: Situation): Decision | undefined {
+  const mayGo = at.mayLeave && at.regional === undefined && !at.keepsToOwned
+  if (homeOnly !== undefined)
+    return mayGo
+      ? GO_HOME
+      : never(`this statement ${homeOnly}, which needs the home, and its transaction cannot go there`, SPLIT)
+  // In a session with a tenant, `decideUses` decides about these locks.
+  if (locks.has('global') && !at.hasTenant)
+    return at.mayLeave
+      ? GO_HOME
+      : never('this transaction locks global rows, and writes or locks rows in another region than the home', SPLIT)
+  // The fence leads a write to the home only if the write finds a row here.
+  return searchesGlobal === true && reach === 'none' && at.mayLackGlobalRows && mayGo ? GO_HOME : undefined
+}
+
+/** Decides for a statement that the copy may answer, if it is recent enough. */
+function onCopy(statement: Judged, at: Situation): Decision {
+  if (at.copy !== 'current' || at.hasOldSnapshot) return withoutCopy(statement, at)
+  return at.hasLatest || !needsLatest(statement, at) ? RUN : withoutCopy(statement, { ...at, copy: 'late' })
+}
+
+/** Decides for a statement that no copy can answer. For example, only the owner's locks keep writers out. */
+function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   if (at.owner === 'unasked') return { kind: 'look-up' }
   if (at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (at.owner === 'elsewhere') {
     if (at.regional !== undefined) return staysBehind(at.regional)
-    return at.mayLeave && !statement.locks.has('global') ? { kind: 'go-to-owner' } : twoOwners(verb)
+    const staysHome = statement.locks.has('global') || statement.homeOnly !== undefined
+    return at.mayLeave && !staysHome ? { kind: 'go-to-owner' } : twoOwners(reason)
   }
   // Its key has no row, so there is nothing to lock.
-  if (at.owner === 'missing') return at.copy === 'current' && !at.hasOldSnapshot ? RUN : withoutCopy(statement, at)
+  if (at.owner === 'missing') return onCopy(statement, at)
   if (!at.isOverdue && (!at.hasLooked || at.mayOwnAll)) return WAIT
+  if (reason === RUNS_UNPROVEN)
+    return never(
+      `this statement is not known to be safe on a copy: it ${statement.unproven}`,
+      `Name the tenant that it works for, by SET LOCAL meridian.key. Declare a function that only reads as STABLE. ${IN_EACH}`,
+    )
   return never(
-    `this statement ${verb} rows that several regions may own: it ${causeOf(statement, at)}`,
+    `this statement ${reason} that several regions may own: it ${causeOf(statement, at)}`,
     `${NAME_IT}. ${IN_EACH}`,
   )
 }
@@ -118,6 +191,8 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
   const cause = `it ${causeOf(statement, at)}`
   if (at.copy === 'current') {
     const message = `the snapshot of this transaction may lack rows of other regions, which this statement needs: ${cause}`
+    if (at.hasTenant && !at.isAway && !at.isReading)
+      return never(message, `${NAME_IT}, or use READ COMMITTED. ${ALLOW_OLD}`)
     return at.isAway
       ? never(message, `${NAME_IT}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
@@ -130,13 +205,13 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
   if (at.copy === 'absent' && at.hasLooked)
     return never(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${NAME_IT}. Or use the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
+      `${NAME_IT}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
     )
   if (!at.isOverdue) return WAIT
   return refuse(
     SQLSTATE.notNow,
     `this database has no current copy of the tenants of other regions, and this statement needs one: ${cause}`,
-    `See meridian status. ${NAME_IT}. Or allow older rows: SET ${COPY_LEASE.maxAge} = '1h'.`,
+    `See meridian status. ${NAME_IT}.${needsLatest(statement, at) ? '' : ` ${ALLOW_OLD}`}`,
   )
 }
 
@@ -146,8 +221,8 @@ const staysBehind = (regional: string): Decision =>
     'Use two transactions, or the proxy of the region of the tenant.',
   )
 
-const twoOwners = (verb: string): Decision =>
+const twoOwners = (reason: string): Decision =>
   never(
-    `this statement ${verb} rows of a tenant in another region, but its transaction has written or locked rows here`,
+    `this statement ${reason} of a tenant in another region, but its transaction has written or locked rows here`,
     SPLIT,
   )

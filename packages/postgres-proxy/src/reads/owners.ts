@@ -1,8 +1,9 @@
+import { isAscii } from 'node:buffer'
 import type { Bound, Named } from '@meridian/postgres/statements'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import type { Row } from '../server-connection.ts'
-import { Fields } from '../wire/messages.ts'
+import { leadingParameters } from '../wire/bind.ts'
 import type { Owner } from './decide.ts'
 
 /** A statement with more keys counts as open. */
@@ -39,26 +40,17 @@ export function ownerOf(
 
 /** The parameters that lie in `start`, the beginning of a Bind. @param isUtf8 otherwise only ASCII is read as text */
 export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean): Bound[] {
-  const fields = new Fields(start)
-  const bound: Bound[] = []
-  try {
-    fields.string()
-    fields.string()
-    const formats: number[] = []
-    for (let left = fields.int16(); left > 0; left--) formats.push(fields.int16())
-    for (let left = fields.int16(); left > 0; left--) {
-      const [at, length] = [bound.length, fields.int32()]
-      const value = length === -1 ? null : fields.bytes(length)
-      const isBinary = formats[formats.length === 1 ? 0 : at] === 1
-      // No type has this OID.
-      const type = isUtf8 || value?.every((byte) => byte < 0x80) !== false ? (types[at] ?? 0) : -1
-      bound.push({ value, isBinary, type })
-    }
-  } catch {
-    // The others cannot be read, so their statement counts as open.
-  }
-  return bound
+  return leadingParameters(start).map(({ value, isBinary }, at) => ({
+    value,
+    isBinary,
+    // No type has the OID -1.
+    type: isUtf8 || value === null || isAscii(value) ? (types[at] ?? 0) : -1,
+  }))
 }
+
+/** Whether a statement names no other tenant than the one with this key. */
+export const namesOnly = (named: Named | undefined, key: Key, destinations: Destinations): boolean =>
+  named?.lookUps.length === 0 && named.tenants.every((tenant) => destinations.keyOf(tenant) === key)
 
 /** The parameter of `COPY_LEASE.lookUpSql`. */
 export const lookUpList = (lookUps: readonly string[]): string =>

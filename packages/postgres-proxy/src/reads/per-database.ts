@@ -21,7 +21,7 @@ export interface Place {
 /** Pure. */
 export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wait' | SqlError {
   const isMet = (use: PerDatabase): boolean | undefined =>
-    at.regional.includes(use) || (use === 'ids' ? at.ownsRows : at.isHome)
+    at.regional.includes(use) || (use === 'ids' ? at.ownsRows : use !== 'tables' && at.isHome)
   const unmet = uses.find((use) => isMet(use) === false)
   if (unmet !== undefined) return refusalOf(unmet, at)
   const unsure = uses.find((use) => isMet(use) === undefined)
@@ -33,6 +33,12 @@ export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wa
 
 function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
   const allow = `SET ${REGIONAL_SETTING} = '${[...regional, use].join(', ')}'`
+  if (use === 'tables')
+    return new SqlError(
+      SQLSTATE.notSupported,
+      `meridian: this statement ${USES.tables} in the region of its tenant, where the other sessions of this proxy do not see it`,
+      `Give the table a tenant column and list it as a tenant table, or use it in a transaction that names no tenant. If every region runs its own workers: ${allow}`,
+    )
   if (use === 'ids')
     return new SqlError(
       SQLSTATE.notSupported,

@@ -1,7 +1,7 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
-import { namedBy, usesOf } from '@meridian/postgres/statements'
-import type { Analysis, Named } from '@meridian/postgres/statements'
+import { namedBy, partsOf, usesOf } from '@meridian/postgres/statements'
+import type { Analysis, Named, PerDatabase } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { statement as question } from '../server-connection.ts'
@@ -10,21 +10,24 @@ import { RUN } from '../session/admission.ts'
 import type { Verdict } from '../session/admission.ts'
 import type { Line } from '../session/line.ts'
 import { hasFailed } from '../session/naming.ts'
+import { HOME_IS_BEHIND, isHomeCurrent } from '../session/relocation.ts'
 import { OBSTACLES_SQL, obstaclesOf } from '../session/session-state.ts'
 import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
 import type { Statement } from '../session/statements.ts'
 import { cannotLeave } from '../session/visit.ts'
-import { CLIENT, FAILED, SERVER } from '../wire/messages.ts'
+import { asBytes, CLIENT, FAILED, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { isCatalogFresh, isUtf8 } from './catalog.ts'
 import { COPY_EVERY_MS, isCurrent } from './copy-watch.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
-import { decide } from './decide.ts'
+import { decide, needsLatest } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
-import { boundOf, lookUpList, ownerOf, tenantIn } from './owners.ts'
+import { firstStatement } from './first-statement.ts'
+import { boundOf, lookUpList, namesOnly, ownerOf, tenantIn } from './owners.ts'
 import type { Found } from './owners.ts'
 import { decideUses } from './per-database.ts'
 import { RemoteWrite } from './remote-write.ts'
+import { SettingValues } from './setting-values.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 
@@ -50,6 +53,22 @@ function unanswered(error: unknown): never {
   throw new SqlError(SQLSTATE.connectionFailure, `the database did not answer the proxy: ${messageOf(error)}`)
 }
 
+const FIRST_SEEN_MS = new WeakMap<object, number>()
+
+/** Returns when a statement of this shape first arrived, since the catalog was loaded. */
+function firstSeenMs({ verdict }: Analysis, arrivedAtMs: number): number {
+  if (!FIRST_SEEN_MS.has(verdict)) FIRST_SEEN_MS.set(verdict, arrivedAtMs)
+  return FIRST_SEEN_MS.get(verdict) ?? arrivedAtMs
+}
+
+/** Whether a database has a copy lease of the default age, so that it follows all other databases. */
+function hasCopyLease(view: CopyView | undefined): boolean {
+  const nowMs = systemClock.nowMs()
+  return (
+    view !== undefined && isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs: COPY_LEASE.ageMs, floorMs: -Infinity })
+  )
+}
+
 /** What the checks know of a transaction. */
 class Transaction {
   /** Of its database. */
@@ -65,12 +84,24 @@ class Transaction {
   writing: (string | undefined)[] = []
   /** When it began to use its database. */
   sinceMs = -Infinity
+  /** When the client's last statement arrived. A replay keeps this time. */
+  arrivedAtMs: number | undefined
+  /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
+  isSnapshotFinal = false
+  /** The proxy has replayed it at the home for a global write, before the fence could ask for that. */
+  wasSentHome = false
 }
 
 /** The statement that is being judged. */
 interface Pending {
   readonly sinceMs: number
   found?: Found | undefined
+  /** The copy had every earlier commit when `found` was looked up. */
+  isFoundLatest?: boolean
+  /** The home has what the present database has committed. */
+  isHomeCurrent?: boolean
+  /** The statement uses no other tenant than the one that its session has named. */
+  isOwn?: boolean
   analysis?: Analysis | undefined
   named?: Named | undefined
   /** Set if it uses what each database has for itself. */
@@ -82,6 +113,7 @@ interface Pending {
 }
 
 interface Facts {
+  readonly statement: Statement
   readonly copy: CopyWatch
   readonly view: CopyView
   readonly pending: Pending
@@ -91,6 +123,7 @@ interface Facts {
 export class ReadCheck {
   readonly #line: Line
   readonly #settings = new ReadSettings()
+  readonly #values = new SettingValues()
   readonly #write = new RemoteWrite()
   readonly #prepared = new SqlPrepared()
   #transaction = new Transaction()
@@ -104,7 +137,17 @@ export class ReadCheck {
   get mayGoAhead(): boolean {
     const { tenancy, destinations, server, watch } = this.#line
     if (destinations.copyAt(server.address)?.view?.isOn === false) return true
-    return tenancy.current !== undefined && !(watch.statement && destinations.catalog.mayNeedHome(watch.statement))
+    if (tenancy.current === undefined || this.#line.upstream.isSettled) return false
+    const { reader } = this.#line.client
+    // The proxy asks at the first message of a batch, which may be the Parse before the Bind.
+    const { statement, bind } = firstStatement(reader, watch)
+    const analysis = statement && destinations.catalog.analyze(statement, server)
+    if (statement === undefined || analysis === undefined) return false
+    const { verdict } = analysis
+    if (usesOf(verdict, true).some((use) => use !== 'ids') || verdict.localNames?.length) return false
+    if (verdict.homeOnly !== undefined || verdict.searchesGlobal === true) return false
+    const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
+    return namesOnly(namedBy(analysis, bound), tenancy.current, destinations)
   }
 
   /** See `verdictOn`. */
@@ -123,9 +166,14 @@ export class ReadCheck {
     const { tenancy, destinations, upstream, server, exchange } = line
     const { catalog } = destinations
     let analysis = this.#pending?.analysis
-    if (analysis === undefined && !catalog.mayNeedHome(statement)) return RUN
+    const { localTables } = catalog.forSessions
+    const hasOtherTables =
+      tenancy.current !== undefined && localTables.size > 0 && server.address !== destinations.reading.address
+    if (analysis === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
     analysis ??= catalog.analyze(statement, server)
-    const uses = analysis && usesOf(analysis.verdict, tenancy.current !== undefined)
+    let uses: readonly PerDatabase[] | undefined = analysis && usesOf(analysis.verdict, tenancy.current !== undefined)
+    if (hasOtherTables && analysis?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
+      uses = [...(uses ?? []), 'tables']
     if (uses?.length === 0 || (hasFailed(line) && exchange.isAnswered && statement.shape.isAtomic)) return RUN
 
     const nowMs = systemClock.nowMs()
@@ -146,6 +194,10 @@ export class ReadCheck {
     const place = { isHome, ownsRows, isOverdue, regional: [] }
     const { isKnown, regional } = this.#settings
     if (view.isOn && !isKnown && !hasFailed(line) && decideUses(uses, place) !== 'run') return this.#askSettings(view)
+    if (view.checksNamed !== true && uses.includes('tables')) {
+      pending.isUnchecked ||= !regional.includes('tables')
+      uses = uses.filter((use) => use !== 'tables')
+    }
     const decision = decideUses(uses, { ...place, regional })
     if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
     else if (decision === 'wait') return this.#wait(copy, pending)
@@ -156,10 +208,8 @@ export class ReadCheck {
 
   #judgeRows(statement: Statement, isPlaced: boolean): Verdict {
     const { tenancy, destinations, upstream, server, exchange } = this.#line
-    if (tenancy.current !== undefined) {
-      if (!isPlaced || server.address !== destinations.reading.address) this.#write.noteNamed(this.#line, statement)
-      return RUN
-    }
+    if (tenancy.current !== undefined && (!isPlaced || server.address !== destinations.reading.address))
+      this.#write.noteNamed(this.#line, statement)
     if (!isPlaced) return RUN
     const copy = destinations.copyAt(server.address)
     if (copy?.ownsAll === true) return RUN
@@ -172,33 +222,32 @@ export class ReadCheck {
   sent(statement: Statement, isRefused: boolean): void {
     const [line, transaction, pending] = [this.#line, this.#transaction, this.#pending]
     this.#pending = undefined
+    const verdict = pending?.analysis?.verdict
+    const hasTenant = line.tenancy.current !== undefined
     if (!isRefused) {
-      this.#settings.sent(statement)
+      this.#settings.sent(statement, verdict?.changesSettings)
+      this.#values.sent(statement, verdict)
       this.#prepared.sent(statement)
     }
     const { destinations, server } = line
     const { regional } = this.#settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
-    if (line.tenancy.current !== undefined) {
-      if (pending?.perDatabase !== undefined)
-        destinations.catalog.seen.note(pending.perDatabase.verdict, true, regional)
-      return
-    }
-    const verdict = pending?.analysis?.verdict
     if (line.phase.name !== 'replaying' && !this.#settings.keepsToOwned) {
-      if (verdict === undefined) this.#sample(this.#prepared.expand(statement))
-      else destinations.catalog.seen.note(verdict, false, regional)
+      const counted = verdict ?? pending?.perDatabase?.verdict
+      if (counted === undefined) this.#sample(this.#prepared.expand(statement), hasTenant)
+      else destinations.catalog.seen.note(counted, hasTenant, regional)
     }
     const copy = destinations.copyAt(server.address)
     if (verdict === undefined || copy?.view === undefined || isRefused) return
     if (statement.shape.isAtomic || verdict.reach !== 'none') this.#noteSnapshot(copy.view)
+    transaction.isSnapshotFinal ||= statement.shape.isAtomic || verdict.reach !== 'none'
     transaction.regional ??= verdict.regional
     transaction.hasLocked ||= verdict.locks.size > 0
     if (this.#write.note(verdict)) {
       const { tenants, lookUps } = pending?.named ?? {}
       transaction.writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
     }
-    if (verdict.reach !== 'none' && copy.view.isOn) line.permit?.reads(copy.era)
+    if (verdict.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true) line.permit?.reads(copy.era)
   }
 
   /** Of each answer of the database. @param detail see `detailOf` */
@@ -230,13 +279,18 @@ export class ReadCheck {
   finish(): void {
     this.#transaction = new Transaction()
     this.#pending = undefined
-    this.#write.clear()
+    this.#write.clear(this.#line.server.address)
     this.#settings.endTransaction()
+    this.#values.endTransaction()
   }
 
-  #sample(statement: Statement): void {
+  #sample(statement: Statement, hasTenant: boolean): void {
     const { destinations, server } = this.#line
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
+    if (hasTenant) {
+      const verdict = destinations.catalog.analyze(statement, server)?.verdict
+      return verdict && destinations.catalog.seen.note(verdict, true, this.#settings.regional)
+    }
     isCatalogFresh(this.#line)
     destinations.catalog.count(statement, server)
   }
@@ -250,58 +304,134 @@ export class ReadCheck {
     this.#arrive(pending)
     const { view } = copy
     const analysis = (pending.analysis = destinations.catalog.analyze(statement, server))
-    const isFresh = isCatalogFresh(line, analysis?.verdict.hasUnknownName === true ? pending.sinceMs : undefined)
+    const isOff = view !== undefined && !this.#isOn(view)
+    if (isOff && analysis === undefined && line.tenancy.current !== undefined) return RUN
+    const hasUnknownName = analysis?.verdict.hasUnknownName === true
+    const isFresh = isCatalogFresh(line, hasUnknownName ? pending.sinceMs : undefined)
+    const own = analysis && this.#runIfOwn(statement, analysis, pending, view)
+    if (own !== undefined) return own
+    destinations.unused.usedAll()
     if (view !== undefined && analysis !== undefined) {
       const hasRows = statement.shape.isAtomic || analysis.verdict.reach !== 'none'
-      // A current copy answers rightly whatever a statement reads.
-      const needsFresh = view.isOn && hasRows && server.address === destinations.reading.address
-      if (isFresh || !needsFresh || this.#isCurrent(view, nowMs, pending.sinceMs))
-        return this.#check(statement, analysis, { copy, view, pending })
+      const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
+      // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks.
+      const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(line, firstSeenMs(analysis, pending.sinceMs))
+      if (isFresh || !needsFresh || (this.#isCurrent(view, nowMs, pending.sinceMs) && !mayBeNew()))
+        return this.#checkParts(analysis, { statement, copy, view, pending })
     }
-    if (view?.isOn === false || (line.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
+    if (isOff || (line.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
     if (nowMs - pending.sinceMs > upstream.options.holdMs)
       return { kind: 'refuse', error: noCatalog(destinations.catalog.failure) }
     destinations.watch(server.address, upstream.options.login)
     return this.#wait(copy, pending)
   }
 
-  #check(statement: Statement, analysis: Analysis, facts: Facts): Verdict {
-    const line = this.#line
-    const { destinations, server, exchange } = line
-    const [{ verdict }, { view, pending }] = [analysis, facts]
+  /** Whether the checks apply to this session. Otherwise its statements are only counted. */
+  #isOn(view: CopyView): boolean {
+    return this.#line.tenancy.current === undefined ? view.isOn : view.checksNamed === true
+  }
+
+  get #isAtHome(): boolean {
+    const { destinations, server } = this.#line
+    const home = destinations.find(destinations.homeKey)
+    return typeof home !== 'string' && home.clientAddress === server.address
+  }
+
+  /** Whether a statement may have to go to the home, although it locks nothing. */
+  #mayNeedHome({ verdict }: Analysis, view: CopyView | undefined): boolean {
+    return (
+      (verdict.homeOnly !== undefined || (verdict.searchesGlobal === true && !hasCopyLease(view))) && !this.#isAtHome
+    )
+  }
+
+  /** Lets a statement run without further checks if it uses only the tenant that its session has named. Otherwise returns undefined. */
+  #runIfOwn(
+    statement: Statement,
+    analysis: Analysis,
+    pending: Pending,
+    view: CopyView | undefined,
+  ): Verdict | undefined {
+    const { tenancy, destinations, recorder, phase, globalWrite } = this.#line
+    pending.isOwn = false
+    if (tenancy.current === undefined || this.#mayNeedHome(analysis, view)) return undefined
+    if (tenancy.isVisiting) {
+      // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
+      const { writes, ownerOnly, unproven } = analysis.verdict
+      const wasLed = (recorder.detours > 0 || this.#transaction.wasSentHome) && this.#isAtHome
+      const isWriting = phase.name === 'replaying' || globalWrite.table !== undefined
+      if (!wasLed || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
+    }
+    const named = this.#namedBy(statement, analysis)
+    if (named === 'incomplete') return { kind: 'incomplete' }
+    pending.isOwn = namesOnly(named, tenancy.current, destinations)
+    return pending.isOwn ? RUN : undefined
+  }
+
+  /** Narrows the statement by the session's settings, and checks each of its parts. See `partsOf`. */
+  #checkParts(given: Analysis, facts: Facts): Verdict {
+    const [line, { statement, copy, view, pending }] = [this.#line, facts]
     // Its Parse may have taken the snapshot.
     if (line.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
-    if (verdict.reach === 'none' && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
+    const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !hasFailed(line)
+    const analysis = maySettingsConfine ? this.#values.apply(given, copy.stamp(systemClock.nowMs())?.text) : given
+    if (Array.isArray(analysis))
+      return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analysis)], (rows) => {
+        for (const [at, sql] of analysis.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
+      })
+    for (const verdict of partsOf(analysis.verdict)) {
+      const part = { ...analysis, verdict }
+      const own = verdict === given.verdict ? undefined : this.#runIfOwn(statement, part, pending, view)
+      const outcome = own ?? this.#check(part, facts)
+      if (outcome.kind !== 'run') return outcome
+    }
+    return RUN
+  }
+
+  #check(analysis: Analysis, facts: Facts): Verdict {
+    const line = this.#line
+    const { destinations, server, exchange } = line
+    const [{ verdict }, { statement, view, pending }] = [analysis, facts]
+    const isOn = this.#isOn(view)
+    const needsSettings =
+      verdict.reach !== 'none' || verdict.unproven !== undefined || this.#mayNeedHome(analysis, view)
+    if (!needsSettings && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
 
     const { maxAgeMs, isKnown } = this.#settings
-    if (!isKnown && view.isOn && verdict.reach !== 'none' && !hasFailed(line)) return this.#askSettings(view)
-    if (maxAgeMs instanceof SqlError && verdict.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
+    if (!isKnown && isOn && needsSettings && !hasFailed(line)) return this.#askSettings(view)
+    if (maxAgeMs instanceof SqlError && isOn && verdict.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
+    const general = this.#situation(analysis, facts)
     // Most reads run whoever owns their rows.
-    if (
-      !verdict.writes.has('tenant') &&
-      decide(verdict, this.#situation(view, analysis, pending, 'unknown')).kind === 'run'
-    )
-      return RUN
+    const onlyReads = !verdict.writes.has('tenant') && verdict.unproven === undefined && verdict.needsLatest !== true
+    if (onlyReads && decide(verdict, general).kind === 'run') return RUN
     const named = this.#namedBy(statement, analysis)
     if (named === 'incomplete') return { kind: 'incomplete' }
     pending.named = named
-    const found =
-      pending.found ?? (server.address === destinations.reading.address ? undefined : this.#transaction.found)
-    const { owner, key } = ownerOf(named, found ?? NONE, server.address, destinations)
-    const situation = this.#situation(
-      view,
-      analysis,
-      pending,
-      owner === 'unasked' && view.isOn && hasFailed(line) ? 'unknown' : owner,
+    // A row that an earlier look-up missed may have arrived since.
+    if (
+      general.hasLatest &&
+      pending.isFoundLatest === false &&
+      pending.found?.values().some((tenant) => tenant === undefined)
     )
+      pending.found = undefined
+    const found = pending.found ?? (general.isReading ? undefined : this.#transaction.found)
+    const { owner, key } = ownerOf(named, found ?? NONE, server.address, destinations)
+    const situation: Situation = {
+      ...general,
+      owner: owner === 'unasked' && isOn && hasFailed(line) ? 'unknown' : owner,
+    }
     const decision = decide(verdict, situation)
-    if (!view.isOn) {
-      pending.isUnchecked =
-        decision.kind !== 'run' && !(decision.kind === 'go-to-owner' && verdict.writes.has('tenant'))
+    if (!isOn) {
+      // The fence leads such a write to its owner without the checks too.
+      const isLed = decision.kind === 'go-to-owner' || (decision.kind === 'look-up' && hasCopyLease(view))
+      pending.isUnchecked ||= decision.kind !== 'run' && !(isLed && verdict.writes.has('tenant'))
       return RUN
     }
+    if (decision.kind === 'run') {
+      const isOnCopy = owner !== 'here' && owner !== 'frozen' && situation.hasLatest && !situation.keepsToOwned
+      return isOnCopy && needsLatest(verdict, situation) ? this.#renewSnapshot(pending) : RUN
+    }
     // Earlier answers may end the transaction, or show that it has written.
-    if (decision.kind !== 'run' && !exchange.isAnswered) return AGAIN
+    if (!exchange.isAnswered) return AGAIN
     const hasLease = situation.copy === 'current'
     const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
     if (!leaves || !line.watch.mayHaveObstacle || hasFailed(line)) return this.#carryOut(decision, facts, key, hasLease)
@@ -315,9 +445,40 @@ export class ReadCheck {
     return this.#carryOut(staying, facts, key, hasLease)
   }
 
+  /**
+   * Under REPEATABLE READ, a Parse or a look-up takes the snapshot before the copy has the latest commits. If the client has read
+   * nothing from that snapshot, the transaction begins again.
+   */
+  #renewSnapshot(pending: Pending): Verdict {
+    const [line, transaction] = [this.#line, this.#transaction]
+    const { exchange, destinations, upstream, phase } = line
+    if (!this.#settings.keepsSnapshot || transaction.isSnapshotFinal || transaction.snapshot === undefined) return RUN
+    if (!exchange.isAnswered) return AGAIN
+    if (exchange.isIdle || hasFailed(line) || phase.name !== 'passing') return RUN
+    transaction.isSnapshotFinal = true
+    transaction.snapshot = pending.found = undefined
+    return { kind: 'restart', key: destinations.routedKey(upstream.key), otherwise: cannotGo() }
+  }
+
+  /** A global write goes to the home only when the home has this database's commits, to which its rows may refer. */
+  #goHome(pending: Pending): Verdict {
+    const line = this.#line
+    const route = { kind: 'route', key: line.destinations.homeKey, otherwise: cannotGo() } as const
+    if (pending.analysis?.verdict.searchesGlobal !== true) return route
+    line.meter?.writesGlobalRows()
+    this.#transaction.wasSentHome = !line.exchange.isIdle
+    // A replay waits by itself.
+    if (!line.exchange.isIdle || pending.isHomeCurrent === true) return { ...route, reason: 'global' }
+    const until = async (): Promise<void> => {
+      pending.isHomeCurrent = await isHomeCurrent(line, route.key)
+      if (!pending.isHomeCurrent) throw HOME_IS_BEHIND
+    }
+    return { kind: 'wait', until }
+  }
+
   /** @param key of a tenant that the statement names */
   #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Verdict {
-    const { destinations } = this.#line
+    const { destinations, tenancy } = this.#line
     switch (decision.kind) {
       case 'run':
         return RUN
@@ -326,18 +487,19 @@ export class ReadCheck {
       case 'wait':
         return this.#wait(copy, pending)
       case 'go-home':
-        return { kind: 'route', key: destinations.homeKey, otherwise: cannotGo() }
+        return this.#goHome(pending)
       case 'go-back':
       case 'go-to-owner':
         return {
           kind: 'route',
-          key: destinations.routedKey(decision.kind === 'go-back' ? undefined : key),
+          key: destinations.routedKey(decision.kind === 'go-back' ? tenancy.current : key),
           otherwise: cannotGo(),
         }
       case 'look-up': {
         const lookUps = pending.named?.lookUps ?? []
         return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(lookUps)], (rows) => {
           pending.found = new Map(lookUps.map((sql, at) => [sql, tenantIn(rows[at])]))
+          pending.isFoundLatest = this.#hasLatest(view)
           if (hasLease) for (const [sql, tenant] of pending.found) this.#remember(sql, tenant)
         })
       }
@@ -351,54 +513,68 @@ export class ReadCheck {
 
   /** Notices that the transaction is in another database now. */
   #arrive(pending: Pending): void {
-    const [transaction, { server }] = [this.#transaction, this.#line]
+    const [transaction, { server, tenancy, phase }] = [this.#transaction, this.#line]
+    if (phase.name !== 'replaying' || transaction.arrivedAtMs === undefined) transaction.arrivedAtMs = pending.sinceMs
     if (transaction.address === server.address) return
     const isFirst = transaction.address === undefined
     if (isFirst) transaction.sinceMs = pending.sinceMs
-    else transaction.hops++
+    else if (tenancy.current === undefined || tenancy.isVisiting) transaction.hops++
     transaction.address = server.address
     transaction.hasLocked = false
     transaction.snapshot = undefined
     pending.found = undefined
   }
 
-  #situation(view: CopyView, { verdict }: Analysis, { sinceMs }: Pending, owner: Situation['owner']): Situation {
+  #hasLatest({ currentAtMs }: CopyView): boolean {
+    return currentAtMs >= (this.#transaction.arrivedAtMs ?? Infinity)
+  }
+
+  /** Returns the situation of a statement as long as the owner of its rows is not known. */
+  #situation({ verdict }: Analysis, { statement, view, pending: { sinceMs } }: Facts): Situation {
     const { destinations, server, tenancy, recorder, phase, upstream, globalWrite } = this.#line
     const [transaction, settings, nowMs] = [this.#transaction, this.#settings, systemClock.nowMs()]
     const { snapshot } = transaction
-    const home = verdict.locks.has('global') ? destinations.find(destinations.homeKey) : ''
     const wasLed = recorder.detours > 0 && tenancy.isDiverted
     const isHeld =
       transaction.hasLocked || (this.#line.hasSent && recorder.hasWritten) || globalWrite.table !== undefined
+    const { isSerializable, keepsToOwned } = settings.during(statement)
+    const usesHome = verdict.locks.has('global') || verdict.homeOnly !== undefined || verdict.searchesGlobal === true
     return {
-      owner,
+      owner: 'unknown',
+      hasLatest: this.#hasLatest(view),
+      mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic,
+      hasTenant: tenancy.current !== undefined,
+      isReading: server.address === destinations.reading.address,
       copy: this.#isCurrent(view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late',
       hasLooked: view.lookedAtMs >= sinceMs,
       mayOwnAll: view.state === 'owner',
       isOverdue: nowMs - sinceMs > upstream.options.holdMs,
-      isAtHome: typeof home !== 'string' && home.clientAddress === server.address,
+      isAtHome: usesHome && this.#isAtHome,
       isAway: tenancy.isVisiting,
       mayLeave:
         !isHeld && !wasLed && !(phase.name === 'replaying' && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
       regional: transaction.regional ?? verdict.regional,
-      isSerializable: settings.isSerializable,
+      isSerializable,
       hasOldSnapshot:
         settings.keepsSnapshot &&
         snapshot !== undefined &&
         !this.#isCurrent(snapshot.view, snapshot.atMs, snapshot.atMs),
-      keepsToOwned: settings.keepsToOwned,
+      keepsToOwned,
     }
   }
 
-  /** Writers wait only for the reading database. So any other must be newer than the transaction. */
+  /** Writers wait only for the reading database. So any other must be newer than the transaction, unless a named session allows old rows. */
   #isCurrent(view: CopyView, nowMs: number, sinceMs: number): boolean {
-    const { destinations, server } = this.#line
+    const { destinations, server, tenancy } = this.#line
     const { reading } = destinations
-    const { maxAgeMs } = this.#settings
-    const floorMs = Math.max(
-      this.#write.floorMs,
-      server.address === reading.address ? reading.sinceMs : this.#transaction.sinceMs,
-    )
+    const { maxAgeMs, allowsOld } = this.#settings
+    const isContent = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
+    const floorMs =
+      server.address === reading.address
+        ? Math.max(this.#write.floorMs, reading.sinceMs)
+        : isContent
+          ? this.#write.lastCommitOutside(server.address)
+          : this.#transaction.sinceMs
     return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })
   }
 
@@ -409,9 +585,12 @@ export class ReadCheck {
   #namedBy({ types }: Statement, analysis: Analysis): Named | 'incomplete' | undefined {
     const { client, server } = this.#line
     const { reader } = client
-    if (reader.type !== CLIENT.bind || analysis.verdict.pins.length === 0) return namedBy(analysis)
+    if (reader.type !== CLIENT.bind || analysis.verdict.pins.length === 0)
+      return namedBy(analysis, [], this.#values.answers)
     const start = reader.peek(Math.min(reader.size, STATEMENT_BYTES_MAX))
-    return start === undefined ? 'incomplete' : namedBy(analysis, boundOf(start, types, isUtf8(server.parameters)))
+    return start === undefined
+      ? 'incomplete'
+      : namedBy(analysis, boundOf(start, types, isUtf8(server.parameters)), this.#values.answers)
   }
 
   /** In the client's own session and transaction: it needs the rights and the rows of that. */

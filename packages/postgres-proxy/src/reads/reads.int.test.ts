@@ -99,6 +99,56 @@ describe('what each database has for itself', () => {
   })
 })
 
+describe('without a complete copy, a session with a tenant', () => {
+  it.each([
+    ['delete from people where not exists (select from notes where body = name)', /^0A000 .* confine notes/],
+    ['select count(*) from notes', /^0A000 .* keeps no copy of some tenants/],
+    ['update notes set body = body where id = 2', /^0A000 .* names a row that this database lacks/],
+    ['select from notes for update', /^0A000 .* locks rows that several regions/],
+    ['update notes set body = body where tenant = 100 and id = 2 returning body', 'west'],
+    [WEST, 'west'],
+    ['select body from notes where id = 1', 'east'],
+    ['insert into notes select unnest(array[2]), 30 returning here()', 'east'],
+  ])('is checked for other tenants: %s', async (sql, wanted) => {
+    const app = await running.connect({ database: 'shop/0' })
+    if (typeof wanted === 'string') expect(await one(app, sql)).toBe(wanted)
+    else expect(await failure(app, sql)).toMatch(wanted)
+    expect(await one(app, 'select here()')).toBe('east')
+    await app.end()
+  })
+
+  it('finds at the home the global rows that its own database lacks', async () => {
+    const [app, update] = [await away(), 'update people set name = name where id = $1 returning here()']
+    expect(await one(app, 'select here(), xmin from people where id = 1')).toBe('east')
+    expect(await one(app, update, [1])).toBe('east')
+    await app.query('begin')
+    expect(await one(app, update, [1])).toBe('east')
+    await app.query('commit')
+    expect(await one(app, 'select here()')).toBe('west')
+  })
+
+  it('is confined by row-level security, if that applies to its role', async () => {
+    const everywhere = async (sql: string): Promise<void> => {
+      for (const { agent } of [regions.east, regions.west]) await agent.query(sql)
+    }
+    await everywhere(`alter table public.notes enable row level security;
+      create policy mine on public.notes using (tenant = current_setting('app.tenant_id')::bigint)`)
+    onTestFinished(() => everywhere('alter table public.notes disable row level security'))
+    await using secured = await regions.startProxy()
+    const [app, lock] = [await secured.connect({ database: 'shop' }), 'select body from notes order by id for update']
+    for (const [tenant, body] of [
+      [100, 'west'],
+      [1, 'east'],
+    ]) {
+      await app.query('begin')
+      await app.query(`select set_config('app.tenant_id', $1, true)`, [tenant])
+      expect(await one(app, lock)).toBe(body)
+      await app.query('commit')
+    }
+    expect(await failure(await secured.connect({ user: 'meridian' }), 'table public.notes')).toMatch(/^0A000 /)
+  })
+})
+
 describe('without a complete copy, a session without a tenant', () => {
   it.each([
     ['select here() from people', [], 'east'],

@@ -23,6 +23,8 @@ const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean
 export class RemoteWrite {
   /** Of the session's last commit that the reading database may lack. */
   floorMs = -Infinity
+  /** When the session last committed a write in each database. */
+  readonly #committedAtMs = new Map<string, number>()
   #mayHaveWritten = false
   #writesGlobal = false
   #hasCommitted = false
@@ -37,7 +39,7 @@ export class RemoteWrite {
     return mayWrite
   }
 
-  /** Of a statement of a session that has named its tenant. Nothing else analyzes those. */
+  /** Of a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
   noteNamed(line: Line, prepared: Statement): void {
     const { destinations, server, upstream } = line
     const isOn = destinations.copyAt(server.address)?.view?.isOn
@@ -70,7 +72,14 @@ export class RemoteWrite {
     }
   }
 
-  clear(): void {
+  /** Returns when the session last committed a write in any other database than this one. */
+  lastCommitOutside(address: string): number {
+    return Math.max(...this.#committedAtMs.entries().map(([other, atMs]) => (other === address ? -Infinity : atMs)))
+  }
+
+  /** @param address the database in which the transaction has ended */
+  clear(address: string): void {
+    if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
     this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
   }
 }

@@ -6,7 +6,7 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /** A list of what a session is content to share only with the sessions in its own database. */
 export const REGIONAL_SETTING = 'meridian.regional'
-const PER_DATABASE: readonly PerDatabase[] = ['locks', 'row-locks', 'notify', 'ids']
+const PER_DATABASE: readonly PerDatabase[] = ['locks', 'row-locks', 'notify', 'ids', 'tables']
 
 export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation', REGIONAL_SETTING]
   .map((name) => `pg_catalog.current_setting('${name}', true)`)
@@ -15,6 +15,12 @@ export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'tran
 const UNITS_MS: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1e3, min: 60e3, h: 3_600e3, d: 86_400e3 }
 const MAY_CHANGE = /isolation|max_age|rows|regional|\b(?:reset|discard)\b/i
 const NAMES_ONE = /isolation|meridian\.(?:max_age|rows|regional)/i
+/** Matches a call of `set_config` whose setting is a parameter or an expression. */
+const COMPUTED_NAME = /set_config"?\s*\((?!\s*'[\w.]+'\s*,)/i
+const BECOMES_SERIALIZABLE = /isolation(?:\s+level|\W{1,9}to)?\W{1,99}serializable/i
+const LEAVES_OWNED = /(?:^|;)\s*(?:reset|discard)\s+all\b|meridian\W{1,3}rows(?!(?:\W{1,9}to)?\W{1,9}owned)/i
+/** The longest texts in which the level, and the names of settings, are searched. */
+const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
 const LEVEL =
   /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
 
@@ -25,6 +31,14 @@ export function maxAgeOf(text: string): number | SqlError {
   const ms = Number(amount) * (UNITS_MS[unit] ?? NaN)
   const hint = `Use a number and one of ms, s, min, h and d, as in: SET ${COPY_LEASE.maxAge} = '1h'`
   return Number.isNaN(ms) ? new SqlError(SQLSTATE.invalidValue, `meridian: ${COPY_LEASE.maxAge} is no time`, hint) : ms
+}
+
+/** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
+function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], changesSettings: boolean): boolean {
+  if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
+  if (!isAtomic) return MAY_CHANGE.test(sql) || COMPUTED_NAME.test(sql) || (hasProcedure && changesSettings)
+  // If the text has no call, a function makes the change.
+  return sql.includes('set_config') ? NAMES_ONE.test(sql) || COMPUTED_NAME.test(sql) : changesSettings
 }
 
 /** The settings that the checks depend on. Only the database knows them, so it is asked whenever they may have changed. */
@@ -65,14 +79,21 @@ export class ReadSettings {
     this.#level = undefined
   }
 
-  /** The statement goes to the database. */
-  sent({ sql, shape }: Statement): void {
-    if (
-      sql === undefined ||
-      !(shape.isAtomic ? sql.includes('set_config') && NAMES_ONE.test(sql) : MAY_CHANGE.test(sql))
-    )
-      return
-    const level = LEVEL.exec(sql)?.[1]?.toLowerCase()
+  /** Returns the strictest settings under which a part of this text may run, as in `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`. */
+  during({ sql = '', shape }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
+    const text = shape.isAtomic ? '' : sql
+    return {
+      isSerializable: this.isSerializable || BECOMES_SERIALIZABLE.test(text),
+      keepsToOwned: this.keepsToOwned && !LEAVES_OWNED.test(text) && !(this.#isPassing && shape.afterEnd === 'work'),
+    }
+  }
+
+  /** The statement goes to the database. @param changesSettings the analyzer has found that it may change some setting */
+  sent({ sql, shape }: Statement, changesSettings = false): void {
+    if (sql === undefined) return
+    const isUndone = this.#isPassing && (shape.rewinds || shape.afterEnd !== undefined)
+    if (!isUndone && !mayChange(sql, shape, changesSettings)) return
+    const level = sql.length > LEVEL_CHARS_MAX ? undefined : LEVEL.exec(sql)?.[1]?.toLowerCase()
     this.#level = level
     if (level !== undefined) return
     this.isKnown = false

@@ -3,49 +3,75 @@ import { sqlTokens } from '../session/sql-tokens.ts'
 import type { Statement } from '../session/statements.ts'
 import { SERVER } from '../wire/messages.ts'
 
-const TEXTS_MAX = 1_000
+const NAMES_MAX = 1_000
+/** The limit for all texts of one name, which are analyzed again at each EXECUTE. */
+const CHARS_MAX = 16 * 1024
 
-/** The texts in which a session has run PREPARE, if they may lock or notify. An EXECUTE does not show that. */
+/** The texts in which a session has run PREPARE. An EXECUTE does not show what it reads, writes or locks. */
 export class SqlPrepared {
-  readonly #texts = new Map<string, string>()
-  /** Names that the session is dropping. That may fail. */
-  readonly #dropping = new Set<string>()
-  /** A text that had no room. It stands for every name without one. */
+  /** A second PREPARE of a name fails unless the first has, so a name keeps all its texts. Undefined stands for a text without room. */
+  readonly #texts = new Map<string, (string | undefined)[]>()
+  /** For each name that the session is deallocating, how many of its texts that concerns. It may fail. */
+  readonly #dropping = new Map<string, number>()
+  /** A text that had no room, and may lock or notify. It stands for every name whose text is not known. */
   #surplus: string | undefined
+  #isDroppingSurplus = false
 
   /** The statement goes to the database. */
   sent({ sql = '', shape: { isAtomic, deallocates } }: Statement): void {
     if (isAtomic) return
-    if (deallocates === true) for (const name of this.#texts.keys()) this.#dropping.add(name)
-    else if (deallocates !== undefined && this.#texts.has(deallocates)) this.#dropping.add(deallocates)
-    for (const name of WORD_OF_HOME.test(sql) ? namesAfter('prepare', sql) : []) {
-      this.#dropping.delete(name)
-      if (this.#texts.size < TEXTS_MAX) this.#texts.set(name, sql)
-      else this.#surplus = sql
-    }
+    this.#isDroppingSurplus ||= deallocates === true
+    for (const name of deallocates === true ? this.#texts.keys() : deallocates === undefined ? [] : [deallocates])
+      if (this.#texts.has(name)) this.#dropping.set(name, this.#texts.get(name)?.length ?? 0)
+    for (const name of /prepare/i.test(sql) ? namesAfter('prepare', sql) : []) this.#add(name, sql)
   }
 
   /** A message of the database. @param isAnswered it was the last one that is due */
   heard(type: number, isAnswered: boolean): void {
-    if (this.#dropping.size === 0 || (type !== SERVER.error && !(type === SERVER.ready && isAnswered))) return
-    if (type === SERVER.ready) for (const name of this.#dropping) this.#texts.delete(name)
+    if (this.#dropping.size === 0 && !this.#isDroppingSurplus) return
+    if (type === SERVER.ready && isAnswered) {
+      for (const [name, count] of this.#dropping) {
+        const texts = this.#texts.get(name) ?? []
+        texts.splice(0, count)
+        if (texts.length === 0) this.#texts.delete(name)
+      }
+      if (this.#isDroppingSurplus) this.#surplus = undefined
+    } else if (type !== SERVER.error) return
     this.#dropping.clear()
+    this.#isDroppingSurplus = false
   }
 
   /** The statement as it is to be judged: behind the texts that have prepared what it executes. */
   expand(statement: Statement): Statement {
     const { sql, shape } = statement
-    if ((this.#texts.size === 0 && this.#surplus === undefined) || shape.isAtomic || sql === undefined) return statement
-    const texts = new Set(namesAfter('execute', sql).flatMap((name) => this.#texts.get(name) ?? this.#surplus ?? []))
+    if (this.#texts.size === 0 || shape.isAtomic || sql === undefined || !/execute/i.test(sql)) return statement
+    const textsOf = (name: string): string[] | string => {
+      const known = this.#texts.get(name)
+      return known?.every((text) => text !== undefined) ? known : (this.#surplus ?? [])
+    }
+    const texts = new Set(namesAfter('execute', sql).flatMap(textsOf))
     return texts.size === 0 ? statement : { ...statement, sql: [...texts, sql].join('\n;') }
+  }
+
+  #add(name: string, sql: string): void {
+    const texts = this.#texts.get(name) ?? []
+    const kept = texts.slice(this.#dropping.get(name))
+    if (kept.includes(sql)) return
+    if (this.#texts.size < NAMES_MAX) this.#texts.set(name, texts)
+    const hasRoom = this.#texts.has(name) && texts.join('').length + sql.length <= CHARS_MAX
+    if (hasRoom || !kept.includes(undefined)) texts.push(hasRoom ? sql : undefined)
+    if (hasRoom || !WORD_OF_HOME.test(sql)) return
+    this.#surplus = sql
+    this.#isDroppingSurplus = false
   }
 }
 
 function namesAfter(word: string, sql: string): string[] {
   const names: string[] = []
-  let last = ''
+  let [last, beforeLast] = ['', '']
   for (const { kind, text } of sqlTokens(sql, false)) {
-    if (kind === 'name' && last === word) names.push(text)
+    if (kind === 'name' && last === word && beforeLast !== 'deallocate') names.push(text)
+    beforeLast = last
     last = text
   }
   return names

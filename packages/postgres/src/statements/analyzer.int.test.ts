@@ -8,13 +8,14 @@ import { install } from '../setup/install/install.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 import { randomStatement } from '../testing/random-statements.ts'
+import { classOfFunction, SYSTEM_COLUMNS } from './allow-list.ts'
 import { Analyzer } from './analyzer.ts'
 import { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
 import type { Catalog } from './catalog.ts'
 import { needsOf } from './need.ts'
 import { SeenStatements } from './seen.ts'
-import { namedBy } from './values.ts'
+import { namedBy, settingQueries } from './values.ts'
 import type { Bound } from './values.ts'
 
 const TENANT = 'id serial primary key, t int not null, x int, unique (t, id)'
@@ -24,11 +25,12 @@ const SCHEMA = `
   create table c (${TENANT}, p int, code uuid unique, name text unique);
   create table g (id int primary key, t int, x int, p int);
   create table watched (${TENANT}); create table guarded (${TENANT}); create table queued (${TENANT}); create table twice (${TENANT});
+  create table secured (${TENANT}); create table counting (${TENANT}, p int not null references c);
   create table mixed (id serial primary key, t int); alter table mixed replica identity full;
   create table of_mixed (${TENANT}, p int references mixed);
   create table child (id serial primary key, p int not null references c);
   create table tenants (t serial primary key, name text); create table jobs (id int);
-  ${['a', 'b', 'c', 'watched', 'guarded', 'queued', 'twice', 'of_mixed'].map((name) => `alter table ${name} replica identity using index ${name}_t_id_key`).join(';')};
+  ${['a', 'b', 'c', 'watched', 'guarded', 'queued', 'twice', 'of_mixed', 'secured', 'counting'].map((name) => `alter table ${name} replica identity using index ${name}_t_id_key`).join(';')};
   insert into g select i, 1 + i % 3, 1 + i * i % 3, 7 - i from generate_series(1, 6) i;
   insert into a select i, 1 + i % 3, 1 + i / 2 % 3, 7 - i from generate_series(1, 6) i;
   insert into b select i, 1 + i % 3, 1 + i / 3 % 3, case when i <> 6 then 1 + (i + 2) % 6 end from generate_series(1, 6) i;
@@ -53,11 +55,56 @@ const CODE = `
   create operator ### (function = step, leftarg = bigint, rightarg = int);
   create function by_operator() returns bigint language sql as 'select 1###2';
   create table compared (n bigint default 1 ### 2);
-  create table counted (n bigint default f())`
+  create table counted (n bigint default f());
+  create view first_rows as select * from a order by id limit 2; create view ranked as select t, rank() over (order by x) from a;
+  create view sums as select t, sum(x) from a group by t; create view versions as select t, xmin as version from a;
+  create view held as select * from a for update;
+  create materialized view totals as select sum(x) as totals from a; create materialized view of_jobs as table jobs;
+  create function take(who int, what int default 1) returns int language plpgsql as $$ declare n int; begin
+    select x into strict n from a where t = who and id = what for update;
+    if not found then insert into a (t, id) values (who, what); end if; return n; end $$;
+  create function calls_take(int) returns int language sql begin atomic select take($1); end;
+  create function hidden(x int) returns bigint language sql as 'select count(*) from a where t = x';
+  ${[
+    'who := 2;',
+    'if true then who = 2; end if;',
+    '$1 := 2;',
+    'select 1, 2 into n, who;',
+    'get diagnostics who = row_count;',
+    'for n, who in select 1, 2 loop end loop;',
+    'declare other alias for who; begin other := 2; end;',
+    'declare n int; who int := 2; begin perform from a where t = who; end;',
+  ]
+    .map(
+      (change, at) =>
+        `create function changes${at}(who int) returns void language plpgsql as $$ declare n int; begin ${change} perform from a where t = who; end $$`,
+    )
+    .join(';')};
+  create function lock_all() returns void language plpgsql as $$ begin lock a; end $$;
+  create function report(q text) returns void stable language plpgsql as $$ begin execute q; end $$;
+  create function locks_dynamic() returns void language plpgsql as $$ begin execute 'select from a for update'; end $$;
+  create function count_up() returns trigger language plpgsql as $$ begin new.x := txid_current();
+    perform from c where id = new.p for update; update a set x = x + 1 where t = new.t; return new; end $$;
+  create trigger count_up before insert on counting for each row execute function count_up();
+  create function lock_other() returns trigger language plpgsql as $$ begin perform from a where t = new.x for update; return new; end $$;
+  create trigger lock_other before update on counting for each row execute function lock_other();
+  create function lock_global() returns trigger language plpgsql as $$ begin perform from g for update; return old; end $$;
+  create trigger lock_global before delete on counting for each row execute function lock_global();
+  create table ruled (n int); create rule locks as on insert to ruled do instead select take(1);
+  create table defaulted (n int default take(1));
+  create operator !!! (function = calls_take, rightarg = int);
+  create function current_tenant() returns int stable language sql return nullif(current_setting('app.tenant', true), '')::int;
+  create role auditor; alter table secured enable row level security;
+  create policy mine on secured using (t = (select current_tenant()) and x > 0); create policy audit on secured to auditor using (true);
+  create view as_owner as table secured; create view as_reader with (security_invoker) as table secured;
+  create function as_definer() returns bigint security definer language sql as 'select count(*) from secured'`
 const TABLES = tablesFile.parse({
   keyspace: 'shop',
   column: 't',
-  tables: [...'a b c watched guarded queued twice mixed of_mixed tenants'.split(' '), { name: 'child', via: 'p' }],
+  tables: [
+    ...'a b c watched guarded queued twice mixed of_mixed tenants secured counting'.split(' '),
+    { name: 'child', via: 'p' },
+  ],
   global: ['g'],
   local: ['jobs'],
 })
@@ -152,7 +199,23 @@ const CASES = String.raw`
   declare k cursor for table a => open
   explain analyze delete from a => open
   create temp table copied as table a => open
-  select * from v where t = 1 => open
+  select * from v where t = 1 => pinned 1
+  select * from sums where t = 1 => pinned 1
+  select * from first_rows where t = 1 => open
+  select * from ranked where t = 1 => open
+  select * from v z (t, id) where t = 1 => open
+  update v set x = 1 where t = 1 => open
+  select take(4, 5) => pinned 4
+  select take(what := 5, who := 4) => pinned 4
+  select calls_take(4) => pinned 4
+  select take(t) from c where t = 4 => pinned 4
+  select take(x) from c where t = 4 => open
+  select hidden(4) => open
+  ${Array.from({ length: 8 }, (_, at) => `select changes${at}(4) => open`).join('\n')}
+  insert into counting (t, p) values (4, 1) => insert 4
+  prepare p (int) as select from a where t = $1; execute p(4) => pinned 4
+  prepare p (float) as select from a where t = $1; execute p(4) => open
+  prepare p as select from a where t = 1; prepare p as table a; execute p => open
   select * from of_view => open
   select * from of_global => none
   select f() from a where t = 1 => open
@@ -239,9 +302,11 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   })
 
   it('takes as open what it cannot read for sure', () => {
-    expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('open')
+    expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('pinned 12')
     expect(outcome(`select 1${'+1'.repeat(8_000)}`)).toBe('open')
-    expect(analyzer.analyze(`select ${'now(), '.repeat(3_000)} 1`).verdict.why).toContain('more than 16384 characters')
+    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).verdict.why).toContain(
+      'more than 1048576 characters',
+    )
     expect(outcome(`select '${'x'.repeat(100_000)}' from a where t = 1`)).toBe('pinned 1')
     expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).verdict.reach).toBe(
       'open',
@@ -285,7 +350,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['select pg_advisory_unlock_all()', 'uses an advisory lock'],
     [`notify news, 'x'`, 'uses NOTIFY, at-home'],
     ['do $$ begin notify news; end $$', 'complete-copy, at-home'],
-    [`do $$ begin execute 'select 1'; perform pg_advisory_lock(1); end $$`, 'complete-copy, at-home'],
+    [`do $$ begin execute 'select 1'; perform pg_advisory_lock(1); end $$`, 'one-owner, at-home'],
     ['do $$ begin update g set notify = 1; end $$', 'complete-copy'],
     ['prepare p as select pg_advisory_xact_lock(1)', 'at-home'],
     [`select nextval('a_id_seq')`, 'one-owner'],
@@ -305,6 +370,108 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       ...needsOf(verdict).map(({ need }) => need),
     ]
     expect(facts.filter(Boolean).join(', ')).toBe(expected)
+  })
+
+  it.each([
+    ['select xmin from a where t = 1', 'owner'],
+    ['select (a).ctid from a where t = 1', 'owner'],
+    ['select xmax(a) from a where t = 1', 'owner'],
+    [`delete from a where ctid = '(0,1)'`, 'owner'],
+    ['select from a, unnest($1::tid[]) given (ctid) where a.ctid = given.ctid', 'owner'],
+    ['select version from versions', 'owner'],
+    ['select ctid from a tablesample system (5)', 'owner'],
+    ['select txid_current() from a where t = 1', 'owner'],
+    ['select g.xmin from g, a', 'home'],
+    ['table totals', 'home'],
+    ['refresh materialized view totals', 'home'],
+    ['table of_jobs', 'copy'],
+    ['select xmin from pg_class', 'copy'],
+    ['select tableoid::regclass, now(), random(), to_jsonb(a), pg_get_userbyid(10) from a', 'copy'],
+    ['delete from c where ctid in (select ctid from c limit 5)', 'copy'],
+    ['delete from c where ctid = any(array(select ctid from c limit 5))', 'copy'],
+    ['insert into a (t) values (1) on conflict (id) do update set x = 1 returning xmax = 0', 'copy'],
+    ['insert into counting (t, p) values (4, 1)', 'copy'],
+    ['lock a in access share mode', 'copy'],
+    [`select report('table a')`, 'copy'],
+    ...[
+      'select take(1)',
+      'lock a in share mode',
+      'lock v',
+      'table held',
+      'select lock_all()',
+      'select locks_dynamic()',
+      'select !!! 1',
+      'select from twice for update',
+      'insert into ruled values (1)',
+      'insert into defaulted default values',
+      'update counting set x = 2 where t = 1',
+      'do $$ begin perform from a for update; insert into a (t) values (1); end $$',
+    ].map((sql) => [sql, 'locks tenant']),
+    ['lock g', 'locks global'],
+    ['delete from counting where t = 1', 'locks global'],
+    ...[
+      `select setval('a_id_seq', 1)`,
+      `select pg_xact_status('1')`,
+      `select dynamic('')`,
+      'select pg_temp.f()',
+      'execute unknown',
+      `do language plperl ''`,
+    ].map((sql) => [sql, 'unproven']),
+  ])('allows on a copy only what is listed: %s', (sql, expected) => {
+    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).verdict
+    const found = [
+      locks.size > 0 && `locks ${[...locks].join()}`,
+      ownerOnly && 'owner',
+      homeOnly && 'home',
+      unproven && 'unproven',
+    ]
+    expect(found.find(Boolean) ?? 'copy').toBe(expected)
+  })
+
+  it('knows all system columns, and allows no function that changes the server', async () => {
+    const columns = `select array_agg(attname::text) from pg_attribute where attrelid = 'a'::regclass and attnum < 0`
+    expect(new Set(await value<string[]>(owner, columns))).toEqual(SYSTEM_COLUMNS)
+    // PostgreSQL marks a function that writes as volatile and unsafe for parallel workers.
+    const writers = await rows<{ name: string }>(
+      owner,
+      `select distinct proname as name from pg_proc where oid < 16384 and provolatile = 'v' and proparallel = 'u' order by 1`,
+    )
+    const allowed = writers
+      .map(({ name }) => name)
+      .filter((name) => /anywhere|server/.test(classOfFunction(name) ?? ''))
+    const readers = /^(?:currval|lastval|set_config|pg_get_sequence_data|pg_sequence_last_value)$/
+    expect(allowed.filter((name) => !readers.test(name))).toEqual([])
+    // The other functions that are not listed administer or inspect a server.
+    const unlisted = [...catalog.mutableFunctions].filter((name) => classOfFunction(name) === undefined)
+    expect(unlisted.filter((name) => !/^(?:pg|binary_upgrade|brin|gin|fmgr|plpgsql)_/.test(name)).toSorted()).toEqual([
+      'amvalidate',
+      'currtid2',
+      'setval',
+      'txid_status',
+    ])
+  })
+
+  it.each([
+    ['weak', 'table secured', '7'],
+    ['weak', 'update secured set x = 1 where id = 5', '7'],
+    ['weak', 'table as_reader', '7'],
+    ['weak', 'table as_owner', undefined],
+    ['weak', 'select as_definer()', undefined],
+    ['weak', 'lock secured', undefined],
+    ['weak', 'set app.tenant = 8; table secured', undefined],
+    ['auditor', 'table secured', undefined],
+    ['postgres', 'table secured', undefined],
+    ['postgres', `select from a where t = current_setting('app.tenant')::int`, '7'],
+    ['postgres', `select from a where t = current_setting('app.tenant')::int + 1`, undefined],
+  ])('finds the tenant in a setting, for the role %s: %s', async (role, sql, expected) => {
+    const { verdict, literals } = analyzer.analyze(sql)
+    const narrowed = { ...verdict, ...verdict.bySettings }
+    const settings = new Map<string, string | undefined>()
+    await owner.query(`begin; set local role ${role}; set local app.tenant = 7`)
+    for (const query of narrowed.pins.flatMap((pin) => settingQueries(pin, literals)))
+      settings.set(query, await value<string>(owner, query))
+    await owner.query('rollback')
+    expect(namedBy({ verdict: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
   })
 
   it('gives SQL that finds the tenant of a key', async () => {
@@ -354,6 +521,8 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     expect(stamps.map((stamp) => stamps.indexOf(stamp))).toEqual([0, 0, 2, 3, 4])
     const doubting = new Analyzer(await read())
     expect(doubting.analyze('select 1').verdict.why).toBe('may run the domain checked, which may use a')
+    await owner.query('create domain locking as int check (take(value) > 0)')
+    expect([...new Analyzer(await read()).analyze('select 1::locking').verdict.locks]).toEqual(['tenant'])
     expect(doubting.analyze('commit').verdict.reach).toBe('none')
   })
 

@@ -29,6 +29,7 @@ const analyzer = new Analyzer(
         source: 'select pg_advisory_lock(1)',
       })),
       builtIn: [{ schema: 'pg_catalog', names: ['pg_advisory_lock', 'pg_notify', 'nextval', 'count', 'now'] }],
+      mutableFunctions: ['pg_advisory_lock', 'pg_notify', 'nextval', 'now'],
       everywhere: [],
     }),
   ),

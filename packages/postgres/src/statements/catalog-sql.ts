@@ -8,7 +8,32 @@ export type Access = 'read' | 'insert' | 'update' | 'delete'
 export interface Hook {
   /** Such as `the trigger audit`. */
   readonly name: string
+  /** A list of expressions, or the definition of a rule. */
   readonly source: string | null
+  readonly isRule?: boolean
+}
+
+/** A policy of row-level security, with its USING expression. */
+export interface StoredPolicy {
+  readonly name: string
+  readonly condition: string
+}
+
+/** A function, procedure or aggregate of the application. */
+export interface StoredRoutine extends QualifiedName {
+  /** The source is empty for a routine that is known to use no table, and null if it is in neither SQL nor PL/pgSQL. */
+  readonly source: string | null
+  readonly language: string
+  readonly isVolatile: boolean
+  readonly isTrigger: boolean
+  readonly isSecurityDefiner: boolean
+  /** It has a SET clause for a custom setting or the role. */
+  readonly hasOwnSettings: boolean
+  readonly parameters?: readonly {
+    readonly name: string | null
+    readonly type: KeyType | null
+    readonly isInput: boolean
+  }[]
 }
 
 export interface StoredColumn {
@@ -24,8 +49,14 @@ export interface StoredRelation extends QualifiedName {
   readonly id: string
   /** Its own id, unless it is a partition. */
   readonly root: string
-  readonly hasHeirs: boolean
+  /** The tables that inherit from it, unless they are partitions. */
+  readonly heirs?: readonly QualifiedName[]
   readonly view: string | null
+  /** The view has `security_invoker`, so the policies of its reader apply to its tables. */
+  readonly isSecurityInvoker?: boolean
+  /** The query of a materialized view. */
+  readonly materialized?: string | null
+  readonly policies?: readonly StoredPolicy[]
   /** A trigger of ours gives its rows the tenant of their parent. */
   readonly followsParent: boolean
   readonly columns: readonly StoredColumn[]
@@ -47,19 +78,24 @@ export interface StoredCatalog {
   /** As in `meridian.listed_table`. */
   readonly listed: readonly (QualifiedName & { readonly column: string | null; readonly via?: string })[]
   readonly relations: readonly StoredRelation[]
-  /** The source is empty for one that is known to use no table, and null if nobody can tell. */
-  readonly routines: readonly (QualifiedName & { readonly source: string | null })[]
+  readonly routines: readonly StoredRoutine[]
+  /** The built-in functions that are not immutable, and implement neither an operator nor the input or output of a type. */
+  readonly mutableFunctions: readonly string[]
   /** Relations and functions of PostgreSQL and Meridian. */
   readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
   /** Operators, casts and checks of domains: any expression may run them, unless they have a spelling that it lacks. */
-  readonly everywhere: readonly (Hook & { readonly spelling: string | null })[]
+  readonly everywhere: readonly (Hook & {
+    readonly spelling: string | null
+    /** The name of the domain, or of the target of the cast, in lower case. */
+    readonly type?: string | null
+  })[]
 }
 
 /** Lower OIDs are those of PostgreSQL itself. */
 const FIRST_OID = 16_384
 /** None of their functions runs SQL. */
 const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,intarray,isn,ltree,moddatetime,
-  pg_stat_statements,pg_trgm,pgcrypto,plpgsql,seg,unaccent,uuid-ossp,vector}'`
+  pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,plpgsql,seg,unaccent,uuid-ossp,vector}'`
 const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
 
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
@@ -94,7 +130,7 @@ const FOREIGN_KEYS = `
     convalidated as "isValid", case when confdeltype = 'c' then 'delete' when confdeltype in ('n', 'd') then 'update' end as "onDelete",
     case when confupdtype in ('c', 'n', 'd') then 'update' end as "onUpdate"
   from pg_constraint where conrelid = c.oid and contype = 'f'`
-const HOOKS = `select * from (
+const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule" from (
   select 'the trigger ' || tgname as name, ${callsOf('pg_trigger', 't.oid')} as source,
       array_remove(array[case when tgtype & 4 > 0 then 'insert' end, case when tgtype & 40 > 0 then 'delete' end,
                          case when tgtype & 16 > 0 then 'update' end], null) as on
@@ -102,21 +138,41 @@ const HOOKS = `select * from (
   union all select 'the policy ' || polname, concat_ws(', ', pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid)),
       case polcmd when 'a' then '{insert}' when 'w' then '{update}' when 'd' then '{delete}' else '{read}'::text[] end
     from pg_policy where polrelid = c.oid and c.relrowsecurity
-  union all select 'the rule ' || rulename, null, case ev_type when '2' then '{update}' when '3' then '{insert}' else '{delete}'::text[] end
+  union all select 'the rule ' || rulename, pg_get_ruledef(oid), case ev_type when '2' then '{update}' when '3' then '{insert}' else '{delete}'::text[] end
     from pg_rewrite where ev_class = c.oid and ev_type <> '1'
   union all select 'a default', ${callsOf('pg_attrdef', 'd.oid')}, '{insert,update}' from pg_attrdef d where adrelid = c.oid
+  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, '{insert,update}'
+    from pg_attribute join pg_constraint k on contypid = atttypid where attrelid = c.oid and atttypid >= ${FIRST_OID}
   union all select 'the constraint ' || conname, ${callsOf('pg_constraint', 'k.oid')}, '{insert,update}'
     from pg_constraint k where conrelid = c.oid and contype = 'c') hooks where source is distinct from ''`
+const POLICIES = `
+  select polname as name, pg_get_expr(polqual, polrelid) as condition
+  from pg_policy where polrelid = c.oid and c.relrowsecurity and polqual is not null order by polname`
+const HEIRS = `
+  select s.nspname as schema, h.relname as name from pg_inherits join pg_class h on h.oid = inhrelid
+    join pg_namespace s on s.oid = h.relnamespace where inhparent = c.oid and c.relkind = 'r'`
+const PARAMETERS = `
+  select proargnames[place] as name, coalesce(proargmodes[place], 'i') in ('i', 'b') as "isInput",
+    case when id in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when id = 'uuid'::regtype then 'uuid'
+      when id in ('text'::regtype, 'varchar'::regtype) then 'text' end as type
+  from unnest(coalesce(proallargtypes, proargtypes::oid[])) with ordinality u (id, place) where lanname in ('sql', 'plpgsql') order by place`
+const MUTABLE_FUNCTIONS = `
+  select distinct proname from pg_proc where oid < ${FIRST_OID} and pronamespace = 'pg_catalog'::regnamespace and provolatile <> 'i'
+    and not (proargtypes::oid[] || prorettype) && '{internal,cstring,trigger}'::regtype[]::oid[]
+    and oid not in (select oprcode::oid from pg_operator where oid < ${FIRST_OID} union all select typsend::oid from pg_type)`
 const RELATIONS = `
   select c.oid as id, nspname as schema, relname as name, coalesce(pg_partition_root(c.oid)::oid, c.oid) as root,
-    relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid) as "hasHeirs",
+    ${list(HEIRS)} as heirs, ${list(POLICIES)} as policies, case when relkind = 'm' then pg_get_viewdef(c.oid) end as materialized,
+    coalesce(reloptions && '{security_invoker=true,security_invoker=on,security_invoker=1}', false) as "isSecurityInvoker",
     case when relkind = 'v' then pg_get_viewdef(c.oid) end as view,
     exists (select from pg_trigger where tgrelid = c.oid and tgname = 'zz_meridian_via') as "followsParent",
     ${list(COLUMNS)} as columns, ${list(UNIQUES)} as uniques, ${list(FOREIGN_KEYS)} as "foreignKeys", ${list(HOOKS)} as hooks
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid >= ${FIRST_OID} and relkind in ('r', 'p', 'v', 'm', 'f', 'S') and ${OF_APPLICATION}`
 const ROUTINES = `
-  select nspname as schema, proname as name, case
+  select nspname as schema, proname as name, lanname as language, provolatile = 'v' as "isVolatile", prosecdef as "isSecurityDefiner",
+    prorettype = 'trigger'::regtype as "isTrigger", ${list(PARAMETERS)} as parameters,
+    exists (select from unnest(proconfig) setting where setting ~ '^(role=|session_authorization=|[^=]*[.])') as "hasOwnSettings", case
       when extension = any(${PLAIN_EXTENSIONS}) or provolatile = 'i' and prokind <> 'a' and (extension is not null or lanname in ('c', 'internal')) then ''
       when prokind = 'a' then ${callsOf('pg_proc', 'p.oid')}
       when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n;', pg_get_expr(proargdefaults, 0), prosrc, pg_get_function_sqlbody(p.oid)) end as source
@@ -127,22 +183,25 @@ const BUILT_IN = `
   select nspname as schema, array(select relname from pg_class where relnamespace = n.oid and relkind in ('r', 'v', 'S')
     union select proname from pg_proc where pronamespace = n.oid and (oid < ${FIRST_OID} or nspname <> 'pg_catalog')) as names
   from pg_namespace n where nspname in ('pg_catalog', 'information_schema', 'meridian')`
+const typeName = (id: string): string => `(select lower(typname) from pg_type named where named.oid = ${id})`
 const EVERYWHERE = `
   select 'the operator ' || oprname as name,
       -- It could take the place of PostgreSQL's own equality.
       case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source,
       -- PostgreSQL runs some without their name: for LIKE, BETWEEN, IN or an order, and in place of their opposite.
       case when oprname not in ('=', '<>', '<', '>', '<=', '>=', '~~', '!~~', '~~*', '!~~*', '~', '!~') and oprnegate = 0
-        and oprcom in (0, o.oid) and not exists (select from pg_amop where amopopr = o.oid) then oprname end as spelling
+        and oprcom in (0, o.oid) and not exists (select from pg_amop where amopopr = o.oid) then oprname end as spelling,
+      null as type
     from pg_operator o where oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null
-  union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}, null
+  union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}, null, ${typeName('casttarget')}
     from pg_cast k where oid >= ${FIRST_OID} and ${extensionOf('pg_cast', 'k.oid')} is null
-  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, null from pg_constraint k where contypid >= ${FIRST_OID}
-  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')}, null from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
+  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, null, ${typeName('contypid')}
+    from pg_constraint k where contypid >= ${FIRST_OID}
+  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')}, null, null from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
 
 const catalogSql = (listed: string): string =>
   `select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
-     'builtIn', ${list(BUILT_IN)}, 'everywhere', ${list(EVERYWHERE)})::text`
+     'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
 /** Gives one text, for `parseCatalog`. Every role of a database with the fence may run it. */
 export const CATALOG_SQL = catalogSql(

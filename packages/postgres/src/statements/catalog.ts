@@ -35,6 +35,8 @@ export interface Catalog {
   readonly routines: ReadonlyMap<string, readonly Routine[]>
   /** Names by schema. */
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
+  /** The built-in functions that may run on a copy only if the allow-list has them. */
+  readonly mutableFunctions: ReadonlySet<string>
   readonly everywhere: StoredCatalog['everywhere']
 }
 
@@ -117,6 +119,7 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     tables: Map.groupBy(byId.values(), (table) => table.stored.name),
     routines: Map.groupBy(stored.routines, ({ name }) => name),
     builtIn: new Map(stored.builtIn.map(({ schema, names }) => [schema, new Set(names)])),
-    everywhere: stored.everywhere,
+    mutableFunctions: new Set(stored.mutableFunctions),
+    everywhere: stored.everywhere.filter(({ source }) => source !== ''),
   }
 }

@@ -1,65 +1,112 @@
+import { classOfFunction, SYSTEM_COLUMNS } from './allow-list.ts'
+import type { FunctionClass } from './allow-list.ts'
 import type { Access, Hook } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
-import type { Catalog, Table, TableKind } from './catalog.ts'
+import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
+import { nameOf, TOKEN } from './routine-body.ts'
 import { shapeOf } from './shape.ts'
 
 /**
  * What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, the locks of global rows,
- * LISTEN and NOTIFY, and sequences.
+ * LISTEN and NOTIFY, sequences, and local tables.
  */
-export type PerDatabase = 'locks' | 'row-locks' | 'notify' | 'ids'
+export type PerDatabase = 'locks' | 'row-locks' | 'notify' | 'ids' | 'tables'
 
-/** Functions of PostgreSQL that read what an argument names. */
-const RUNS_SQL = /^(?:(?:query|table|cursor|schema|database)_to_xml|ts_stat$|ts_rewrite$)/
-const REGIONAL: readonly (readonly [RegExp, string])[] = [
-  [/^pg_(?:try_)?advisory_/, 'uses an advisory lock'],
-  [/^pg_notify$/, 'uses NOTIFY'],
-  [/^(?:lo_[a-z]+(?:64|_bytea)?|loread|lowrite)$/, 'uses a large object'],
-]
-/** Giving up a lock is harmless, and pools do it whenever they reset a session. */
-const PER_DATABASE: readonly (readonly [RegExp, PerDatabase])[] = [
-  [/^pg_(?:try_)?advisory_(?:xact_)?lock/, 'locks'],
-  [/^pg_notify$/, 'notify'],
-  [/^nextval$/, 'ids'],
-]
-const TOKEN = /"(?:[^"]|"")*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|\S/g
-const NAME_BYTES_MAX = 63
+/**
+ * Why a piece of code runs.
+ *
+ * - `called`: the statement names it, or reads through it.
+ * - `fenced`: a write of a tenant's row fires it. The fence lets that write commit only at the owner of the row.
+ * - `fired`: any other write fires it.
+ */
+export type Origin = 'called' | 'fenced' | 'fired'
 
-function nameOf(token: string): string {
-  const name = token.startsWith('"')
-    ? token.slice(1, -1).replaceAll('""', '"')
-    : token.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())
-  if (Buffer.byteLength(name) <= NAME_BYTES_MAX) return name
-  return Buffer.from(name)
-    .toString('utf8', 0, NAME_BYTES_MAX)
-    .replace(/\ufffd$/, '')
+/** Analyzes a hook of a table more exactly than by its words. Returns false if it cannot. */
+export type HookWalker = (hook: Hook, cause: string, table: Table) => boolean
+
+/** Analyzes a routine that is called. */
+type RoutineWalker = (routine: Routine, cause: string) => void
+
+/** Stored code. PostgreSQL lets a function that is not volatile neither write nor lock. */
+interface Code {
+  readonly source: string | null
+  readonly isVolatile?: boolean
 }
+
+const REGIONAL: Partial<Record<FunctionClass, string>> = {
+  'advisory-lock': 'uses an advisory lock',
+  'advisory-unlock': 'uses an advisory lock',
+  notify: 'uses NOTIFY',
+  'large-object': 'uses a large object',
+}
+/** Giving up a lock is harmless, and pools do it whenever they reset a session. */
+const PER_DATABASE: Partial<Record<FunctionClass, PerDatabase>> = {
+  'advisory-lock': 'locks',
+  notify: 'notify',
+  nextval: 'ids',
+}
+
+/** Matches one of these words as a command, and not as the name of a column. */
+const command = (words: string): RegExp => new RegExp(`(?:^| ;| begin| then| else| loop) (?:${words}) (?![:=])`)
+const [NOTIFIES, LOCKS_TABLE, SETS] = [command('notify|listen'), command('lock|refresh'), command('set|reset')]
+const LOCKS_ROWS = / for (?:no key |key )?(?:update|share) /
+const WRITES = / (?:insert|delete|merge|truncate|copy|(?<! for | key )update) /
+
+const keywordsOf = (tokens: readonly string[]): string =>
+  ` ${tokens.map((token) => (token.startsWith('"') ? '"' : token)).join(' ')} `.toLowerCase()
 
 /** What a statement does, with all that it sets off: views, functions, triggers, policies and cascades. */
 export class Effects {
   readonly touches = new Set<TableKind>()
   readonly writes = new Set<TableKind>()
   readonly locks = new Set<TableKind>()
-  /** Those that its functions, views and triggers may take. */
-  readonly locksOfCode = new Set<TableKind>()
+  /** Why a copy cannot answer for the tables of a kind, although they are only read. Each reason continues "This statement". */
+  readonly ownerOnly = new Map<TableKind, string>()
   readonly perDatabase = new Set<PerDatabase>()
+  /** The kinds of tables in which the statement searches for rows to update or delete. */
+  readonly searches = new Set<TableKind>()
+  /** The names of the local tables that it uses, in lower case and without schema. */
+  readonly localNames = new Set<string>()
   regional: string | undefined
   /** Why it may reach tenant rows that its text does not show. */
   doubt: string | undefined
+  /** What it does that the allow-list lacks. */
+  unproven: string | undefined
+  /** Its call of a function of the class `transaction`. */
+  transactionCall: string | undefined
+  /** Code that was analyzed only by its words may need the owner of tenant rows. */
+  hasHiddenTarget = false
   hasUnknownName = false
+  changesSettings = false
+  #origin: Origin = 'called'
   readonly #catalog: Catalog
-  readonly #followed = new Set<unknown>()
+  readonly #visits = new Map<object, Set<string>>()
 
-  constructor(catalog: Catalog) {
+  /** The materialized views whose queries are being analyzed. A query may contain its view's name, as that of a column. */
+  readonly #outerViews: readonly Table[]
+
+  constructor(catalog: Catalog, outerViews: readonly Table[] = []) {
+    this.#outerViews = outerViews
     this.#catalog = catalog
   }
 
-  /** Undefined for a view, a catalog, and a name without one meaning. */
+  /** Why the code that is being analyzed runs. */
+  get origin(): Origin {
+    return this.#origin
+  }
+
+  /** Notes a use of a relation. Returns undefined for a view, a catalog, and a name without one meaning. */
   table(schema: string | undefined, name: string, isWritten: boolean, isLocked: boolean): Table | undefined {
-    const [table, other] = meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)
+    const tables = meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)
+    const [table, other] = tables
     if (table === undefined) this.#expectBuiltIn(schema, name)
-    else if (other !== undefined) this.doubt ??= `names ${name}, which several schemas have`
-    else {
+    else if (other !== undefined) {
+      // The session's search path decides, so the statement has the effects of each replicated table of this name.
+      this.doubt ??= `names ${name}, which several schemas have`
+      for (const each of tables)
+        if (each.kind !== 'local' || each.stored.view !== null) this.#mayUse(each, isWritten, isLocked, this.doubt)
+        else this.localNames.add(name.toLowerCase())
+    } else {
       this.#touch(table, isWritten, isLocked, `uses the view ${table.label}`)
       if (table.stored.view === null) return table
     }
@@ -67,102 +114,185 @@ export class Effects {
   }
 
   /** @param isSure false for `row.name`, which is a call only if there is no such column */
-  call(schema: string | undefined, name: string, isSure = true): void {
+  call(schema: string | undefined, name: string, isSure = true, walk?: RoutineWalker): void {
     if (isSure && meanings(this.#catalog.routines.get(name), schema, (each) => each).length === 0)
       this.#expectBuiltIn(schema, name)
-    this.#call(schema, name, `calls ${name}()`)
+    if (schema?.startsWith('pg_temp') === true) this.runsUnknownCode(`calls the temporary function ${name}()`)
+    this.#call(schema, name, `calls ${name}()`, walk)
   }
 
   /** @param columns those that an update sets, if they are known */
-  access(table: Table, access: Access, columns?: readonly string[], cause?: string): void {
-    const visit = JSON.stringify([table.stored.id, access, columns])
-    if (this.#followed.has(visit)) return
-    this.#followed.add(visit)
-    for (const hook of table.hooks)
-      if (hook.on.includes(access)) this.follow(hook, cause ?? `runs ${hook.name} of ${table.label}`)
+  access(table: Table, access: Access, columns?: readonly string[], cause?: string, walk?: HookWalker): void {
+    if (!this.#isFirstVisit(table, access, columns)) return
+    const origin = this.#origin
+    if ((access === 'update' || access === 'delete') && origin !== 'fenced') this.searches.add(table.kind)
+    for (const hook of table.hooks) {
+      if (!hook.on.includes(access)) continue
+      const why = cause ?? `runs ${hook.name} of ${table.label}`
+      // A rule may replace the write, so that no row reaches the fence.
+      if (access !== 'read' && hook.isRule !== true)
+        this.#origin = table.kind === 'tenant' || origin === 'fenced' ? 'fenced' : 'fired'
+      if (hook.isRule === true || walk?.(hook, why, table) !== true) this.follow(hook, why)
+      this.#origin = origin
+    }
     for (const { table: child, key } of table.cascades) {
       // Each owner repeats the cascade of a global row for its own tenants.
       if (table.kind === 'global' && child.kind === 'tenant') continue
       const changesKey = access === 'update' && (columns?.some((name) => key.targetColumns.includes(name)) ?? true)
       const action = access === 'delete' ? key.onDelete : changesKey ? key.onUpdate : null
-      if (action !== null) this.access(child, action, key.columns, cause)
+      if (action !== null) this.access(child, action, key.columns, cause, walk)
     }
   }
 
   /**
-   * Code is judged by its words, so one rule serves SQL and PL/pgSQL: a word that could name a table or a function does.
+   * Analyzes code by its words, so one rule serves SQL and PL/pgSQL: a word that could name a table or a function does.
    *
    * @param cause what the statement does to run it
    */
-  follow(code: Pick<Hook, 'source'>, cause: string, isWritten = false, isLocked = false): void {
-    if (code.source === '' || (this.#followed.has(code) && !isWritten && !isLocked)) return
-    this.#followed.add(code)
-    const tokens = code.source === null ? undefined : (shapeOf(code.source)?.shape.match(TOKEN) ?? undefined)
-    const text = ` ${tokens?.filter((token) => !token.startsWith('"')).join(' ')} `.toLowerCase()
-    const isDynamic = tokens === undefined || / (?:execute|do '|do language) /.test(text)
-    if (isDynamic) this.doubt ??= `${cause}, which may use any table`
-    if (tokens === undefined) return
-    // As a command, and not as the name of a column.
-    if (/(?:^| ;| begin| then| else| loop) (?:notify|listen) (?![:=])/.test(text)) this.perDatabase.add('notify')
-    const names = tokens.map(nameOf)
-    const locks = / for (?:no key |key )?(?:update|share) /.test(text)
-    if (isDynamic) {
-      for (const name of names) this.#notePerDatabase(name)
-      for (const name of locks ? names : [])
-        for (const { kind, stored } of this.#catalog.tables.get(name) ?? [])
-          this.locksOfCode.add(stored.view === null ? kind : 'tenant')
-      return
-    }
+  follow(code: Code, cause: string, isWritten = false, isLocked = false): void {
+    if (code.source === '' || !this.#isFirstVisit(code, isWritten, isLocked)) return
+    const shaped = code.source === null ? undefined : shapeOf(code.source)
+    const tokens: string[] = shaped?.shape.match(TOKEN) ?? []
+    const isDynamic = shaped === undefined || / (?:execute|do '|do language) /.test(keywordsOf(tokens))
+    if (isDynamic && code.isVolatile !== false) this.runsUnknownCode(cause)
+    else if (isDynamic) this.doubt ??= `${cause}, which may use any table`
     this.operators(tokens.join(''))
-    const writes = isWritten || / (?:insert|delete|merge|truncate|copy|(?<! for | key )update) /.test(text)
-    if (/ (?:notify|listen) /.test(text)) this.regional ??= 'uses NOTIFY'
+    for (let start = 0, end = 0; start < tokens.length; start = end) {
+      end = tokens.indexOf(';', start) + 1 || tokens.length
+      this.#followStatement(tokens.slice(start, end), cause, isWritten, isLocked)
+    }
+    // The strings of dynamic SQL show most of its locks and notifications.
+    for (const literal of isDynamic ? (shaped?.literals ?? []) : []) {
+      const words: string[] = literal?.match(TOKEN) ?? []
+      const text = keywordsOf(words)
+      for (const name of words.map(nameOf))
+        if (this.#catalog.tables.get(name)?.some(({ kind }) => kind === 'local'))
+          this.localNames.add(name.toLowerCase())
+      if (/^ (?:notify|listen|lock table|refresh) | pg_\w+ \(/.test(text) || LOCKS_ROWS.test(text))
+        this.#followStatement(words, cause, false, false)
+    }
+  }
+
+  /** Follows the application's operators, casts and domains whose names are in a text without literals. */
+  operators(text: string): void {
+    for (const hook of this.#catalog.everywhere) {
+      const isNamed = hook.spelling ? text.includes(hook.spelling) : hook.type && text.toLowerCase().includes(hook.type)
+      if (isNamed) this.follow(hook, `may run ${hook.name}`)
+    }
+  }
+
+  /** Notes code that cannot be analyzed, such as dynamic SQL. */
+  runsUnknownCode(cause: string): void {
+    this.doubt ??= `${cause}, which may use any table`
+    if (this.#origin !== 'called') return
+    this.unproven ??= `${cause}, which may write or lock any table`
+    this.changesSettings = true
+    this.searches.add('tenant')
+  }
+
+  /** Notes a reference to a system column of a table of this kind. */
+  systemColumn(kind: TableKind, name: string): void {
+    if (this.#origin === 'called' && (kind === 'tenant' || kind === 'global'))
+      this.ownerOnly.set(kind, `reads the system column ${name}`)
+  }
+
+  #followStatement(tokens: readonly string[], cause: string, isWritten: boolean, isLocked: boolean): void {
+    const [text, names] = [keywordsOf(tokens), tokens.map(nameOf)]
+    if (NOTIFIES.test(text)) {
+      this.perDatabase.add('notify')
+      this.regional ??= 'uses NOTIFY'
+    }
+    this.changesSettings ||= SETS.test(text)
+    const locks = isLocked || LOCKS_ROWS.test(text) || LOCKS_TABLE.test(text)
+    const writes = isWritten || WRITES.test(text)
+    const systemColumn = names.find((name) => SYSTEM_COLUMNS.has(name))
     for (const [at, name] of names.entries()) {
       const schema = tokens[at - 1] === '.' ? names[at - 2] : undefined
       this.#call(undefined, name, cause)
       for (const table of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)) {
-        if (table.kind === 'tenant') this.doubt ??= `${cause}, which may use ${table.label}`
-        if (locks && table.stored.view === null) this.locksOfCode.add(table.kind)
-        this.#touch(table, writes, isLocked || (locks && table.stored.view !== null), cause)
-        for (const access of writes ? (['read', 'insert', 'update', 'delete'] as const) : (['read'] as const))
-          this.access(table, access, undefined, cause)
+        this.#mayUse(table, writes, locks, cause)
+        if (systemColumn === undefined) continue
+        this.systemColumn(table.kind, systemColumn)
+        this.hasHiddenTarget ||= this.ownerOnly.has('tenant')
       }
     }
   }
 
-  /** Follows the application's operators whose names are in a text without literals. */
-  operators(text: string): void {
-    for (const hook of this.#catalog.everywhere)
-      if (hook.spelling !== null && text.includes(hook.spelling)) this.follow(hook, `may run ${hook.name}`)
-  }
-
-  #notePerDatabase(name: string): void {
-    for (const [names, use] of PER_DATABASE) if (names.test(name)) this.perDatabase.add(use)
+  /** Notes a use of a table of which no condition is known. */
+  #mayUse(table: Table, isWritten: boolean, isLocked: boolean, cause: string): void {
+    if (table.kind === 'tenant') {
+      this.doubt ??= `${cause}, which may use ${table.label}`
+      this.hasHiddenTarget ||= (isWritten || isLocked) && this.#origin !== 'fenced'
+    }
+    this.#touch(table, isWritten, isLocked, cause)
+    for (const access of isWritten ? (['read', 'insert', 'update', 'delete'] as const) : (['read'] as const))
+      this.access(table, access, undefined, cause)
   }
 
   #touch(table: Table, isWritten: boolean, isLocked: boolean, cause: string): void {
-    const { view, hasHeirs, id } = table.stored
+    const { view, materialized, heirs = [] } = table.stored
+    if (!this.#isFirstVisit(table, isWritten, isLocked)) return
     if (view !== null) {
-      const visit = `${id} ${isWritten} ${isLocked}`
-      if (this.#followed.has(visit)) return
-      this.#followed.add(visit)
       this.follow({ source: view }, cause, isWritten, isLocked)
       for (const hook of isWritten ? table.hooks : []) this.follow(hook, cause)
       return
     }
-    if (hasHeirs) this.doubt ??= `uses ${table.label}, from which other tables inherit`
+    if (materialized && this.#isKeptAtHome(table, materialized, isLocked)) return
+    for (const { schema, name } of heirs) {
+      this.doubt ??= `uses ${table.label}, from which other tables inherit`
+      for (const heir of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored))
+        this.#mayUse(heir, isWritten, isLocked, cause)
+    }
     this.touches.add(table.kind)
     if (isWritten) this.writes.add(table.kind)
-    if (isLocked) this.locks.add(table.kind)
-    if (table.kind === 'local') this.regional ??= `uses the local table ${table.label}`
+    if (isLocked && !(table.kind === 'tenant' && this.#origin === 'fenced')) this.locks.add(table.kind)
+    if (table.kind !== 'local') return
+    this.localNames.add(table.stored.name.toLowerCase())
+    this.regional ??= `uses the local table ${table.label}`
   }
 
-  #call(schema: string | undefined, name: string, cause: string): void {
-    if (RUNS_SQL.test(name)) this.doubt ??= `${cause}, which may use any table`
-    this.#notePerDatabase(name)
-    if (isBuiltIn(this.#catalog, 'pg_catalog', name))
-      this.regional ??= REGIONAL.find(([names]) => names.test(name))?.[1]
-    for (const routine of meanings(this.#catalog.routines.get(name), schema, (each) => each))
-      this.follow(routine, cause)
+  /** Notes a use of a materialized view, whose current rows only the home has. Returns false for a view of local tables. */
+  #isKeptAtHome(view: Table, source: string, isRefreshed: boolean): boolean {
+    const cause = `uses the materialized view ${view.label}`
+    if (this.#outerViews.includes(view)) return true
+    const query = new Effects(this.#catalog, [...this.#outerViews, view])
+    query.follow({ source }, cause)
+    this.doubt ??= query.doubt
+    if (query.touches.has('local')) return false
+    this.ownerOnly.set('global', cause)
+    if (isRefreshed) this.writes.add('global')
+    return true
+  }
+
+  #call(schema: string | undefined, name: string, cause: string, walk?: RoutineWalker): void {
+    if ((schema ?? 'pg_catalog') === 'pg_catalog' && this.#catalog.mutableFunctions.has(name))
+      this.#callBuiltIn(name, cause)
+    for (const routine of meanings(this.#catalog.routines.get(name), schema, (each) => each)) {
+      this.changesSettings ||= routine.hasOwnSettings
+      if (walk === undefined) this.follow(routine, cause)
+      else walk(routine, cause)
+    }
+  }
+
+  #callBuiltIn(name: string, cause: string): void {
+    const kind = classOfFunction(name)
+    if (this.#origin === 'called') {
+      if (kind === undefined) this.unproven ??= `calls ${name}(), which concerns only the database that runs it`
+      if (kind === 'transaction') this.transactionCall ??= `calls ${name}()`
+    }
+    if (kind === undefined) return
+    if (kind === 'reads-tables') this.doubt ??= `${cause}, which may use any table`
+    this.changesSettings ||= name === 'set_config'
+    this.regional ??= REGIONAL[kind]
+    const use = PER_DATABASE[kind]
+    if (use !== undefined) this.perDatabase.add(use)
+  }
+
+  #isFirstVisit(object: object, ...how: unknown[]): boolean {
+    const [visit, visits] = [JSON.stringify([this.#origin, how]), this.#visits.get(object) ?? new Set<string>()]
+    if (visits.has(visit)) return false
+    this.#visits.set(object, visits.add(visit))
+    return true
   }
 
   #expectBuiltIn(schema: string | undefined, name: string): void {

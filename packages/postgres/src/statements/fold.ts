@@ -5,6 +5,7 @@
 import type { Slot } from './constants.ts'
 import { scanLiterals, SHAPE_TOKEN } from './shape.ts'
 import type { Shaped } from './shape.ts'
+import { mapPins } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 /** Deeper lists are not folded, because each level compares the text of its items once more. */
@@ -118,8 +119,8 @@ export function unfold(
   hasStandardStrings: boolean,
 ): { verdict: Verdict; literals: (string | undefined)[] } {
   const values = new Map<number | undefined, Set<string | undefined>>()
-  for (const { slots } of verdict.pins)
-    for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
+  const pins = [verdict, verdict.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
+  for (const { slots } of pins) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
   if (values.size === 0) return { verdict, literals: [] }
   let index = 0
   scanLiterals(sql, hasStandardStrings, (value) => {
@@ -140,5 +141,9 @@ export function unfold(
       for (const value of set) slots.push({ literal: literals.push(value) - 1, isArray: set === arrays })
     return slots
   }
-  return { verdict: { ...verdict, pins: verdict.pins.map((pin) => ({ ...pin, slots: slotsOf(pin.slots) })) }, literals }
+  const unfolded = new Map([...new Set(pins.map(({ slots }) => slots))].map((slots) => [slots, slotsOf(slots)]))
+  return {
+    verdict: mapPins(verdict, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
+    literals,
+  }
 }

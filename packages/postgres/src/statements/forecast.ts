@@ -50,7 +50,7 @@ const KEY_CHECK = /^SELECT .* OPERATOR\(.* FOR KEY SHARE OF x$/s
 /** They use no table, and the extension has put parameters where SQL allows none. */
 const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|move|prepare\s+transaction)\b/i
 /** The extension counts an EXECUTE under the text of its PREPARE. */
-const PREPARED = /^\s*prepare\b/i
+const PREPARED = /^\s*prepare\s+((?:"[^"]*")+|[^\s(]+)/i
 
 async function readHistory(db: Database): Promise<History> {
   const nothing = (why: string): History => ({ statements: [], since: null, unknown: [why] })
@@ -105,14 +105,15 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     for (const { query, calls } of statements) {
       const { verdict } = analyzer.analyze(query)
       if (CONTROL.test(verdict.shape) || KEY_CHECK.test(query)) continue
-      const run = PREPARED.test(verdict.shape)
+      const prepared = PREPARED.exec(verdict.shape)?.[1]
+      const run = prepared
         ? {
-            ...analyzer.analyze(`${verdict.shape}; execute p`).verdict,
+            ...analyzer.analyze(`${verdict.shape}; execute ${prepared}`).verdict,
             shape: verdict.shape,
             perDatabase: verdict.perDatabase,
           }
         : verdict
-      if (run.reach !== 'none' || run.perDatabase.length > 0) judged.push({ verdict: run, calls })
+      if (run.reach !== 'none' || needsOf(run).length > 0) judged.push({ verdict: run, calls })
     }
   }
   const ranked = (describe: (verdict: Verdict) => Pick<RankedStatement, 'need' | 'why'>[]): RankedStatement[] => {

@@ -19,11 +19,13 @@ export { SeenStatements } from './seen.ts'
 /** @internal */
 export type { SeenStatement } from './seen.ts'
 /** @internal */
-export { namedBy } from './values.ts'
+export { namedBy, settingQueries } from './values.ts'
 /** @internal */
 export type { Bound, Named } from './values.ts'
 /** @internal */
 export type { Verdict } from './verdict.ts'
+/** @internal */
+export { partsOf } from './parts.ts'
 /** @internal */
 export { forecast } from './forecast.ts'
 /** @internal */

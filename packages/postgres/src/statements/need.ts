@@ -1,12 +1,14 @@
 import type { TableKind } from './catalog.ts'
 import type { PerDatabase } from './effects.ts'
+import { partsOf } from './parts.ts'
 import type { Verdict } from './verdict.ts'
 
 /**
  * What a statement needs of the places of tenants. `inspect` and the previews of moves announce by this. A test of the proxy's
- * `decide` shows that it refuses no statement whose needs are met. All but the last are of sessions without a tenant.
+ * `decide` shows that it refuses no statement whose needs are met. A session with a tenant has the needs of rows only
+ * for statements that can reach any tenant.
  *
- * - `one-owner`: it locks rows of any tenant, or draws an id for one. So its database must own all tenants.
+ * - `one-owner`: it locks rows of any tenant, generates an id for one, or cannot run on a copy. So its database must own all tenants.
  * - `tenant-at-home`: it writes or locks rows of a tenant, and also what stays behind when the tenant moves.
  * - `rows-of-one-owner`: it writes rows of any tenant. It needs a complete copy, and the rows must have one owner.
  * - `complete-copy`: it may read rows of any tenant. So its database must have a current copy of all of them.
@@ -35,9 +37,11 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   'row-locks': 'locks global rows',
   notify: 'uses LISTEN or NOTIFY',
   ids: 'draws an id beforehand by nextval()',
+  tables: 'uses a local table',
 }
 
-const holds = ({ writes, locks }: Verdict, kind: TableKind): boolean => writes.has(kind) || locks.has(kind)
+const holds = ({ writes, locks, ownerOnly, homeOnly, unproven }: Verdict, kind: TableKind): boolean =>
+  writes.has(kind) || locks.has(kind) || (kind === 'tenant' ? (ownerOnly ?? unproven) : homeOnly) !== undefined
 
 /** Without a tenant, the proxy takes a lock of global rows to the home. So it does with a write of them, in every session. */
 export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boolean): readonly PerDatabase[] =>
@@ -45,10 +49,18 @@ export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boole
 
 /** @param regional what its session is content to share with one region only */
 export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): Needed[] {
-  const ofRows = hasTenant ? undefined : needOfRows(verdict)
-  const needs: Needed[] = ofRows === undefined ? [] : [{ need: ofRows, why: reasonOf(verdict, ofRows) }]
+  const needs: Needed[] = []
+  const isOwn = hasTenant && ((verdict.bySettings ?? verdict).reach !== 'open' || verdict.onlyInserts === true)
+  for (const part of isOwn
+    ? []
+    : partsOf(hasTenant ? { ...verdict, ...verdict.bySettings, unproven: undefined } : verdict)) {
+    const need = hasTenant && part.reach !== 'open' ? undefined : needOfRows(part)
+    if (need !== undefined) needs.push({ need, why: reasonOf(part, need) })
+  }
   if (!hasTenant && verdict.regional !== undefined && holds(verdict, 'global'))
     needs.push({ need: 'at-home', why: `${verdict.regional}, and writes or locks global rows` })
+  if (hasTenant && verdict.writes.has('local') && verdict.localNames?.length && !regional.includes('tables'))
+    needs.push({ need: 'tenant-at-home', why: USES.tables })
   for (const use of usesOf(verdict, hasTenant)) {
     if (regional.includes(use) || (hasTenant && use === 'ids')) continue
     const need = use === 'ids' ? 'one-owner' : hasTenant ? 'owner-at-home' : 'at-home'
@@ -58,10 +70,10 @@ export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly 
 }
 
 function needOfRows(verdict: Verdict): Need | undefined {
-  const { reach, pins, writes, locks, regional } = verdict
-  if (reach === 'none') return undefined
+  const { reach, pins, writes, locks, regional, ownerOnly, unproven } = verdict
+  if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
   if (reach === 'open') {
-    if (locks.has('tenant')) return 'one-owner'
+    if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     return writes.has('tenant') ? 'rows-of-one-owner' : 'complete-copy'
   }
   const staysBehind = regional !== undefined || holds(verdict, 'global')
@@ -69,11 +81,11 @@ function needOfRows(verdict: Verdict): Need | undefined {
   return staysBehind || pins.some(({ key }) => key) ? 'row-in-copy' : undefined
 }
 
-function reasonOf({ why, regional, writes, pins }: Verdict, need: Need): string {
+function reasonOf({ why, regional, writes, pins, ownerOnly, homeOnly, unproven }: Verdict, need: Need): string {
   const key = pins.find((pin) => pin.key)?.key
   if (need === 'row-in-copy' && key) return `names its tenant only by ${key.table}.${key.column}`
-  if (need === 'one-owner') return `locks rows, and ${why}`
-  const other = regional ?? (writes.has('global') ? 'writes global rows' : 'locks global rows')
+  if (need === 'one-owner') return unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`
+  const other = regional ?? homeOnly ?? (writes.has('global') ? 'writes global rows' : 'locks global rows')
   const verb = writes.has('tenant') ? 'writes' : need === 'row-in-copy' ? 'reads' : 'locks'
   return why ?? `${verb} rows of a tenant, and ${other}`
 }

@@ -20,6 +20,8 @@ export interface Pin {
   readonly isInserted: boolean
   /** The values are not tenants, but keys of this table. With a value at its end, the SQL gives the row's tenant. */
   readonly key?: { readonly table: string; readonly column: string; readonly sql: string }
+  /** The tenant is the value of a setting, if the SQL `condition` holds in the session. Without `name`, the slots name the setting. */
+  readonly setting?: { readonly name?: string; readonly condition: string }
 }
 
 function keyOf({ stored, label, tenant = '', columns }: Table, column: string): NonNullable<Pin['key']> {
@@ -58,8 +60,8 @@ function pinBy({ target, type }: Equality, slots: readonly Slot[], mayLookUp: bo
  * The pin of each use that has one. Each step takes rows away from one use without changing the answer, so later steps
  * may rely on it. A key costs a look-up, so tenant columns go first.
  */
-export function pinsOf(equalities: readonly Equality[]): Map<Use, Pin> {
-  const pins = new Map<Use, Pin>()
+export function pinsOf(equalities: readonly Equality[], given: ReadonlyMap<Use, Pin>): Map<Use, Pin> {
+  const pins = new Map(given)
   const known = new Map<Use, Map<string, readonly Slot[]>>()
   const learn = (equality: Equality, mayLookUp: boolean): boolean => {
     const { target, source } = equality

@@ -1,4 +1,5 @@
 import type { Node } from 'libpg-query'
+import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Table } from './catalog.ts'
 
 /** One mention of a table. */
@@ -53,7 +54,7 @@ export function cteItem(outputs: Outputs, alias: string): Item {
 
 export function tableItem(use: Use, alias: string | undefined): Item {
   const { columns, stored } = use.table
-  const column = (name: string): Meaning => (columns.has(name) ? { use, name } : undefined)
+  const column = (name: string): Meaning => (columns.has(name) || SYSTEM_COLUMNS.has(name) ? { use, name } : undefined)
   return {
     uses: [use],
     column,
@@ -92,6 +93,12 @@ export const namesOf = (nodes: readonly Node[] = []): (string | undefined)[] =>
 
 /** The column of a table that an expression surely is. */
 export function columnOf(node: Node | undefined, innermost: Scope): Column | undefined {
+  const meaning = meaningOf(node, innermost)
+  return meaning === UNCLEAR ? undefined : meaning
+}
+
+/** Resolves a column reference. Returns undefined only if no entry of FROM can have such a column. */
+export function meaningOf(node: Node | undefined, innermost: Scope): Meaning {
   if (node === undefined || !('ColumnRef' in node)) return undefined
   const [name, alias, schema] = namesOf(node.ColumnRef.fields).toReversed()
   if (name === undefined) return undefined
@@ -99,7 +106,7 @@ export function columnOf(node: Node | undefined, innermost: Scope): Column | und
     const found = single(
       scope.items.map((item) => (alias === undefined ? item.column(name) : item.qualified(alias, name, schema))),
     )
-    if (found !== undefined) return found === UNCLEAR ? undefined : found
+    if (found !== undefined) return found
   }
   return undefined
 }

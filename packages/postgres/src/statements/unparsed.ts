@@ -2,9 +2,10 @@
 // terms is too deep for the parser, and may stand beside `pg_advisory_lock(1)`. Such a statement is judged by its words: each word
 // that could name a table or a function is assumed to do so.
 
+import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { Effects } from './effects.ts'
-import { unreadable } from './verdict.ts'
+import { factsOf, unreadable } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 const WORD = /[a-z_][a-z\d_]*/g
@@ -12,6 +13,7 @@ const WORD = /[a-z_][a-z\d_]*/g
 const NAME_BYTES_MAX = 63
 /** Matches the words of a row lock. A comment may stand between them. */
 export const ROW_LOCK: RegExp = /\b(?:for|key)(?:\s+(?:update|share)\b|\s*(?:\/\*|--))/i
+const TABLE_LOCK = /(?:^|;)\s{0,999}lock\b|\block table\b/
 const WRITE = /\b(?:insert|delete|merge|truncate|copy|(?<!\b(?:for|key) )update)\b/
 /** Functions whose effects are local to one database, even if the catalog does not list them. */
 const LOCAL_FUNCTIONS: readonly string[] = ['pg_advisory_lock', 'pg_notify', 'nextval']
@@ -42,7 +44,7 @@ function namesIn(text: string, names: readonly string[]): string[] {
 export function judgeByWords(sql: string, shape: string, why: string, catalog: Catalog): Verdict {
   const text = sql.toLowerCase()
   const effects = new Effects(catalog)
-  const [mayWrite, mayLock] = [WRITE.test(text), ROW_LOCK.test(text)]
+  const [mayWrite, mayLock] = [WRITE.test(text), ROW_LOCK.test(text) || TABLE_LOCK.test(text)]
   const builtIn = catalog.builtIn.get('pg_catalog') ?? []
   for (const name of namesIn(text, [
     ...catalog.tables.keys(),
@@ -63,8 +65,7 @@ export function judgeByWords(sql: string, shape: string, why: string, catalog: C
     effects.regional ??= 'may use LISTEN or NOTIFY'
   }
   if (mayLock) effects.locks.add('tenant')
-  const { touches, writes, regional } = effects
-  const locks = writes.has('tenant') ? effects.locks : effects.locks.union(effects.locksOfCode)
-  const perDatabase = [...effects.perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
-  return { ...unreadable(shape, why), touches, writes, locks, regional, perDatabase }
+  for (const name of namesIn(text, [...SYSTEM_COLUMNS]))
+    for (const kind of effects.touches) effects.systemColumn(kind, name)
+  return { ...unreadable(shape, why), ...factsOf(effects) }
 }

@@ -3,6 +3,7 @@ import { keyOfTenant } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import type { Analysis } from './analyzer.ts'
+import type { Pin } from './pins.ts'
 
 /** A parameter of a Bind message. */
 export interface Bound {
@@ -31,6 +32,8 @@ const OIDS: Record<KeyType, readonly number[]> = {
 }
 const UNTYPED = new Set([0, 705])
 const NUMERIC = 1700
+/** Reading more values than this would hold up other sessions, so such a statement counts as open. */
+const LIMITS = { arrayBytes: 512 * 1024, bytes: 4 * 1024 * 1024, values: 10_000 }
 const UUID_BYTES = 16
 const ARRAY_HEAD_BYTES = 20
 
@@ -95,13 +98,49 @@ function isValue(type: KeyType, text: string): boolean {
   }
 }
 
-/** Undefined if the statement is open, or if a value cannot be read for sure: treat this run as open then. */
-export function namedBy({ verdict, literals }: Analysis, parameters: readonly Bound[] = []): Named | undefined {
+/** Returns the queries that give the values of a pin's settings. A query gives no row if the pin does not hold in the session. */
+export function settingQueries({ setting, slots }: Pin, literals: Analysis['literals']): string[] {
+  if (setting === undefined) return []
+  const names =
+    setting.name === undefined
+      ? slots.map((slot) => ('literal' in slot ? literals[slot.literal] : undefined))
+      : [setting.name]
+  return names.map((name) =>
+    name === undefined
+      ? 'select null'
+      : `select coalesce(pg_catalog.current_setting(${quoteText(name)}, true), '') where ${setting.condition}`,
+  )
+}
+
+/**
+ * Undefined if the statement is open, or if a value cannot be read for sure: treat this run as open then.
+ *
+ * @param settings the answers to {@link settingQueries}
+ */
+export function namedBy(
+  { verdict, literals }: Analysis,
+  parameters: readonly Bound[] = [],
+  settings?: ReadonlyMap<string, string | undefined>,
+): Named | undefined {
   if (verdict.reach === 'open') return undefined
   const [tenants, lookUps] = [new Set<string>(), new Set<string>()]
-  for (const { slots, type, key, isInserted } of verdict.pins) {
+  let bytes = 0
+  for (const pin of verdict.pins) {
+    const { slots, type, key, isInserted } = pin
+    if (pin.setting !== undefined) {
+      for (const sql of settingQueries(pin, literals)) {
+        const value = settings?.get(sql)
+        // An empty setting equals no number and no UUID.
+        if (value === '' && type !== 'text') continue
+        if (value === undefined || !isValue(type, value)) return undefined
+        tenants.add(value)
+      }
+      continue
+    }
     for (const slot of slots) {
       const literal = 'literal' in slot ? literals[slot.literal] : undefined
+      bytes += ('parameter' in slot ? parameters[slot.parameter - 1]?.value : literal)?.length ?? 0
+      if (bytes > (slot.isArray ? LIMITS.arrayBytes : LIMITS.bytes)) return undefined
       const values =
         'parameter' in slot
           ? parameterValues(parameters[slot.parameter - 1], type, slot.isArray, slot.isRepeated)
@@ -110,9 +149,11 @@ export function namedBy({ verdict, literals }: Analysis, parameters: readonly Bo
             : [literal]
       for (const value of values) {
         if (value === null && !isInserted) continue
+        if (key === undefined && typeof value === 'string' && tenants.has(value)) continue
         if (typeof value !== 'string' || !isValue(type, value)) return undefined
         if (key === undefined) tenants.add(value)
         else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)
+        if (tenants.size + lookUps.size > LIMITS.values) return undefined
       }
     }
   }

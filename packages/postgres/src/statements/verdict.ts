@@ -3,31 +3,20 @@ import type { Catalog, TableKind } from './catalog.ts'
 import { Constants } from './constants.ts'
 import { Effects } from './effects.ts'
 import type { PerDatabase } from './effects.ts'
-import { pinsOf } from './pins.ts'
+import { Findings } from './findings.ts'
+import type { Confinement } from './findings.ts'
 import type { Pin } from './pins.ts'
-import type { Use } from './scope.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 
 await loadModule()
 
-/**
- * Which rows of tenants a statement can reach.
- *
- * - `none`: it uses no tenant table.
- * - `pinned`: its answer and effect would be the same without the rows of all tenants but those that its values name.
- * - `keyed`: the same, but some values are keys of rows, whose tenants must be looked up.
- * - `insert`: it only adds rows, which the fence checks. It has no pins if their tenants are new.
- * - `open`: anything else, and whatever is in doubt.
- */
-export type Reach = 'none' | 'pinned' | 'keyed' | 'insert' | 'open'
-
 /** What holds for all statements of one shape. */
-export interface Verdict {
+export interface Verdict extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
-  readonly reach: Reach
-  readonly pins: readonly Pin[]
+  /** A narrower confinement, which holds in a session where all `settingQueries` of its pins give a value. */
+  readonly bySettings?: Confinement | undefined
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
   /** By `FOR UPDATE` and the like. */
@@ -44,8 +33,22 @@ export interface Verdict {
   readonly isUnparsed?: true
   /** It names a table or a function that the catalog lacks. */
   readonly hasUnknownName: boolean
-  /** Why it is open. It continues "This statement". */
-  readonly why: string | undefined
+  /** Why only their owner can answer for the tenant rows that it reads, as in `reads the system column xmin`. */
+  readonly ownerOnly?: string | undefined
+  /** Why only the home can answer it, as in `uses the materialized view totals`. */
+  readonly homeOnly?: string | undefined
+  /** What it does that the allow-list lacks. It then runs only at the owner of a tenant that it or its session names. */
+  readonly unproven?: string | undefined
+  /** What it writes depends on the tenant rows that it finds, so a copy must have every commit from before the statement. */
+  readonly needsLatest?: boolean
+  /** It updates or deletes the global rows that it finds. */
+  readonly searchesGlobal?: boolean
+  /** It uses tenant tables only as the targets of INSERT or COPY, so the fence sees each of its rows. */
+  readonly onlyInserts?: boolean
+  /** The names of the local tables that it uses, in lower case and without schema. */
+  readonly localNames?: readonly string[]
+  /** It may change a setting or the role of its session. */
+  readonly changesSettings?: boolean
 }
 
 const NO_KINDS: ReadonlySet<TableKind> = new Set()
@@ -76,65 +79,89 @@ export function doubtOf(catalog: Catalog): string | undefined {
 const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
   [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
 
-/** A write ends at the owner of its rows, and so do the locks of its triggers. */
-const locksOf = ({ writes, locks, locksOfCode }: Effects): ReadonlySet<TableKind> =>
-  writes.has('tenant') ? locks : locks.union(locksOfCode)
+type Facts = Omit<Verdict, keyof Confinement | 'shape' | 'setsTenant' | 'isOpaque'>
+
+/** Returns the part of a verdict that does not depend on the conditions of its statement. */
+export function factsOf(effects: Effects): Facts {
+  const { touches, writes, locks, searches, ownerOnly, regional, unproven, hasUnknownName, changesSettings } = effects
+  const onlyReads = touches.has('tenant') && !writes.has('tenant')
+  return {
+    touches,
+    writes,
+    locks,
+    regional,
+    unproven,
+    hasUnknownName,
+    changesSettings,
+    perDatabase: perDatabaseOf(effects),
+    localNames: [...effects.localNames],
+    ownerOnly: ownerOnly.get('tenant') ?? (onlyReads ? effects.transactionCall : undefined),
+    homeOnly: ownerOnly.get('global'),
+    needsLatest: searches.has('tenant') || (writes.has('global') && (onlyReads || ownerOnly.has('global'))),
+    searchesGlobal: searches.has('global'),
+  }
+}
 
 /** Adds the effects of code whose statements the verdict does not show, as that of DO and PREPARE. */
 export function withCode(verdict: Verdict, sources: readonly (string | undefined)[], catalog: Catalog): Verdict {
   const effects = new Effects(catalog)
   for (const source of sources) effects.follow({ source: source ?? null }, 'runs code')
-  const perDatabase = [...new Set([...verdict.perDatabase, ...perDatabaseOf(effects)])]
-  // PREPARE alone locks nothing.
-  return { ...verdict, perDatabase, locks: verdict.isOpaque ? verdict.locks.union(locksOf(effects)) : verdict.locks }
+  const code = factsOf(effects)
+  const perDatabase = [...new Set([...verdict.perDatabase, ...code.perDatabase])]
+  // PREPARE alone runs nothing, and the walk has analyzed what an EXECUTE in the same text runs.
+  if (!verdict.isOpaque || sources[0] === verdict.shape) return { ...verdict, perDatabase }
+  return {
+    ...verdict,
+    perDatabase,
+    locks: verdict.locks.union(code.locks),
+    localNames: [...(verdict.localNames ?? []), ...effects.localNames],
+    ownerOnly: verdict.ownerOnly ?? code.ownerOnly,
+    homeOnly: verdict.homeOnly ?? code.homeOnly,
+    unproven: verdict.unproven ?? code.unproven,
+    needsLatest: verdict.needsLatest === true || code.needsLatest === true,
+  }
 }
 
-function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
-  if (insert === 'blind') return `may conflict with a row of any tenant in ${label}`
-  const column = columns.has(tenant ?? '') ? tenant : 'its parent'
-  if (insert !== undefined) return `adds rows to ${label} without a plain value for ${column}`
-  return `does not confine ${label} to a tenant, by ${column} or by a key`
+/** Returns the verdict with each of its pins replaced. */
+export function mapPins(verdict: Verdict, replace: (pin: Pin) => Pin): Verdict {
+  const mapped = <T extends Confinement>(each: T): T => ({
+    ...each,
+    pins: each.pins.map(replace),
+    targetPins: each.targetPins?.map(replace),
+  })
+  return { ...mapped(verdict), bySettings: verdict.bySettings && mapped(verdict.bySettings) }
 }
 
 /** @param standing from {@link doubtOf} */
 export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): Verdict {
   const { shape } = shaped
-  const effects = new Effects(catalog)
-  let walk: Walk
+  const [effects, found] = [new Effects(catalog), new Findings()]
   try {
     const statements = shape.trim() === '' ? [] : (parseSync(shape).stmts ?? [])
-    walk = new Walk(effects, new Constants(shaped, statements))
-    for (const { stmt } of statements) if (stmt !== undefined) walk.statement(stmt)
+    const walk = new Walk(catalog, effects, found, { constants: new Constants(shaped, statements), hasPolicies: true })
+    for (const [at, { stmt }] of statements.entries())
+      if (stmt !== undefined) walk.statement(stmt, at === statements.length - 1)
   } catch {
     return unreadable(shape, 'has a syntax error, or is nested too deeply')
   }
-  if (walk.hasExpressions) effects.operators(shape)
-  const { touches, writes, regional, hasUnknownName } = effects
-  const perDatabase = perDatabaseOf(effects)
-  const locks = locksOf(effects)
-  const { uses, setsTenant } = walk
-  const doubt = effects.doubt ?? (walk.hasExpressions ? standing : undefined)
-  const byUse = pinsOf(walk.equalities)
-  const loose = uses.filter((use) => !byUse.has(use))
-  const onlyAdds = uses.every(({ insert }) => insert === 'plain')
-  const [cause] = uses.every(({ isSignUp }) => isSignUp) ? [] : loose
-  const why = doubt ?? (cause && whyLoose(cause))
-  const pins = why === undefined && loose.length === 0 ? [...new Set(byUse.values())] : []
-  const confined = onlyAdds ? 'insert' : pins.some(({ key }) => key) ? 'keyed' : 'pinned'
-  const reach = why === undefined ? (uses.length === 0 ? 'none' : confined) : 'open'
-  const isOpaque = doubt !== undefined
+  if (found.hasExpressions) effects.operators(shape)
+  for (const name of found.strayColumns) for (const kind of effects.touches) effects.systemColumn(kind, name)
+  if (found.removeFenced()) effects.locks.add('tenant')
+  if (effects.unproven !== undefined && found.targets.size === 0)
+    for (const use of found.uses.keys()) found.targets.add(use)
+  if (effects.hasHiddenTarget || found.strayColumns.size > 0) found.targets.clear()
+  const doubt = effects.doubt ?? (found.hasExpressions ? standing : undefined)
+  const confinement = found.confinement(doubt)
+  const isLoose = confinement.reach === 'open' || confinement.pins.some(({ key }) => key)
+  // The proxy asks for the settings before the statement runs, so a statement that changes them cannot rely on them.
+  const maySettingsConfine = isLoose && found.settingPins.size > 0 && !effects.changesSettings
   return {
     shape,
-    reach,
-    pins,
-    touches,
-    writes,
-    locks,
-    regional,
-    perDatabase,
-    setsTenant,
-    isOpaque,
-    hasUnknownName,
-    why,
+    ...confinement,
+    ...factsOf(effects),
+    bySettings: maySettingsConfine ? found.confinement(doubt, found.settingPins) : undefined,
+    onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
+    setsTenant: found.setsTenant,
+    isOpaque: doubt !== undefined,
   }
 }

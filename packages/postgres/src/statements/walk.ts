@@ -2,35 +2,41 @@ import type {
   CommonTableExpr,
   CopyStmt,
   DeleteStmt,
+  ExecuteStmt,
+  FuncCall,
   InsertStmt,
   JoinExpr,
   MergeStmt,
   Node,
+  PrepareStmt,
   RangeVar,
   SelectStmt,
   SubLink,
   UpdateStmt,
   WithClause,
 } from 'libpg-query'
+import type { KeyType } from '../db/keys.ts'
+import { STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
 import type { Access } from './catalog-sql.ts'
-import type { Table } from './catalog.ts'
+import { meanings } from './catalog.ts'
+import type { Catalog, Table } from './catalog.ts'
 import type { Constants } from './constants.ts'
-import type { Effects } from './effects.ts'
+import type { Effects, HookWalker } from './effects.ts'
+import type { Findings } from './findings.ts'
 import type { Equality } from './pins.ts'
-import { columnOf, cteItem, joinItem, namesOf, tableItem, UNCLEAR, unknownItem } from './scope.ts'
+import { bodyOf, queryOf } from './routine-body.ts'
+import type { Query } from './routine-body.ts'
+import { columnOf, cteItem, joinItem, meaningOf, namesOf, tableItem, UNCLEAR, unknownItem } from './scope.ts'
 import type { Column, Item, Outputs, Scope, Use } from './scope.ts'
+import { policyPin, settingArgument, settingIn, settingOfCall } from './setting-pins.ts'
+import { harmlessReferences } from './system-columns.ts'
+import { bindArguments, bindTriggerRow } from './variables.ts'
+import type { Value, Variables } from './variables.ts'
 
-/** They read no rows. FETCH reads those of a cursor, which was judged when it was declared. */
-const WITHOUT_ROWS = new Set(
-  `TransactionStmt VariableSetStmt VariableShowStmt PrepareStmt DeallocateStmt DiscardStmt ConstraintsSetStmt FetchStmt
-   ClosePortalStmt UnlistenStmt CheckPointStmt VacuumStmt`.split(/\s+/),
-)
-/** Their parts tell all. */
-const WALKED = new Set(
-  'SelectStmt InsertStmt UpdateStmt DeleteStmt MergeStmt CopyStmt DeclareCursorStmt ExplainStmt CreateTableAsStmt LockStmt ExecuteStmt TruncateStmt AlterTableStmt'.split(
-    ' ',
-  ),
-)
+/** Further views, functions and triggers of one statement are analyzed only by their words. */
+const INLINED_MAX = 200
+/** The lock mode that every SELECT takes. */
+const ACCESS_SHARE = 1
 const TOP: Scope = { items: [], ctes: new Map(), outer: undefined }
 
 /** Whether `FOR UPDATE` or the like takes the rows of an item with this name. */
@@ -45,33 +51,73 @@ const isEquals = (operator: readonly Node[] | undefined): boolean =>
 const selectOf = (node: Node | undefined): SelectStmt | undefined =>
   node !== undefined && 'SelectStmt' in node ? node.SelectStmt : undefined
 
-/** Finds the uses of tenant tables in statements, and the equalities that confine them. */
+/** Where the statements of a walk come from: from the client, or from a view, function or trigger. */
+interface Source {
+  /** The literals and parameters of the client's text. */
+  readonly constants?: Constants | undefined
+  readonly query?: Query
+  readonly variables?: Variables
+  /** What the client's statement does to run this code, as in `calls take_account()`. */
+  readonly cause?: string
+  /** The objects of the catalog whose code is being walked, for the detection of recursion. */
+  readonly callers?: readonly object[]
+  /** The row for which a trigger fires. */
+  readonly row?: Use | undefined
+  /** The statements run as the session's role, so its policies apply. */
+  readonly hasPolicies: boolean
+}
+
+/** Finds the uses of tenant tables in statements and in the code that they run, and the equalities that confine them. */
 export class Walk {
-  readonly uses: Use[] = []
-  readonly equalities: Equality[] = []
-  setsTenant = false
-  hasExpressions = false
+  readonly #catalog: Catalog
   readonly #effects: Effects
-  readonly #constants: Constants
+  readonly #found: Findings
+  readonly #source: Source
   /** Of each SELECT, UPDATE and DELETE that has been walked. */
   readonly #scopes = new Map<object | undefined, Scope>()
+  readonly #prepared: PrepareStmt[] = []
+  /** References to system columns whose values do not depend on the database. */
+  readonly #harmless = new Set<Node>()
+  /** The scopes of RETURNING and ON CONFLICT that see only written rows, which the fence allows only at their owner. */
+  readonly #writtenScopes = new Set<Scope>()
 
-  constructor(effects: Effects, constants: Constants) {
+  constructor(catalog: Catalog, effects: Effects, found: Findings, source: Source) {
+    this.#catalog = catalog
     this.#effects = effects
-    this.#constants = constants
+    this.#found = found
+    this.#source = source
   }
 
-  statement(node: Node): void {
-    const [kind = ''] = Object.keys(node)
-    this.hasExpressions ||= !WITHOUT_ROWS.has(kind)
-    if (WALKED.has(kind)) this.#any(node, TOP)
-    else if ('CallStmt' in node) this.#any({ FuncCall: node.CallStmt.funccall }, TOP)
-    else if ('NotifyStmt' in node || 'ListenStmt' in node) {
-      this.#effects.regional ??= 'NotifyStmt' in node ? 'uses NOTIFY' : 'uses LISTEN'
-      this.#effects.perDatabase.add('notify')
-    } else if ('DoStmt' in node || 'RefreshMatViewStmt' in node)
-      this.#effects.doubt ??= 'runs code that may use any table'
-    else if (!WITHOUT_ROWS.has(kind)) this.#effects.regional ??= 'changes the schema'
+  /** @param isLast no statement follows in the same text */
+  statement(node: Node, isLast = true): void {
+    const [effects, [type = '']] = [this.#effects, Object.keys(node)]
+    const kind = STATEMENT_CLASSES.get(type)
+    this.#found.hasExpressions ||= kind !== 'session'
+    switch (kind) {
+      case 'session': {
+        if ('PrepareStmt' in node) this.#prepared.push(node.PrepareStmt)
+        const undoes = 'TransactionStmt' in node && /COMMIT|ROLLBACK|PREPARE/.test(node.TransactionStmt.kind ?? '')
+        effects.changesSettings ||= 'VariableSetStmt' in node || 'DiscardStmt' in node || (undoes && !isLast)
+        return
+      }
+      case 'notification':
+        effects.regional ??= 'NotifyStmt' in node ? 'uses NOTIFY' : 'uses LISTEN'
+        return void effects.perDatabase.add('notify')
+      case 'schema':
+        // ALTER TABLE evaluates its expressions for each row.
+        if ('AlterTableStmt' in node) this.#any(node, TOP)
+        effects.regional ??= 'changes the schema'
+        return
+      case 'data':
+      case undefined:
+        this.#allow(node)
+        return this.#any('CallStmt' in node ? { FuncCall: node.CallStmt.funccall } : node, TOP)
+    }
+  }
+
+  #allow(tree: Node): void {
+    const unlisted = unlistedNodeIn(tree)
+    if (unlisted !== undefined) this.#effects.runsUnknownCode(`has syntax of the type ${unlisted}`)
   }
 
   #any(tree: unknown, scope: Scope): void {
@@ -84,20 +130,151 @@ export class Walk {
     if ('MergeStmt' in node) return this.#merge(node.MergeStmt, scope)
     if ('CopyStmt' in node) return this.#copy(node.CopyStmt, scope)
     if ('RangeVar' in node) return void this.#from(node, scope, NO_LOCKS)
-    if ('ExecuteStmt' in node) this.#effects.doubt ??= 'runs a statement that SQL has prepared'
+    if ('LockStmt' in node)
+      return this.#wholeTables(node.LockStmt.relations, false, node.LockStmt.mode !== ACCESS_SHARE)
+    if ('TruncateStmt' in node) return this.#wholeTables(node.TruncateStmt.relations, true, false)
+    if ('RefreshMatViewStmt' in node)
+      return this.#wholeTables([{ RangeVar: node.RefreshMatViewStmt.relation ?? {} }], false, true)
+    if ('DoStmt' in node) return this.#do(node.DoStmt.args)
+    if ('ExecuteStmt' in node) this.#execute(node.ExecuteStmt)
     if ('CreateTableAsStmt' in node) this.#creates()
-    if ('FuncCall' in node) {
-      const [name = '', schema] = namesOf(node.FuncCall.funcname).toReversed()
-      this.#effects.call(schema, name)
-    }
-    const fields =
-      'A_Indirection' in node
-        ? node.A_Indirection.indirection
-        : 'ColumnRef' in node && columnOf(node, scope) === undefined
-          ? node.ColumnRef.fields?.slice(1)
-          : []
-    for (const name of namesOf(fields)) if (name !== undefined) this.#effects.call(undefined, name, false)
+    if ('FuncCall' in node) this.#call(node.FuncCall, scope)
+    for (const reference of harmlessReferences(node)) this.#harmless.add(reference)
+    this.#reference(node, scope)
     for (const child of Object.values(tree)) this.#any(child, scope)
+  }
+
+  /** Notes the system columns and the functions that `name`, `row.name` or `(row).name` may mean. */
+  #reference(node: Node, scope: Scope): void {
+    const path =
+      'A_Indirection' in node ? node.A_Indirection.indirection : 'ColumnRef' in node ? node.ColumnRef.fields : undefined
+    if (path === undefined) return
+    const column = columnOf(node, scope)
+    const isHarmless =
+      (column !== undefined && this.#harmless.has(node)) ||
+      this.#writtenScopes.has(scope) ||
+      this.#effects.origin !== 'called'
+    for (const [at, name = ''] of namesOf(path).entries()) {
+      if (column === undefined && (at > 0 || 'A_Indirection' in node)) this.#effects.call(undefined, name, false)
+      if (!SYSTEM_COLUMNS.has(name) || isHarmless) continue
+      if (column === undefined) this.#found.strayColumns.add(name)
+      else if (SYSTEM_COLUMNS.has(column.name)) {
+        this.#effects.systemColumn(column.use.table.kind, name)
+        if (column.use.table.kind === 'tenant') this.#found.targets.add(column.use)
+      }
+    }
+  }
+
+  /** Notes LOCK, TRUNCATE or REFRESH, which no condition or policy confines. */
+  #wholeTables(relations: readonly Node[] = [], isWritten: boolean, isLocked: boolean): void {
+    for (const node of relations) {
+      const table = 'RangeVar' in node ? this.#table(node.RangeVar, isWritten, isLocked) : undefined
+      if (table !== undefined && isWritten) this.#effects.access(table, 'delete')
+      if (table?.kind !== 'tenant') continue
+      const use = { table }
+      this.#found.uses.set(use, this.#source.cause)
+      this.#found.targets.add(use)
+    }
+  }
+
+  /** The code of DO is a literal, which `withCode` analyzes for each run. */
+  #do(options: readonly Node[] = []): void {
+    const effects = this.#effects
+    effects.doubt ??= 'runs code that may use any table'
+    effects.hasHiddenTarget = effects.changesSettings = true
+    const language = options.flatMap((node) =>
+      'DefElem' in node && node.DefElem.defname === 'language' ? (node.DefElem.arg ?? []) : [],
+    )
+    if (namesOf(language).some((name) => name !== 'plpgsql')) effects.runsUnknownCode('runs code in another language')
+  }
+
+  /** A second PREPARE of a name may have failed, so each one counts. */
+  #execute({ name, params = [] }: ExecuteStmt): void {
+    const candidates = this.#prepared.filter((each) => each.name === name)
+    if (candidates.length === 0) this.#effects.runsUnknownCode('executes a prepared statement')
+    for (const { query, argtypes = [] } of candidates) {
+      const variables = new Map<string, Value>()
+      for (const [at, arg] of params.entries()) {
+        const declared = argtypes[at]
+        const cast = declared && 'TypeName' in declared ? { TypeCast: { arg, typeName: declared.TypeName } } : arg
+        variables.set(`$${at + 1}`, (type) => this.#valueOf(cast, TOP, type))
+      }
+      if (query === undefined) continue
+      if (++this.#found.inlined > INLINED_MAX) return this.#effects.runsUnknownCode('executes many prepared statements')
+      new Walk(this.#catalog, this.#effects, this.#found, { ...this.#source, variables }).statement(query)
+    }
+  }
+
+  #mayInline(code: object): boolean {
+    return this.#source.callers?.includes(code) !== true && ++this.#found.inlined <= INLINED_MAX
+  }
+
+  /** Returns a walk for one query of a view, function or trigger. */
+  #enter(code: object, query: Query, cause: string, source: Source): Walk {
+    const { callers = [], cause: outerCause = cause } = this.#source
+    this.#effects.operators(query.shaped.shape)
+    const inner = { ...source, query, cause: outerCause, callers: [...callers, code] }
+    return new Walk(this.#catalog, this.#effects, this.#found, inner)
+  }
+
+  #call({ funcname, args = [] }: FuncCall, scope: Scope): void {
+    const [name = '', schema] = namesOf(funcname).toReversed()
+    const { row, query: outer, cause: outerCause } = this.#source
+    // `xmin(orders)` is another way to write `orders.xmin`.
+    if (SYSTEM_COLUMNS.has(name) && !this.#catalog.routines.has(name)) this.#found.strayColumns.add(name)
+    this.#effects.call(schema, name, outer === undefined, (routine, cause) => {
+      const body = bodyOf(routine)
+      if (body !== undefined && body.queries.length > 0 && this.#mayInline(routine)) {
+        const variables =
+          routine.isTrigger && row !== undefined
+            ? bindTriggerRow(row, body.assigned)
+            : bindArguments(routine, args, body.assigned, (arg) => (type) => this.#valueOf(arg, scope, type))
+        const hasPolicies = this.#source.hasPolicies && !routine.isSecurityDefiner
+        for (const query of body.queries)
+          this.#enter(routine, query, cause, { variables, hasPolicies }).statement(query.tree)
+        this.#effects.follow(body.rest, outerCause ?? cause)
+      } else this.#effects.follow(routine, outerCause ?? cause)
+    })
+  }
+
+  /** Walks the expressions of a trigger, policy, default or constraint. */
+  readonly #hook: HookWalker = (hook, cause, table) => {
+    const query = hook.source === null ? undefined : queryOf(hook, `select ${hook.source}`)
+    if (query === undefined || !this.#mayInline(hook)) return false
+    const row = table.kind === 'tenant' && this.#effects.origin === 'fenced' ? { table } : undefined
+    if (row !== undefined) this.#found.triggerRows.push(row)
+    // The triggers of a cascade may run as the owner of their table.
+    this.#enter(hook, query, cause, { row, hasPolicies: false }).statement(query.tree)
+    return true
+  }
+
+  #access(table: Table, access: Access, columns?: readonly string[]): void {
+    this.#effects.access(table, access, columns, this.#source.cause, this.#hook)
+  }
+
+  /** Walks the query of a view that is read. Returns undefined for any other relation, and for a view that cannot be parsed. */
+  #view({ schemaname, relname = '', alias }: RangeVar, isLocked: boolean): Item | undefined {
+    const [view, other] = meanings(this.#catalog.tables.get(relname), schemaname, ({ stored }) => stored)
+    const query = view?.stored.view && other === undefined ? queryOf(view, view.stored.view) : undefined
+    const select = selectOf(query?.tree)
+    if (!view || !query || !select || !this.#mayInline(view)) return undefined
+    const hasPolicies = this.#source.hasPolicies && view.stored.isSecurityInvoker === true
+    const walk = this.#enter(view, query, `uses the view ${view.label}`, { hasPolicies })
+    walk.#allow(query.tree)
+    walk.#select(select, TOP, isLocked)
+    const name = alias?.aliasname ?? relname
+    if (alias?.colnames) return unknownItem(name)
+    // With these clauses, a row that the outer condition rejects can still change the other rows of the view.
+    const mixesRows = /\b(?:limit|offset|fetch|over|distinct on|rollup|cube|grouping)\b/i.test(query.shaped.shape)
+    const uses = mixesRows ? [] : (walk.#scopes.get(select)?.items.flatMap((item) => item.uses) ?? [])
+    return { ...cteItem(walk.#outputsOf({ ctequery: query.tree }), name), uses }
+  }
+
+  /** Returns the scope of RETURNING or ON CONFLICT. They see the new values, of which WHERE says nothing. */
+  #afterWrite(start: Scope, hasOtherTables: boolean): Scope {
+    const scope = { ...start, items: [unknownItem(undefined)] }
+    if (!hasOtherTables) this.#writtenScopes.add(scope)
+    return scope
   }
 
   #creates(): void {
@@ -158,30 +335,29 @@ export class Walk {
     const start = this.#with(withClause, outer)
     const table = this.#target(relation)
     if (table !== undefined) this.#write(table, access, assigned(rest.targetList))
-    const items = [this.#item(table && { table }, relation)]
+    const items = [this.#item(table && { table }, relation, 'written')]
     const scope = this.#fromAll(fromClause ?? usingClause, { ...start, items }, NO_LOCKS)
     this.#scopes.set(statement, scope)
     this.#filter(rest, scope)
-    // It sees the new values, of which WHERE says nothing.
-    this.#any(returningClause, { ...start, items: [unknownItem(undefined)] })
+    this.#any(returningClause, this.#afterWrite(start, scope.items.length > 1))
   }
 
   /** Nothing confines its target. */
   #merge({ withClause, relation, sourceRelation, ...rest }: MergeStmt, outer: Scope): void {
     const start = this.#with(withClause, outer)
     const table = this.#target(relation)
-    if (table !== undefined)
-      for (const access of ['insert', 'update', 'delete'] as const) this.#effects.access(table, access)
-    this.#item(table && { table }, relation)
+    if (table !== undefined) for (const access of ['insert', 'update', 'delete'] as const) this.#access(table, access)
+    this.#item(table && { table }, relation, 'written')
     if (sourceRelation !== undefined) this.#from(sourceRelation, start, NO_LOCKS)
     this.#any(rest, { ...start, items: [unknownItem(undefined)] })
   }
 
   #copy({ relation, is_from: isIn, ...rest }: CopyStmt, scope: Scope): void {
+    if (rest.filename !== undefined) this.#effects.regional ??= 'uses a file or program of the server'
     const table = isIn === true ? this.#target(relation) : undefined
     if (table !== undefined) {
-      this.#effects.access(table, 'insert')
-      this.#item({ table, insert: 'plain' }, relation)
+      this.#access(table, 'insert')
+      this.#item({ table, insert: 'plain' }, relation, 'written')
     } else if (relation !== undefined) this.#from({ RangeVar: relation }, scope, NO_LOCKS)
     this.#any(rest, scope)
   }
@@ -209,32 +385,47 @@ export class Walk {
     const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
     const isSignUp = tenant !== undefined && (tenant.isDrawn || !tenant.notNull) && isLeftOut(tenant.name)
     const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
-    this.#effects.access(table, 'insert')
+    this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
-    this.#item(use, relation)
-    // After ON CONFLICT DO UPDATE, RETURNING shows other values than those that were given.
-    this.#any(rest, { ...start, items: [unknownItem(undefined)] })
+    // DO NOTHING skips a row that the copy still has, although its owner may have deleted it.
+    if (insert !== 'plain' && table.kind === 'tenant' && this.#effects.origin !== 'fenced')
+      this.#effects.searches.add('tenant')
+    this.#item(use, relation, 'written')
+    this.#any(rest, this.#afterWrite(start, false))
+    const scope = (select?.valuesLists ? undefined : this.#scopes.get(select)) ?? start
     // The first that names a tenant counts, and NULL names none.
     for (const { name } of table.stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull))) {
       const items = valuesOf(name)
       if (!items.every((each) => each !== undefined)) continue
-      this.#equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, this.#scopes.get(select) ?? start)
+      this.#equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
     }
   }
 
   #target(range: RangeVar | undefined): Table | undefined {
-    return this.#effects.table(range?.schemaname, range?.relname ?? '', true, false)
+    return this.#table(range ?? {}, true, false)
+  }
+
+  #table({ schemaname, relname = '' }: RangeVar, isWritten: boolean, isLocked: boolean): Table | undefined {
+    // Stored code is no newer than the catalog, so a name that the catalog lacks is a temporary or transition table.
+    if (this.#source.query !== undefined && !this.#catalog.tables.has(relname)) return undefined
+    return this.#effects.table(schemaname, relname, isWritten, isLocked)
   }
 
   #write(table: Table, access: Access, columns: readonly string[]): void {
-    this.#effects.access(table, access, columns)
-    this.setsTenant ||= columns.includes(table.tenant ?? '')
+    this.#access(table, access, columns)
+    this.#found.setsTenant ||= columns.includes(table.tenant ?? '')
   }
 
-  #item(use: Use | undefined, range: RangeVar | undefined): Item {
-    const alias = range?.alias?.aliasname
-    if (use !== undefined) this.#effects.access(use.table, 'read')
-    if (use?.table.kind === 'tenant') this.uses.push(use)
+  #item(use: Use | undefined, range: RangeVar | undefined, how: 'read' | 'locked' | 'written'): Item {
+    const [alias, found] = [range?.alias?.aliasname, this.#found]
+    if (use !== undefined) this.#access(use.table, 'read')
+    if (use?.table.kind === 'tenant') {
+      found.uses.set(use, this.#source.cause)
+      const pin = this.#source.hasPolicies && use.insert !== 'blind' ? policyPin(use.table, this.#catalog) : undefined
+      if (pin !== undefined) found.settingPins.set(use, pin)
+      if (how !== 'read' && this.#effects.origin !== 'fenced') found.targets.add(use)
+      else if (how !== 'read') (how === 'locked' ? found.lockedByTriggers : found.writtenByTriggers).push(use)
+    }
     // With `AS t (a, b)`, the names mean other columns.
     return use === undefined || range?.alias?.colnames ? unknownItem(alias ?? range?.relname) : tableItem(use, alias)
   }
@@ -253,8 +444,10 @@ export class Walk {
       const name = alias?.aliasname ?? relname
       const outputs = schemaname === undefined ? scope.ctes.get(relname) : undefined
       if (outputs !== undefined) return alias?.colnames ? unknownItem(name) : cteItem(outputs, name)
-      const table = this.#effects.table(schemaname, relname, false, locking(name))
-      return this.#item(table && { table }, node.RangeVar)
+      const view = this.#view(node.RangeVar, locking(name))
+      if (view !== undefined) return view
+      const table = this.#table(node.RangeVar, false, locking(name))
+      return this.#item(table && { table }, node.RangeVar, locking(name) ? 'locked' : 'read')
     }
     if ('RangeTableSample' in node) {
       const { relation, ...rest } = node.RangeTableSample
@@ -327,15 +520,42 @@ export class Walk {
   #equal(target: Column, source: Node | undefined, scope: Scope, isArray = false): void {
     const type = target.use.table.columns.get(target.name)?.type
     if (!type || source === undefined) return
-    const slots = this.#constants.slotsOf(source, type, isArray)
-    if (slots !== undefined) return void this.equalities.push({ target, source: slots, type })
-    const column = 'SubLink' in source ? this.#outputOf(source.SubLink) : columnOf(source, scope)
-    if (column !== undefined) this.#equalColumns(target, column)
+    const value = this.#valueOf(source, scope, type, isArray)
+    if (value === undefined) {
+      if (!isArray && target.name === target.use.table.tenant) this.#equalSetting(target.use, source, type)
+    } else if ('use' in value) this.#equalColumns(target, value)
+    else this.#found.equalities.push({ target, source: value, type })
+  }
+
+  /** Returns the values of the client, or the column, from which an expression takes all its values. */
+  #valueOf(node: Node, scope: Scope, type: KeyType, isArray = false): Equality['source'] | undefined {
+    const { constants, variables } = this.#source
+    if (variables !== undefined && !isArray) {
+      if ('ParamRef' in node) return variables.get(`$${node.ParamRef.number}`)?.(type)
+      // A column hides a variable of the same name.
+      if ('ColumnRef' in node && meaningOf(node, scope) === undefined)
+        return variables.get(namesOf(node.ColumnRef.fields).join('.'))?.(type)
+    }
+    const slots = constants?.slotsOf(node, type, isArray)
+    // The parameters inside a PREPARE are not those of the client's Bind.
+    if (slots !== undefined)
+      return variables === undefined || slots.every((slot) => 'literal' in slot) ? slots : undefined
+    return 'SubLink' in node ? this.#outputOf(node.SubLink) : columnOf(node, scope)
+  }
+
+  /** Notes a condition such as `tenant_id = current_setting('app.tenant_id')::bigint`. */
+  #equalSetting(use: Use, source: Node, type: KeyType): void {
+    const { constants, query } = this.#source
+    const name = (query && settingIn(query, source, type)) ?? settingOfCall(source, type, this.#catalog)
+    const slots = name === undefined ? constants?.slotsOf(settingArgument(source, type), 'text') : []
+    if (slots === undefined || use.insert === 'blind') return
+    const setting = { ...(name !== undefined && { name }), condition: 'true' }
+    this.#found.settingPins.set(use, { slots, type, isInserted: false, setting })
   }
 
   #equalColumns(target: Column, source: Column): void {
     const [type, other] = [target, source].map(({ use, name }) => use.table.columns.get(name)?.type)
-    if (type && type === other) this.equalities.push({ target, source, type })
+    if (type && type === other) this.#found.equalities.push({ target, source, type })
   }
 
   /** The column from which a subquery takes all its values. */

@@ -1,0 +1,51 @@
+import { settingQueries } from '@meridian/postgres/statements'
+import type { Analysis, Verdict } from '@meridian/postgres/statements'
+import type { Statement } from '../session/statements.ts'
+
+const VALUES_MAX = 1_000
+
+/**
+ * The values of the settings that confine a session's statements to a tenant, as under row-level security. Only the database knows
+ * them, and whether a policy applies to the current role. Its answers are kept until a statement may have changed them.
+ */
+export class SettingValues {
+  /** The answer to each query of `settingQueries`. It is undefined if the policy does not apply. */
+  readonly answers = new Map<string, string | undefined>()
+  /** The transaction has changed a setting, so its end or a rollback may change that again. */
+  #hasChanged = false
+  #catalogStamp: string | undefined
+
+  /**
+   * Returns the analysis that holds in this session, or the queries that the database has to answer first.
+   *
+   * @param catalogStamp changes with the policies
+   */
+  apply(analysis: Analysis, catalogStamp: string | undefined): Analysis | string[] {
+    const { verdict, literals } = analysis
+    const { bySettings } = verdict
+    if (bySettings === undefined) return analysis
+    const pins = bySettings.targetPins ?? bySettings.pins
+    const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals)))]
+    if (catalogStamp !== undefined && catalogStamp !== this.#catalogStamp) this.answers.clear()
+    this.#catalogStamp = catalogStamp ?? this.#catalogStamp
+    if (queries.some((sql) => !this.answers.has(sql))) return queries
+    const holds = queries.every((sql) => this.answers.get(sql) !== undefined)
+    return holds ? { verdict: { ...verdict, ...bySettings }, literals } : analysis
+  }
+
+  /** Notes a statement that goes to the database. @param verdict undefined if the statement was not analyzed */
+  sent({ shape }: Statement, verdict: Verdict | undefined): void {
+    const mayChange = verdict === undefined || verdict.changesSettings === true || verdict.isUnparsed === true
+    this.#hasChanged ||= mayChange
+    if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
+  }
+
+  endTransaction(): void {
+    if (this.#hasChanged) this.#forget()
+    this.#hasChanged = false
+  }
+
+  #forget(): void {
+    if (this.answers.size > 0) this.answers.clear()
+  }
+}

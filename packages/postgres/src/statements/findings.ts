@@ -1,0 +1,94 @@
+import { pinsOf } from './pins.ts'
+import type { Equality, Pin } from './pins.ts'
+import type { Use } from './scope.ts'
+
+/**
+ * Which rows of tenants a statement can reach.
+ *
+ * - `none`: it uses no tenant table.
+ * - `pinned`: its answer and effect would be the same without the rows of all tenants but those that its values name.
+ * - `keyed`: the same, but some values are keys of rows, whose tenants must be looked up.
+ * - `insert`: it only adds rows, which the fence checks. It has no pins if their tenants are new.
+ * - `open`: anything else, and whatever is in doubt.
+ */
+export type Reach = 'none' | 'pinned' | 'keyed' | 'insert' | 'open'
+
+/** The tenants to which a statement is confined. */
+export interface Confinement {
+  readonly reach: Reach
+  readonly pins: readonly Pin[]
+  /** Why it is open. It continues "This statement". */
+  readonly why: string | undefined
+  /** If only the reads of the statement are open, these pins confine the rows that it writes or locks. */
+  readonly targetPins?: readonly Pin[] | undefined
+}
+
+/** The pin of NEW and OLD in a trigger. It needs no value, because the fence lets the write commit only at the row's owner. */
+const FENCED: Pin = { slots: [], type: 'text', isInserted: false }
+
+/** The uses of tenant tables in a statement and in the code that it runs, and the conditions that confine them. */
+export class Findings {
+  /** Each use, with what the statement does to reach it if it stands in stored code. */
+  readonly uses = new Map<Use, string | undefined>()
+  /** The uses that need the owner of their rows, such as the target of an UPDATE. */
+  readonly targets = new Set<Use>()
+  readonly equalities: Equality[] = []
+  /** The uses that a setting confines, in a condition or by a policy. */
+  readonly settingPins = new Map<Use, Pin>()
+  /** The rows NEW and OLD of triggers. */
+  readonly triggerRows: Use[] = []
+  readonly lockedByTriggers: Use[] = []
+  readonly writtenByTriggers: Use[] = []
+  /** The system columns whose table is not known. */
+  readonly strayColumns = new Set<string>()
+  /** The number of views, functions and triggers that were analyzed as part of the statement. */
+  inlined = 0
+  setsTenant = false
+  hasExpressions = false
+
+  /**
+   * Removes the uses that the fence checks by itself. Call it once, after the walk.
+   *
+   * @returns whether a trigger locks rows that may belong to another tenant than the written row
+   */
+  removeFenced(): boolean {
+    if (this.triggerRows.length === 0) return false
+    for (const [use, pin] of pinsOf(this.equalities, new Map(this.triggerRows.map((row) => [row, FENCED]))))
+      if (pin === FENCED) this.uses.delete(use)
+    for (const use of this.writtenByTriggers) if (use.insert === 'plain') this.uses.delete(use)
+    // A trigger that locks a row in order to update it meets the fence at the update.
+    const updated = new Set(this.writtenByTriggers.flatMap(({ table, insert }) => (insert ? [] : table)))
+    const locked = this.lockedByTriggers.filter((use) => this.uses.has(use) && !updated.has(use.table))
+    for (const use of locked) this.targets.add(use)
+    return locked.length > 0
+  }
+
+  /**
+   * @param doubt why the statement may reach rows beside its uses
+   * @param given pins that hold without an equality
+   */
+  confinement(doubt: string | undefined, given: ReadonlyMap<Use, Pin> = new Map()): Confinement {
+    const byUse = pinsOf(this.equalities, given)
+    const pinsFor = (some: readonly Use[]): Pin[] | undefined => {
+      const pins = some.map((use) => byUse.get(use))
+      return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins)] : undefined
+    }
+    const uses = [...this.uses.keys()]
+    const loose = uses.every(({ isSignUp }) => isSignUp) ? undefined : uses.find((use) => !byUse.has(use))
+    const why = doubt ?? (loose && [this.uses.get(loose), whyLoose(loose)].filter(Boolean).join(', which '))
+    if (why !== undefined) return { reach: 'open', pins: [], why, targetPins: pinsFor([...this.targets]) }
+    const pins = pinsFor(uses) ?? []
+    const confined = uses.every(({ insert }) => insert === 'plain') ? 'insert' : reachOf(pins)
+    return { reach: uses.length === 0 ? 'none' : confined, pins, why, targetPins: undefined }
+  }
+}
+
+/** Returns the reach of a statement that these pins confine. */
+export const reachOf = (pins: readonly Pin[]): Reach => (pins.some(({ key }) => key) ? 'keyed' : 'pinned')
+
+function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
+  if (insert === 'blind') return `may conflict with a row of any tenant in ${label}`
+  const column = columns.has(tenant ?? '') ? tenant : 'its parent'
+  if (insert !== undefined) return `adds rows to ${label} without a plain value for ${column}`
+  return `does not confine ${label} to a tenant, by ${column} or by a key`
+}

@@ -1,0 +1,24 @@
+import type { TableKind } from './catalog.ts'
+import { reachOf } from './findings.ts'
+import type { Verdict } from './verdict.ts'
+
+const TENANT: ReadonlySet<TableKind> = new Set(['tenant'])
+
+/**
+ * Divides a statement into the parts that must all be allowed in its database. For example,
+ * `update accounts set rank = (select count(*) from accounts) where tenant_id = 5` is a write of tenant 5, which chooses the
+ * database, and a read of all tenants, which needs a complete copy there.
+ */
+export function partsOf(verdict: Verdict): Verdict[] {
+  const { targetPins, writes, locks } = verdict
+  if (targetPins === undefined) return [verdict]
+  const reads = {
+    writes: writes.difference(TENANT),
+    locks: locks.difference(TENANT),
+    needsLatest: writes.has('global'),
+  }
+  return [
+    { ...verdict, reach: reachOf(targetPins), pins: targetPins, why: undefined },
+    { ...verdict, ...reads, ownerOnly: undefined, unproven: undefined },
+  ]
+}
