@@ -1,12 +1,27 @@
-import { expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { adviceStory } from '../../support/differential/advice.ts'
 import { checkSeed, newTally } from '../../support/differential/check.ts'
+import { play } from '../../support/differential/play.ts'
 import { World } from '../../support/differential/world.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(2)
+const stack = new AsyncDisposableStack()
+let world: World
+beforeAll(async () => void (world = stack.use(await World.start(servers))), 400_000)
+afterAll(() => stack.disposeAsync())
+
+it.each(['us', 'eu'] as const)(
+  'each hint and recipe leads to the answers of one PostgreSQL, in %s',
+  async (region) => {
+    const tally = newTally()
+    await play(world, adviceStory(region), tally)
+    expect(tally.answered).toBeGreaterThan(40)
+  },
+  400_000,
+)
 
 it('random sessions get the answers of one PostgreSQL or a clear error, while tenants move and streams lag', async () => {
-  await using world = await World.start(servers)
   const tally = newTally()
   for (const seed of [1, 2, 3]) await checkSeed(world, seed, { works: 25, moves: 1, lagsMs: [200, 200] }, tally)
   expect(tally.answered).toBeGreaterThan(150)

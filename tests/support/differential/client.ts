@@ -14,6 +14,7 @@ export interface Answer {
   readonly text: string
   /** Of an error. */
   readonly message?: string | undefined
+  readonly hint?: string | undefined
 }
 
 /** One session, which tells its answers in a form that does not depend on the database. */
@@ -89,7 +90,11 @@ export class Client {
     }
     switch (whole[0]) {
       case SERVER.error:
-        return { text: errorFields(whole).get('C') ?? '', message: errorFields(whole).get('M') }
+        return {
+          text: errorFields(whole).get('C') ?? '',
+          message: errorFields(whole).get('M'),
+          hint: errorFields(whole).get('H'),
+        }
       case SERVER.dataRow:
         return { text: JSON.stringify(rowOf(whole).map((value) => value && this.#valueOf(value))) }
       case SERVER.rowDescription:

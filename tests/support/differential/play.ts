@@ -53,12 +53,18 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
   const take = async (step: Step): Promise<void> => {
     if (step.kind === 'move') return void world.move(step.what)
     if (step.kind === 'lag') return world.lag(step.region, step.ms)
-    for (let refusal = await attempt(step), made = 1; refusal !== undefined; made++) {
-      if (step.mayBeRefused && refusal.text !== '40001') return
+    let refusal = await attempt(step)
+    for (let made = 1; refusal !== undefined; made++) {
+      if (step.mayBeRefused && refusal.text !== '40001') break
       if (made === ATTEMPTS) throw new Fault(`a ${refusal.text} that no retry mends`, refusal.message ?? '')
       await world.calm()
       refusal = await attempt({ ...step, move: undefined })
     }
+    if (step.hint?.test(refusal?.hint ?? '') === false)
+      throw new Fault('another hint', `${JSON.stringify(refusal)} in place of ${step.hint}`)
+    // A session ends after its last work, so that a long story needs few connections.
+    if (story.steps.findLast((each) => each.kind === 'work' && each.session === step.session) === step)
+      pairs.get(step.session)?.close()
   }
   let at = 0
   try {

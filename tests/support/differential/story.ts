@@ -37,6 +37,8 @@ export interface Work {
   readonly statements: readonly Statement[]
   /** The manual does not promise that it runs. */
   readonly mayBeRefused: boolean
+  /** The work must be refused, with this hint. */
+  readonly hint?: RegExp | undefined
   /** Begins before that statement, or before the pipeline that has it. */
   readonly move?: { readonly at: number; readonly what: Mover; readonly isAwaited: boolean } | undefined
 }

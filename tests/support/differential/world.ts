@@ -29,7 +29,13 @@ const TABLES = `
   create table jobs (n int);
   create function set_tenant(id bigint) returns text language sql return set_config('meridian.key', id::text, true);
   create function sign_in(name text) returns text language sql return set_config('app.person', name, false);
-  grant execute on function set_tenant, sign_in to app;`
+  create function take(who bigint) returns boolean language plpgsql as $$ begin
+    perform from accounts where tenant = who for update;
+    if not found then insert into accounts values (who, 1, 0); end if;
+    return meridian.owns(who); end $$;
+  create function run(query text) returns void language plpgsql as $$ begin execute query; end $$;
+  create function report(query text, out answer text) stable language plpgsql as $$ begin execute query into answer; end $$;
+  grant execute on function set_tenant, sign_in, take, run, report to app;`
 /** Ids are left out: each database has its own. */
 const ROWS = `select concat_ws(' ', 'account', tenant, id, balance, feeling) as line from accounts
   union all select concat_ws(' ', 'payment', tenant, amount) from payments
