@@ -207,7 +207,7 @@ export interface Boot {
 
 /**
  * An owner that this database relied on when it deleted its own copy of a range. `wallMs` and `lsn` are the latest position
- * in that boot of the owner at which such an ownership began. A restore to an earlier position may have lost the deleted rows.
+ * in that boot of the owner at which it was seen with such rows. A restore to an earlier position may have lost the deleted rows.
  */
 export interface Successor extends Pick<Position, 'node' | 'boot' | 'wallMs' | 'lsn'> {
   /** When this database last began such a deletion, by its own clock. */

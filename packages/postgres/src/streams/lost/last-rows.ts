@@ -49,7 +49,7 @@ async function store(
       ],
     )
     await storeCopies(db, local, [
-      keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, peerAt ?? successor?.since),
+      keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, peerAt ?? successor?.position),
     ])
   })
   if (documents.length > 0) log.warn({ shard, keeps }, 'writes that the owner may lack put into quarantine')

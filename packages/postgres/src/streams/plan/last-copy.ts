@@ -127,8 +127,8 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
     if (isBeingRead) return [{ kind: 'wait', on: copy }]
     return [saveBeside(facts, copy, ownership, was)]
   }
-  // The step below sets `was` to `since`, so its entry exists already. After a merge, the generations alone do not show
-  // that.
+  // In release 0.6.0, the step below set `was` to `since`, so its entry exists already. After a merge, the generations
+  // alone do not show that.
   if (isSamePosition(was, ownership.since)) return []
   // This database once owned the range and lost it in a takeover, but was restored to a time before that. It cannot
   // list the transactions that the takeover lost, so the quarantine must say that they are unknown.

@@ -168,7 +168,7 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
     if (copy.was?.node === facts.self && !holds(union(holders), copy)) return [{ kind: 'wait', on: copy }]
     const { home, rest } = splitAtHome(facts.local, copy)
     const needless = home === undefined || needsGlobalRows(facts) ? rest : [home, ...rest]
-    const successors = holders.map(({ since }) => since)
+    const successors = holders.map(({ position }) => position)
     return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part, successors }))
   }
   const forbidden = common([copy], facts.forbidden ?? []).map(({ start, end }) => ({ ...copy, start, end }))

@@ -185,7 +185,7 @@ export type Action =
   | {
       readonly kind: 'delete-rows'
       readonly copy: Copy
-      /** Where the present owners of the rows began. The step records these positions before it deletes. */
+      /** The last positions that the owners of the rows have announced. The step records them before it deletes. */
       readonly successors: readonly Position[]
     }
   // Steps of a subscriber.

@@ -14,7 +14,7 @@ const RECORD = `
  * Records that this database is about to delete rows because other databases have them. If one of those is later restored
  * from an older backup, the record shows a third database that its outdated copy may be the last one.
  *
- * @param positions where each of the other databases began to own the rows
+ * @param positions for each of the other databases, a position at which it had the rows
  */
 export async function recordSuccessors(db: Database, positions: readonly Position[]): Promise<void> {
   await durably(db, () => db.query(RECORD, [JSON.stringify(positions)]))

@@ -28,7 +28,7 @@ export function list(context: Context, step: ActionOf<'list-lost'>): void {
 }
 
 export function unlisted(context: Context, { copy, keeps, successor, peerAt }: ActionOf<'note-unlisted'>): void {
-  storeCopies(context, [keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, successor?.since)])
+  storeCopies(context, [keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, successor?.position)])
   note(context.db, copy, 'unlisted', [])
 }
 
