@@ -98,9 +98,9 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
 export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
   const { position, history, tables } = copy
   const still = { ...keysOf(copy), shard: successor.shard, history, tables }
-  if (gap !== undefined) return { ...still, state: 'kept', position, ownerAt: successor.since }
+  if (gap !== undefined) return { ...still, state: 'kept', position, ownerAt: successor.position }
   return hasLost || unchanged === undefined
-    ? voided(still, successor.since)
+    ? voided(still, successor.position)
     : { ...still, state: 'sealed', position: unchanged }
 }
 
