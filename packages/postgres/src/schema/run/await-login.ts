@@ -3,6 +3,10 @@ import { value } from '../../db/connection.ts'
 import type { SchemaContext, Version } from '../apply/target/context.ts'
 import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
 
+// Keeps a schema rollout in step with `meridian schema run`, whose migration login runs a migration tool's transactions
+// directly in all databases. The agent that manages a database calls these functions before it checks or records a schema
+// version.
+
 const LOOK_EVERY_MS = 100
 
 /** Waits until no migration login changes this database, and its last transaction has ended here. */
@@ -14,7 +18,13 @@ export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Pr
   }
 }
 
-/** A version of `schema run` has no steps. @throws MeridianError VERSION_MISMATCH if this database was not there for it */
+/**
+ * Checks that this database has committed every transaction of a version that `schema run` has made. Such a version has no
+ * steps to apply, only the value that the counter `freezes`, which each transaction raises, must have reached. Waits while
+ * the agent can still replay a missed transaction from its prepared record.
+ *
+ * @throws MeridianError VERSION_MISMATCH if the database lacks a transaction for good, as after a restore
+ */
 export async function assertHasRun(context: SchemaContext, { plan }: Version): Promise<void> {
   const { db, clock, signal, note } = context
   if (plan.freezes === undefined) return

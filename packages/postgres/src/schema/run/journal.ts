@@ -7,37 +7,46 @@ import { commitRecordSql, NOTE_CHANGE } from './record.ts'
 import type { Decision } from './settle.ts'
 import { Wire } from './wire.ts'
 
+// The migration login of `meridian schema run` runs a migration tool's transaction in every region's database. If one
+// database crashed while the others committed, their schemas would differ. So the login first stores a journal in each
+// database, from which that database's agent can replay the transaction. This file has the journal's format, and the helpers
+// that login and agent share.
+
 /** All that a database needs to run a transaction of the migration login again. */
 export interface TransactionJournal {
-  /** Of the login. `RESET` goes back to them. */
+  /** The settings with which the login's sessions connect. `RESET` returns to them. */
   readonly defaults: Readonly<Record<string, string>>
   /** What the tool had set before the transaction, in order. */
   readonly settings: readonly (readonly [string, string])[]
-  /** Messages as base64, each with the SQLSTATE that it caused, or null. */
+  /** The protocol messages that were sent, as base64, each with the SQLSTATE that it caused, or null. */
   readonly steps: readonly (readonly [string, string | null])[]
-  /** Else it has only read. */
+  /** False if the transaction has only read. */
   readonly hasWritten: boolean
+  /** How each new table is distributed over the regions. */
   readonly decisions: readonly Decision[]
-  /** The place of this database among all. */
+  /** This database's index among all, which is its offset for interleaved sequences. */
   readonly offset: number
-  /** See `Before.sequenceFloors`. Journals of 0.6.0 lack this field. */
+  /** Each sequence's furthest next value in any database, by quoted name. Journals of 0.6.0 lack this field. */
   readonly sequenceFloors?: Readonly<Record<string, string>>
-  /** Statements that give differing rows the values of the lead. */
+  /** Statements that overwrite rows that differed between the databases, as after `now()`, with one database's values. */
   readonly patches: readonly string[]
-  /** For each table that it wrote: its name, the statement for its digest, and the result in this database. */
+  /** For each written table: its name, the query for its digest, and the result that a replay should get in this database. */
   readonly digests: readonly (readonly [string, string, string])[]
 }
 
-/** `CREATE INDEX CONCURRENTLY` is committed only when every database has the index. So it is never run again. */
+/**
+ * The journal of `CREATE INDEX CONCURRENTLY`. A build counts as committed only when every database has the index, so it may
+ * have to be undone, but never replayed.
+ */
 export interface IndexJournal {
   readonly table: number
-  /** Those that the table had before. */
+  /** The OIDs of the indexes that the table had before the build. */
   readonly indexes: readonly number[]
 }
 
 export type Journal = TransactionJournal | IndexJournal
 
-/** A session for a tool's statements. The server ends it soon after its client has gone. */
+/** Opens a session for a tool's statements. The server ends it soon after its client has gone, even in a long statement. */
 export async function connectWork(
   address: DatabaseAddress,
   applicationName: string,
@@ -45,7 +54,7 @@ export async function connectWork(
   signal: AbortSignal,
 ): Promise<Wire> {
   const client = await connectUntil(address, { applicationName, settings: defaults, pipeline: true }, signal)
-  // Some systems lack this setting.
+  // Some operating systems do not support this setting.
   await client.query(`set client_connection_check_interval = '200ms'`).catch(() => {})
   return new Wire(client)
 }
@@ -55,14 +64,17 @@ export const settingsSql = (settings: TransactionJournal['settings']): string =>
     .map(([name, text]) => `select from pg_catalog.set_config(${quoteText(name)}, ${quoteText(text)}, false)`)
     .join(';')
 
-/** Its mark stops the stream of each standby here, until that has committed too. */
+/**
+ * The last SQL before COMMIT. It raises the database's count of schema freezes, and sets the migration's record to committed.
+ * It also sends a mark (a replicated heartbeat row), at which each subscriber stops until it has committed the migration too.
+ */
 export const finishSql = (id: string, hasWritten: boolean): string => `${hasWritten ? NOTE_CHANGE : ''};
   update meridian.schema set freezes = freezes + 1;
   select meridian.send_mark(null) from meridian.next_mark(
     (select jsonb_build_object('frozen_at', barrier) from meridian.mark where term = ''));
   ${commitRecordSql(id)}`
 
-/** Takes back a build of an index, also one that has failed. */
+/** Undoes an index build, successful or not, by dropping the indexes that the table did not have before. */
 export async function dropNewIndexes(db: Database, { table, indexes }: IndexJournal): Promise<void> {
   const sql = 'select indexrelid::regclass::text as name from pg_index where indrelid = $1 and indexrelid <> all($2)'
   for (const { name } of await rows<{ name: string }>(db, sql, [table, indexes]))

@@ -2,6 +2,9 @@ import { expect, it } from 'vitest'
 import { outcomeOf } from './record.ts'
 import type { MigrationRecord, MigrationState } from './record.ts'
 
+// Tests how an agent decides, from the records in all databases, whether an abandoned transaction of `schema run` has
+// committed.
+
 const record = (state: MigrationState, isLeft = true, id = 'a'): MigrationRecord => ({
   id,
   state,

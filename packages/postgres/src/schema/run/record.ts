@@ -6,26 +6,30 @@ import { END_PAUSE, pauseSql } from '../../stored/pause.ts'
 import { COPIES_CHANNEL } from '../../stored/sql/receiver-sql.ts'
 import type { Journal } from './journal.ts'
 
-// Each database has one record, for the last transaction of the migration login. No next one begins until all have ended it.
+// The commit protocol of `meridian schema run`, whose migration login runs a tool's transaction in every region's database.
+// If the login dies after committing in us but not in eu, the agent that manages eu must find that out before writes resume.
 //
-//   open       the transaction runs. Writes are paused
-//   prepared   the record has its journal. Writes stay paused, whoever dies
-//   committed  written by the transaction itself. It begins to commit only when all databases are prepared
-//   undone     it will never commit anywhere
+// So each database has one record in `meridian.migration`, for the login's last transaction. The next transaction begins only
+// when all records are committed or undone. The states are:
+// - `open`: the transaction is running, and the application's writes are paused.
+// - `prepared`: the record has the journal, from which the agent can replay the transaction. Writes stay paused, whatever
+//   dies. This is not PostgreSQL's PREPARE TRANSACTION.
+// - `committed`: set by the transaction itself, which commits only when all databases are prepared.
+// - `undone`: the transaction will never commit anywhere.
 
 export type MigrationState = 'open' | 'prepared' | 'committed' | 'undone'
 
 /** Advisory locks of the login. */
 export const LOGIN_LOCKS = {
-  /** For its whole life, so that there is no second one. */
+  /** Held for the login's whole life, to exclude a second login. */
   run: `${BASE_LOCKS + 30}, 0`,
-  /** From its first change on. Rollouts wait for it. */
+  /** Held from the login's first change on. Schema rollouts wait for this lock. */
   changes: `${BASE_LOCKS + 31}, 0`,
-  /** Shared by each of its sessions that may still change the record. */
+  /** Held in shared mode by each of the login's sessions that may still change the record. */
   record: `${BASE_LOCKS + 32}, 0`,
 } as const
 
-/** The processes that have one of {@link LOGIN_LOCKS}. */
+/** SQL for the process ids of the backends that hold one of {@link LOGIN_LOCKS}. */
 export const holdersSql = (lock: string): string => `select pid from pg_locks
   where locktype = 'advisory' and granted and objsubid = 2 and (classid::int8, objid::int8) = (${lock})
     and database = (select oid from pg_database where datname = current_database())`
@@ -33,16 +37,16 @@ export const holdersSql = (lock: string): string => `select pid from pg_locks
 export interface MigrationRecord {
   readonly id: string
   readonly state: MigrationState
-  /** By how much the pause is too long, ms. Negative before its end. Null if there is none. */
+  /** How far the pause of writes has exceeded its limit. Negative before the limit, and null if writes are not paused. */
   readonly overdueMs: number | null
-  /** The login can change nothing here any more. */
+  /** No session of the login holds the record's lock, so the login can no longer change this record. */
   readonly isLeft: boolean
 }
 
 export const isUndecided = (record: MigrationRecord | undefined): boolean =>
   record?.state === 'open' || record?.state === 'prepared'
 
-/** The lock is read first. So if the login has left, the state is the last that it wrote. */
+/** Reads the database's record. The lock is read first, so if `isLeft` is true, the login cannot have written a later state. */
 export async function readRecord(db: Database): Promise<MigrationRecord | undefined> {
   const before = await value<string>(
     db,
@@ -57,7 +61,11 @@ export async function readRecord(db: Database): Promise<MigrationRecord | undefi
 
 const WAKE_AGENT = `select meridian.durable(); notify ${COPIES_CHANNEL}`
 
-/** The session holds the record until {@link leaveRecord}. @param pauseMs undefined: writes go on */
+/**
+ * Creates an open record, and pauses writes. The session holds the record's lock until {@link leaveRecord}.
+ *
+ * @param pauseMs the limit of the pause, or undefined to let writes go on
+ */
 export async function openRecord(db: Database, id: string, pauseMs: number | undefined): Promise<void> {
   const until = pauseMs === undefined ? 'null' : `meridian.now_ms() + ${Math.ceil(pauseMs)}`
   await db.query(`select pg_advisory_lock_shared(${LOGIN_LOCKS.record});
@@ -67,7 +75,7 @@ export async function openRecord(db: Database, id: string, pauseMs: number | und
     ${pauseMs === undefined ? '' : pauseSql(pauseMs)}; ${WAKE_AGENT}`)
 }
 
-/** @returns false if the record is not open any more */
+/** Stores the journal durably, and sets the record to prepared. Returns false if the record is no longer open. */
 export async function prepareRecord(db: Database, id: string, journal: Journal): Promise<boolean> {
   const sql = `update meridian.migration set state = 'prepared', journal = $2 where id = $1 and state = 'open' returning meridian.durable()`
   return (await rows(db, sql, [id, JSON.stringify(journal)])).length > 0
@@ -76,26 +84,28 @@ export async function prepareRecord(db: Database, id: string, journal: Journal):
 const endSql = (id: string, state: MigrationState): string =>
   `update meridian.migration set state = '${state}', journal = null where id = ${quoteText(id)} and state in ('open', 'prepared')`
 
-/** The last statements of the transaction. They fail unless the record is prepared. */
+/** SQL that sets the record to committed, and ends the pause. It fails by division by zero unless the record is prepared. */
 export const commitRecordSql = (id: string): string => `
   select 1 / count(*) from (select from meridian.migration where id = ${quoteText(id)} and state = 'prepared' for update) prepared;
   ${endSql(id, 'committed')}; ${END_PAUSE}; ${WAKE_AGENT}`
 
+/** SQL that notes that the database has a change that no schema version records yet. */
 export const NOTE_CHANGE = `delete from meridian.unrecorded; insert into meridian.unrecorded select completed from meridian.schema`
 
 export async function undoRecord(db: Database, id: string): Promise<void> {
   await db.query(`${endSql(id, 'undone')}; ${END_PAUSE}; ${WAKE_AGENT}`)
 }
 
-/** If the record is not decided here, the agent now finds out its outcome. */
+/** Releases the record's lock, and wakes the agent, which resolves the record if it is still undecided. */
 export async function leaveRecord(db: Database): Promise<void> {
   await db.query(`select pg_advisory_unlock_shared(${LOGIN_LOCKS.record}); notify ${COPIES_CHANNEL}`)
 }
 
 /**
- * What becomes of a record that the login has left. Undefined: not known yet.
+ * Decides the outcome of a transaction whose record the login has left. Undefined while another database may have committed
+ * it, or still could.
  *
- * @param others of each other database: null if it does not answer, undefined if it has no record
+ * @param others each other database's record: null if the database does not respond, undefined if it has no record
  */
 export function outcomeOf(
   own: Pick<MigrationRecord, 'id' | 'state'>,

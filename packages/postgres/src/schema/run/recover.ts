@@ -24,9 +24,19 @@ import type { MigrationRecord } from './record.ts'
 import { settle } from './settle.ts'
 import { errorIn } from './wire.ts'
 
+// Crash recovery for `meridian schema run`, whose migration login runs a tool's transaction in every region's database while
+// writes are paused. If the login dies after committing in us but not in eu, eu must not resume writes with the old schema.
+//
+// The agent that manages each database polls the transaction's record in `meridian.migration`. Once the login has left an
+// undecided record, the agent reads the other databases' records. It replays the transaction from the record's journal if one
+// has committed, undoes it if none can have, and otherwise keeps writes paused.
+
 const AT_REST_MS = 1_000
 const UNDECIDED_MS = 200
-/** A login that works ends its pause by itself. One that hangs is sent away this much later, ms. */
+/**
+ * How long a login may exceed the limit of its pause before the agent terminates its sessions. A healthy login stops by
+ * itself.
+ */
 const GRACE_MS = 2_000
 const PEER_ANSWER_MS_MAX = 3_000
 
@@ -108,7 +118,10 @@ export class MigrationRecovery {
     }
   }
 
-  /** No write and no stream has changed a copied row since the first attempt. So the same statements meet the same rows. */
+  /**
+   * Runs the journal's transaction again, and commits it. Neither the application nor an apply worker has changed a
+   * replicated row since the first attempt, so the same statements meet the same rows.
+   */
   async #replay(id: string, journal: TransactionJournal, signal: AbortSignal): Promise<void> {
     const { database, log } = this.#config
     this.note = 'it repeats a migration of `schema run` whose commit it has missed'
@@ -117,14 +130,14 @@ export class MigrationRecovery {
     const before = await wire.ask<Before>(ENTER)
     for (const [bytes, code] of journal.steps) {
       const error = errorIn(await wire.send(Buffer.from(bytes, 'base64')))
-      // Only the message: the details of an error may hold the application's rows.
+      // Report only the message, because the details of an error may hold the application's rows.
       if ((error?.code ?? null) !== code)
         throw new MeridianError('UNAVAILABLE', error?.message ?? `a statement no longer fails with ${code}`)
     }
     await wire.use(async (db) => {
       await settle(db, { ...before, sequenceFloors: journal.sequenceFloors }, journal.decisions, journal.offset)
       for (const patch of journal.patches) await db.query(patch)
-      // The others have committed, so there is no way back. The comparison of its copies finds these rows.
+      // Other databases have committed, so differing rows are only logged. The comparison of replicas finds them later.
       for (const [table, sql, digest] of journal.digests)
         if ((await value(db, sql)) !== digest) log.warn({ table }, 'a repeated migration has left other rows')
       await db.query(`${finishSql(id, journal.hasWritten)}; commit`)
@@ -132,7 +145,7 @@ export class MigrationRecovery {
   }
 }
 
-/** Null if the database does not answer. */
+/** Reads another database's record. Null if that database does not respond, and undefined if it has no record. */
 async function recordAt(address: DatabaseAddress, signal: AbortSignal): Promise<MigrationRecord | undefined | null> {
   const times = { connectTimeoutMs: PEER_ANSWER_MS_MAX, statementTimeoutMs: PEER_ANSWER_MS_MAX }
   return connectUntil(address, { applicationName: 'meridian peer', ...times }, signal)

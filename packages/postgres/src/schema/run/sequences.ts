@@ -7,13 +7,17 @@ import { interleave } from '../apply/target/sequences.ts'
 import { OWN_SEQUENCES } from './enter.ts'
 import type { Before } from './enter.ts'
 
-// A migration runs in every database, and a row that it inserts must get the same id in all of them. So each database borrows the
-// lead's next value for the transaction. It uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
+// Sequences during a transaction of `meridian schema run`. Normally they are interleaved: each region's database generates
+// every 16th value from its own offset. But a migration runs in every database, and a row that it inserts must get the same
+// id in all.
+//
+// So each database borrows the next value of the lead, the database that answers the migration tool, and returns to its own
+// offset before the commit. Borrowing uses RESTART, because a rollback undoes that, with every later `nextval` and `setval`.
 
 export const lendSql = (sequences: readonly (readonly [name: string, next: string])[]): string =>
   sequences.map(([name, next]) => `alter sequence ${name} restart with ${BigInt(next)}`).join(';')
 
-/** Computes {@link Before.sequenceFloors} from the readings of all databases. */
+/** Returns each sequence's furthest next value in any database, from the catalogs at the start of the transaction. */
 export function sequenceFloorsOf(all: readonly Before[]): Record<string, string> {
   const floors: Record<string, string> = {}
   const readings = all.flatMap(({ sequences }) => Object.values(sequences)).filter((each) => each !== undefined)

@@ -29,33 +29,48 @@ import { PUBLICATIONS } from './enter.ts'
 import type { Before } from './enter.ts'
 import { interleaveOnly, returnSequences } from './sequences.ts'
 
+// Settling adapts Meridian's own objects to what a migration of `meridian schema run` has done. It runs in each database,
+// inside the migration's transaction just before the commit, and again in a replay. Without it, a table that the migration
+// creates would be writable in every region and replicated to none.
+//
+// A tenant table is distributed by its tenant column, and a child is a tenant table that gets this column from its parent
+// through a foreign key. A global table is replicated whole, with tombstones that record deletes. Shared tables (equal
+// everywhere) and local tables are not replicated. The fence is the triggers that let only a row's owning region write it.
+
 const IN_FAILED_TRANSACTION = '25P02'
 
 /** The kind of a new table, or of one that has gained the tenant column. */
 export interface Decision extends QualifiedName {
   readonly kind: 'tenant' | 'global' | 'local' | 'shared'
-  /** Of a tenant table. */
+  /** The tenant column, if this is a tenant table. */
   readonly column?: string
-  /** Of a child: its foreign key. */
+  /** The column of the foreign key to the parent, if this is a child. */
   readonly via?: string
-  /** For people. */
+  /** The reason for the decision, which is shown to the user. */
   readonly why: string
 }
 
-/** The tables that this transaction has locked in one of these modes. A partition stands for its root. */
+/**
+ * SQL for the tables that this transaction has locked in a mode that meets the condition `modes`. A partition counts as its
+ * root.
+ */
 export const lockedSql = (
   modes: string,
 ): string => `select coalesce(pg_partition_root(relation), relation)::oid from pg_locks
   where pid = pg_backend_pid() and relation > 16383 and mode ${modes}`
 
+/** SQL for the tables that DDL of this transaction may have changed, judged by their lock modes. */
 export const REDEFINED = lockedSql(`not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`)
 
-/** From here on the transaction has only our statements. */
+/** SQL that replaces the migration tool's settings with Meridian's for the rest of the transaction. */
 export const OWN_SETTINGS: string = Object.entries({ ...SESSION_SETTINGS, lock_timeout: '3s' })
   .map(([name, text]) => `select from pg_catalog.set_config('${name}', ${quoteText(text)}, true)`)
   .join(';')
 
-/** Removes our triggers from a table, which depend on its tenant column. {@link settle} makes them again. */
+/**
+ * SQL that removes a table's fence and its publication entries, which depend on its tenant column. {@link settle} restores
+ * them.
+ */
 export const unfenceSql = (table: string): string =>
   `do ${quoteText(`
 declare
@@ -76,7 +91,9 @@ const refusal = (table: QualifiedName, message: string): MeridianError =>
 /** What {@link settle} has found out and done in one database. */
 export interface Settled {
   readonly installation: Installation
-  /** They name no OID, so they fit the other databases too. Undefined: each has to find its own. */
+  /**
+   * The statements that were run. They name no OID, so other databases can reuse them. Undefined if each must derive its own.
+   */
   readonly statements: readonly string[] | undefined
   readonly altersSequences: boolean
 }
@@ -132,11 +149,11 @@ export async function settle(
 }
 
 /**
- * As {@link settle}, for a database that has run the same transaction as that of `first`. Unless sequences or the list of
- * tables have changed, it takes one round trip, with `read`.
+ * Settles a further database by reusing the result `first` of {@link settle} for the same transaction. Unless sequences or
+ * the list of tables have changed, this takes one round trip, including `read`.
  *
- * @param db it sends a query without waiting for earlier ones
- * @param read gets the tables as they are settled
+ * @param db a pipelined connection
+ * @param read the caller's queries, which see the settled tables
  */
 export async function settleLike<T>(
   db: Database,
@@ -156,7 +173,7 @@ export async function settleLike<T>(
   return found
 }
 
-/** Waits for all, so that no query follows the rollback. @throws the error that has caused the others */
+/** Awaits all pipelined queries, so that none is sent after the rollback. Throws the error that aborted the transaction. */
 async function together<T extends readonly Promise<unknown>[] | []>(
   all: T,
 ): Promise<{ [K in keyof T]: Awaited<T[K]> }> {
@@ -168,7 +185,7 @@ async function together<T extends readonly Promise<unknown>[] | []>(
 const beginSql = (before: Before, decisions: readonly Decision[]): string =>
   [OWN_SETTINGS, ASSERT_TOMBSTONES, relistSql(before), ...decisions.map(listSql), enableTriggersSql(before)].join(';')
 
-/** A table may be gone, have become a partition, or have another name for its tenant column. */
+/** SQL that updates Meridian's lists for tables that were dropped, became partitions, or had their tenant column renamed. */
 const relistSql = ({ tenants }: Before): string => `${FORGET_DROPPED};
   delete from meridian.listed_table where (select relispartition from pg_class where oid = relation);
   delete from meridian.local_table where (select not relispartition from pg_class where oid = relation) is not true;
@@ -194,7 +211,9 @@ function listSql({ kind, column, ...table }: Omit<Decision, 'why'>): string {
       on conflict (relation) do update set tenant_column = excluded.tenant_column`
 }
 
-/** A migration may switch all triggers of a table off and on. */
+/**
+ * SQL that restores the modes of Meridian's triggers, which a migration's `DISABLE` or `ENABLE TRIGGER ALL` may have changed.
+ */
 const enableTriggersSql = ({ replicaTriggers }: Before): string => `do $$
 declare
   statement text;
@@ -208,7 +227,7 @@ end $$`
 
 const atOnce = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
 
-/** As `install` does, but in this transaction. */
+/** Adds and fills the tenant column of new child tables, as `meridian postgres install` does, but inside this transaction. */
 async function fillChildren(
   db: Database,
   all: readonly ShardedTable[],
@@ -247,14 +266,17 @@ async function identify(
   }
 }
 
-/** The publications that have other tables than the list. */
+/** A `FROM ... WHERE` fragment for the publications whose tables differ from the replicated tables in Meridian's list. */
 const OUTDATED = `${PUBLICATIONS} and array(select prrelid from pg_publication_rel where prpubid = pg_publication.oid order by 1)
   <> array(select relation::oid from meridian.listed_table where tenant_column is not null order by 1)`
 
 const announceSql = (condition: string): string =>
   `select meridian.announce(pubname, meridian.stamp_of(pubname)) from ${PUBLICATIONS} and ${condition}; ${ACCEPT_CHANGES} where ${condition}`
 
-/** The publications publish again. Their stamps show no stranger's change, so no standby doubts its rows. */
+/**
+ * Switches the publications on again, with the new list of tables. It also renews their stamps, the fingerprints that reveal
+ * a change by hand, so that no subscriber takes the migration for a reason to distrust its rows.
+ */
 async function republish(db: Database, { untouched }: Before, installation: Installation): Promise<void> {
   const [outdated] = await together([
     rows<{ name: string; keys: Filter['keys'] | null }>(

@@ -4,7 +4,7 @@ import type { Database } from '../../db/connection.ts'
 
 const HEADER_BYTES = 5
 
-/** The letter that tells the type of a message. */
+/** The type byte of a PostgreSQL protocol message, such as `E` for ErrorResponse. */
 export const typeOf = (message: Buffer): string => message.toString('latin1', 0, 1)
 
 export function wireMessage(type: string, body: string): Buffer {
@@ -29,22 +29,23 @@ export function errorIn(answer: readonly Buffer[]): (Error & { readonly code: st
 }
 
 const ignore = (): void => {}
-/** The driver would make objects of these messages, or answer them. */
+/** Handlers that keep the driver from parsing rows or responding to CopyInResponse, when raw messages are sent. */
 const UNREAD = { handleRowDescription: ignore, handleDataRow: ignore, handleCopyInResponse: ignore }
 
 /**
- * A connection that takes the bytes of PostgreSQL's protocol as well as queries of the driver. So one transaction can have
- * a tool's statements as it sent them, and our own. The driver reads and orders all; this only keeps the bytes of its messages.
+ * A PostgreSQL connection that accepts both raw protocol messages and queries of the `pg` driver. `meridian schema run` uses
+ * it to forward a migration tool's statements byte for byte, and to run its own queries in the same transaction. The driver
+ * still parses and orders all traffic; this class only keeps the raw bytes of each response.
  */
 export class Wire {
-  /** Of the last ReadyForQuery: `I`, `T` or `E`. */
+  /** The transaction status of the last ReadyForQuery: `I` (idle), `T` (in a transaction) or `E` (failed). */
   status = 'I'
-  /** What the server has reported with ParameterStatus since the login. */
+  /** The values that the server has reported with ParameterStatus since the connection's startup. */
   readonly parameters: Map<string, string> = new Map()
   /** Why the connection has ended. */
   lost: Error | undefined
   readonly #client: Client
-  /** What has arrived, and the driver has not read yet. */
+  /** The bytes that have arrived, and that the driver has not yet reported as messages. */
   #unread: Buffer[] = []
   /** The messages since the last ReadyForQuery. */
   readonly #answer: Buffer[] = []
@@ -55,7 +56,7 @@ export class Wire {
   constructor(client: Client) {
     this.#client = client
     const { connection } = client
-    // A copy, because the driver writes into the chunks that it gets.
+    // Copy each chunk, because the driver overwrites the chunks that it gets.
     connection.stream.prependListener('data', (chunk: Buffer) => this.#unread.push(Buffer.from(chunk)))
     connection.on('message', ({ length }: { length: number }) => this.#keep(length + 1))
     connection.on('readyForQuery', () => {
@@ -69,7 +70,12 @@ export class Wire {
     return this.#users > 0
   }
 
-  /** Does not wait for earlier answers. @param bytes they cause one ReadyForQuery @returns the messages before that */
+  /**
+   * Sends raw messages without waiting for earlier responses.
+   *
+   * @param bytes messages that cause exactly one ReadyForQuery
+   * @returns the response, without ParameterStatus and ReadyForQuery
+   */
   send(bytes: Buffer): Promise<Buffer[]> {
     return this.use((db) => {
       const { promise, resolve } = Promise.withResolvers<Buffer[]>()
@@ -79,7 +85,7 @@ export class Wire {
     })
   }
 
-  /** Like `send`. @throws the error of the statements */
+  /** Sends a simple query, and returns the raw response. Unlike `send`, it throws if the response has an error. */
   async run(sql: string): Promise<Buffer[]> {
     const answer = await this.send(queryOf(sql))
     const error = errorIn(answer)
@@ -87,7 +93,7 @@ export class Wire {
     return answer
   }
 
-  /** Like `run`. @returns the JSON in the last row that has one column */
+  /** Runs SQL, and parses the last single-column row of the response as JSON. Returns null if there is no such row. */
   async ask<T>(sql: string): Promise<T> {
     const answer = await this.run(sql)
     const row = answer.findLast((message) => typeOf(message) === 'D' && message.readInt16BE(HEADER_BYTES) === 1)
@@ -95,7 +101,7 @@ export class Wire {
     return parsed
   }
 
-  /** Gives `work` the driver. Its queries do not wait for earlier answers either. */
+  /** Runs `work` with the driver's client, whose queries are pipelined too. */
   async use<T>(work: (db: Database) => Promise<T>): Promise<T> {
     if (this.lost !== undefined) throw this.lost
     this.#users += 1

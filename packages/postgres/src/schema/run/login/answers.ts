@@ -1,12 +1,14 @@
 import { errorIn, typeOf, wireMessage } from '../wire.ts'
 import { areAllEqual } from './equalize.ts'
 
-// What the tool is told if no single database has the whole answer.
+// `meridian schema run` runs a migration tool's statement in several regions' databases, but the tool expects one response.
+// These helpers compare, merge and redact the responses when the databases hold or own different tenants. An answer is a list
+// of raw protocol messages: `D` is DataRow, `C` is CommandComplete, and `E` is ErrorResponse.
 
 type Answer = readonly Buffer[]
 
 const HEADER_BYTES = 5
-/** PostgreSQL's classes for bad data and violated constraints. */
+/** The SQLSTATE classes for bad data and violated constraints. */
 const ABOUT_ROWS = /^2[23]/
 
 export const haveSameRows = (answers: readonly Answer[]): boolean =>
@@ -17,17 +19,20 @@ export const haveSameRows = (answers: readonly Answer[]): boolean =>
 const countIn = (message: Buffer): number =>
   typeOf(message) === 'C' ? Number(/ (\d+)\0$/.exec(message.toString('latin1', HEADER_BYTES))?.[1] ?? 0) : 0
 
-/** Of the rows that a statement has changed. */
+/** The sum of the row counts in an answer's command tags. */
 export const countOf = (answer: Answer): number => answer.reduce((sum, message) => sum + countIn(message), 0)
 
-/** The first answer, as if one database had changed the rows of all. */
+/** Returns the first answer, with the sum of all answers' row counts in its command tag. */
 export function withSumOfCounts(answers: readonly Answer[]): Buffer[] {
   const tagOf = (message: Buffer): string =>
     message.toString('latin1', HEADER_BYTES).replace(/\d+\0$/, `${countOf(answers.flat())}\0`)
   return (answers[0] ?? []).map((message) => (typeOf(message) === 'C' ? wireMessage('C', tagOf(message)) : message))
 }
 
-/** A tool that repeats a statement until it changes no row must go on until no database has any left. */
+/**
+ * Returns the answer with the greatest row count of any database. A tool that repeats a statement until it changes no row
+ * must go on until no database has any left.
+ */
 export function withGreatestCount(answer: Answer, others: readonly Answer[]): Buffer[] {
   const tags = others.flat().filter((each) => typeOf(each) === 'C')
   return answer.map((own) =>
@@ -35,7 +40,12 @@ export function withGreatestCount(answer: Answer, others: readonly Answer[]): Bu
   )
 }
 
-/** An error loses its details and the value that it quotes, which may be of a row. @param tell gets them instead */
+/**
+ * Removes the detail, the context and the quoted value from an error that may reveal a row. The tool might store the error in
+ * every region, including one that must not have that row.
+ *
+ * @param report shows the removed values to the user instead
+ */
 export function withoutValues(answer: Answer, tell: (text: string) => void): Buffer[] {
   return answer.map((message) => {
     const error = errorIn([message])

@@ -16,7 +16,14 @@ import type { Databases, Member } from './databases.ts'
 import { listedDelete } from './listed-delete.ts'
 import { ALL_NOTES, noteSql } from './noted.ts'
 
-/** A database whose streams are further behind answers nothing, ms. */
+// `meridian schema run` normally runs a migration tool's writes in every database while the application's writes are paused.
+// An update of a million rows would exceed that pause, so `--rows` sends such statements through this file instead.
+//
+// The lead is the database that answers the tool's reads. A row's owner is the only database that may write it, which
+// triggers called the fence enforce. A restricted tenant must not reach certain regions, not even as a value in SQL text.
+// Streams are logical replication between the databases, and marks are numbered heartbeat rows in them.
+
+/** The most replication lag with which a database may run the tool's statements. */
 const AGE_MS_MAX = 2_000
 
 const BY_KEY = 'Read the rows first, and change them one by one by their keys'
@@ -26,11 +33,11 @@ const refusal = (message: string): MeridianError => new MeridianError('INVALID_A
 const ownedBy = ({ state }: Member): KeyRange[] => union(state.copies.filter((copy) => copy.state === 'leading'))
 const lackedBy = ({ state }: Member): KeyRange[] => minus([EVERY_KEY], heldBy(state))
 
-/** What a trial has found out about one database. */
+/** How a statement affects one database, according to a trial run in the lead. */
 interface Reach {
-  /** It owns a row that the statement writes. */
+  /** The database owns a row that the statement writes. */
   readonly owns: boolean
-  /** It may not have a row that the statement writes. */
+  /** The statement writes a row of a tenant that the database does not hold. */
   readonly lacks: boolean
 }
 
@@ -39,13 +46,13 @@ interface Reach {
  * application does: behind the fence, without a pause, and in a transaction of its own. Streams carry the result.
  */
 export class Backfill {
-  /** How many statements have changed rows. Nothing takes them back. */
+  /** How many statements have committed changes to rows. The tool's rollback does not undo them. */
   kept = 0
-  /** The tool has got rows that not every database may have. Its statements may hold their values since. */
+  /** The tool has read rows that not every database may have, so its later statements may contain their values. */
   hasSeenRestricted = false
   readonly #databases: Databases
   readonly #wires = new Map<Member, Wire>()
-  /** Of each database, the number of the mark that follows our last write there. */
+  /** For each database, the number of the mark that follows the backfill's last write there. */
   readonly #marks = new Map<NodeId, number>()
   #last: Promise<unknown> = Promise.resolve()
 
@@ -58,13 +65,13 @@ export class Backfill {
       )
   }
 
-  /** Before the tool reads: waits until the lead has all that it has written. */
+  /** Waits until the backfill's writes have been replicated to the lead, so that the tool reads its own writes. */
   beforeRead(readsTenants: boolean): Promise<void> {
     this.hasSeenRestricted ||= readsTenants && !this.#databases.isWhole
     return this.#inTurn(() => this.#catchUp(this.#databases.members[0]))
   }
 
-  /** @returns the answer for the tool */
+  /** Finds the owners of the rows that a statement writes, commits it at each in turn, and returns the response for the tool. */
   write(
     statement: Classified,
     encode: (sql: string) => Buffer,
@@ -96,7 +103,10 @@ export class Backfill {
     })
   }
 
-  /** The lead holds every row, so a run there that is rolled back finds the owners. No other database sees the statement. */
+  /**
+   * Finds the owners by running the statement in the lead, which holds every row, and rolling it back. The fence notes the
+   * tenant of each written row. No other database sees the statement.
+   */
   async #try(begin: string, bytes: Buffer): Promise<{ answer: Buffer[]; reaches: Reach[] | undefined }> {
     const { members, keyType } = this.#databases
     const reaching = (keys: KeyRange[]): string => `bool_or(${rangesCondition(keyType, 'tenant', keys)}) is true`
@@ -117,10 +127,10 @@ export class Backfill {
     return { answer, reaches }
   }
 
-  /** @throws unless these owners together do what one database would */
+  /** Throws unless running the statement at each of these owners has the same effect as in a single database. */
   #assertRightAt({ node, functions, tables, isSeen }: Classified, owners: Member[]): void {
     const names = owners.map((owner) => owner.node).join(' and ')
-    // The table that it changes is a bare field of the statement.
+    // The target table is a plain field in the parse tree, so any RangeVar node is a further table reference.
     const readsMore = all(node, 'RangeVar').length > 0 || functions.length > 0
     const partial = owners.find((owner) => lackedBy(owner).length > 0)
     if (owners.length > 1 && (readsMore || isSeen || 'InsertStmt' in node))
@@ -133,7 +143,10 @@ export class Backfill {
       )
   }
 
-  /** What an owner has to do of a statement, without the values of tenants that it lacks. @throws unless that can be told */
+  /**
+   * Rewrites `DELETE ... WHERE c IN (...)` without the values of tenants that the owner lacks. Throws for any other
+   * statement.
+   */
   async #partFor(owner: Member, statement: Classified, begin: string): Promise<string> {
     const { members, keyType } = this.#databases
     const wire = await this.#wireOf(members[0])
@@ -166,7 +179,11 @@ export class Backfill {
     return errorIn(answer) === undefined && errorIn(commit) !== undefined ? commit : answer
   }
 
-  /** @throws MeridianError UNAVAILABLE unless its streams are current, and have brought our writes */
+  /**
+   * Waits until a database's incoming streams are current, and have delivered the backfill's writes.
+   *
+   * @throws MeridianError UNAVAILABLE after `lockWaitMs`
+   */
   async #catchUp({ node, control, state }: Member): Promise<void> {
     const { lockWaitMs, clock } = this.#databases
     const wanted = Object.fromEntries(state.streams.map(({ source }) => [source, this.#marks.get(source) ?? 0]))
@@ -194,7 +211,7 @@ export class Backfill {
     return wire
   }
 
-  /** The sessions of a tool share the connections. */
+  /** Runs `work` after all earlier work, because the tool's sessions share the backfill's connections. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#last.then(work)
     this.#last = result.catch(() => {})

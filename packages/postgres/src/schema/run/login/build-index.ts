@@ -20,7 +20,12 @@ import { inAll } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
 import { quoteRelation } from './rewrite.ts'
 
-/** A statement that allows no transaction. Writes go on. */
+// Runs a migration tool's statements that allow no transaction, such as VACUUM and CREATE INDEX CONCURRENTLY, in every
+// region's database for `meridian schema run`. The application's writes go on. The lead is the database that has the tool's
+// own session; each other database has a `follower` connection for the statement, and all have a `control` connection for
+// bookkeeping.
+
+/** A statement that allows no transaction, as protocol messages, with the tool's session settings. */
 export interface Alone {
   readonly databases: Databases
   readonly lead: Wire
@@ -30,7 +35,7 @@ export interface Alone {
 
 const wireOf = ({ lead }: Alone, { follower }: Member): Wire => follower ?? lead
 
-/** @returns the answer of a database in which it has failed, or else the lead's */
+/** Runs the statement in all databases. Returns the response of one in which it failed, or otherwise the lead's. */
 export async function runEverywhere(
   alone: Alone,
   before: (member: Member) => Promise<void> = async () => {},
@@ -46,7 +51,11 @@ export async function runEverywhere(
   }
 }
 
-/** `CREATE INDEX CONCURRENTLY`. Unless it succeeds everywhere, the index is dropped: by the agents, if the login dies. */
+/**
+ * Runs `CREATE INDEX CONCURRENTLY` everywhere, and drops the index again unless all builds succeed. Each database first gets
+ * a record of the table's existing indexes, so that its agent (the process that manages it) can clean up if this command
+ * dies.
+ */
 export async function buildIndex(alone: Alone, { node }: Classified): Promise<Buffer[]> {
   const { members } = alone.databases
   const table = quoteText(quoteRelation(as(node, 'IndexStmt')?.relation))

@@ -4,7 +4,12 @@ import { all, as, strings } from '../../apply/statement.ts'
 import type { Kind } from '../../apply/statement.ts'
 import { addsPresentTime, commandsOf } from './rewrite.ts'
 
-/** Where a statement of a tool runs. */
+// Classifies a migration tool's statements for `meridian schema run`, from their parse trees. A read goes only to the lead,
+// the database that answers the tool. A write runs in every region's database while the application's writes are paused, and
+// the resulting rows are compared. Meridian's triggers note each written row, so that comparing seldom needs a full table
+// scan.
+
+/** The category of a statement, which decides where it runs. */
 export type Way =
   | 'begin'
   | 'commit'
@@ -13,15 +18,15 @@ export type Way =
   | 'savepoint'
   /** `SET TRANSACTION` */
   | 'mode'
-  /** It changes the session. */
+  /** A change of the session's state: `SET`, `DISCARD` or `set_config`. */
   | 'setting'
-  /** The lead alone answers. */
+  /** A statement that runs only in the lead. */
   | 'read'
-  /** In a pause, in all databases. */
+  /** A statement that runs in all databases, while writes are paused. */
   | 'write'
   /** `CREATE INDEX CONCURRENTLY` */
   | 'index'
-  /** It allows no transaction and changes no row, such as `VACUUM`. */
+  /** Maintenance that needs no transaction and changes no row, such as `VACUUM`. */
   | 'upkeep'
   | 'refused'
 
@@ -31,30 +36,32 @@ export interface Parsed {
   readonly node: Node
 }
 
-/** What its text tells. */
+/** A statement, with what its text reveals about its effects. */
 export interface Classified extends Parsed {
   readonly way: Way
-  /** Names of tables, without their schemas. */
+  /** The tables that the statement names, without their schemas. */
   readonly tables: readonly string[]
-  /** Those whose rows it changes. */
+  /** The tables whose rows the statement changes. */
   readonly targets: readonly string[]
+  /** The functions that the statement calls, except those known to change nothing. */
   readonly functions: readonly string[]
   /** The body of a `DO`. */
   readonly code: string
-  /** The tool gets rows of these tables. */
+  /** The statement returns rows to the tool. */
   readonly isSeen: boolean
-  /** It may give rows values that differ from one database to the next. */
+  /** The statement may write rows, whose values may differ from one database to the next. */
   readonly fills: boolean
+  /** The statement may take values from a sequence. */
   readonly draws: boolean
-  /** Its own changes or later ones may escape the notes of the fence, so its tables are compared in full before it runs. */
+  /** The triggers may miss rows that this statement or later ones write, so its tables are compared in full before it runs. */
   readonly isBlind: boolean
-  /** It has no `WHERE`. To note each row would take longer than to read the table. */
+  /** The statement is an UPDATE or DELETE without `WHERE`. Noting each row would take longer than reading the table. */
   readonly writesAll: boolean
-  /** It may rewrite its table. */
+  /** The statement changes a column's type, which may rewrite the table. */
   readonly retypes: boolean
 }
 
-/** @throws Error for a syntax error */
+/** Splits a query into its statements. Throws for a syntax error. */
 export function splitStatements(sql: string): Parsed[] {
   if (sql.trim() === '') return []
   const bytes = Buffer.from(sql)
@@ -65,7 +72,7 @@ export function splitStatements(sql: string): Parsed[] {
 }
 
 const CHANGES = ['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt'] as const
-/** In a part of `ALTER TABLE` that gives rows values. */
+/** Matches the JSON of an `ALTER TABLE` subcommand that fills a column from a function or a sequence. */
 const VARIES = /^(?=.*"AT_(AddColumn|AlterColumnType)").*("FuncCall":|"SQLValueFunction":|CONSTR_IDENTITY|serial\d?")/s
 const READS = new Set<string>([
   'VariableShowStmt',
@@ -138,7 +145,7 @@ function wayOf(node: Node): Way {
   return 'VacuumStmt' in node || 'ReindexStmt' in node ? 'upkeep' : 'write'
 }
 
-/** The parser writes a table either as a node or as a bare field. */
+/** Lists the relations that a statement names, except system catalogs. The parser gives one as a node or as a plain field. */
 function relationsIn(node: Node): string[] {
   const names = new Set<string>()
   const open: unknown[] = [node]

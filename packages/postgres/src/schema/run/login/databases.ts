@@ -20,12 +20,20 @@ import { connectWork } from '../journal.ts'
 import { isUndecided, LOGIN_LOCKS, readRecord } from '../record.ts'
 import { Wire } from '../wire.ts'
 
+// The connections of the migration login, through which `meridian schema run` runs a migration tool's transactions in all
+// databases of a keyspace (one application's tenants). This file locks out a second login, chooses the lead, the database
+// that answers the tool, and waits for replication before and during each pause of the application's writes.
+//
+// An agent manages each database. A database's copies are its ranges of tenants (keys): `leading` if it owns them,
+// `following` if it replicates them. A stream is logical replication between two databases, a mark is a heartbeat row in it,
+// and a barrier is the mark that follows a database's last write before a pause.
+
 const APPLICATION = 'meridian schema run'
 const ANSWER_MS_MAX = 30_000
 const LOOK_EVERY_MS = 20
-/** A stream that is further behind would make the pause long, ms. */
+/** The most replication lag with which a pause begins. More would make the pause long. */
 const LAG_MS_MAX = 1_000
-/** Round trips that differ by less are equal, ms. */
+/** Round-trip times that differ by no more than this count as equal. */
 const NEAR_MS = 5
 const PINGS = 4
 
@@ -37,24 +45,27 @@ const BARRIERS = `(select coalesce(document ->> 'source', '') as source, barrier
 export interface Member {
   readonly node: NodeId
   readonly address: DatabaseAddress
-  /** Has the login's locks, and writes the record. */
+  /** The connection that holds the login's advisory locks, and records each transaction's state for crash recovery. */
   readonly control: Wire
-  /** Its place among all, by name. */
+  /** The database's index among all, sorted by name. This is its offset for interleaved sequences. */
   readonly offset: number
-  /** As last read. */
+  /** The database's replication state at the last poll. */
   state: DatabaseState
-  /** For the transactions that the lead begins. It keeps nothing from one to the next. */
+  /**
+   * The connection that repeats the lead's statements in this database. It is reset after each transaction. The lead has
+   * none.
+   */
   follower?: Wire
 }
 
 export interface DatabasesOptions {
   readonly keyspace: string
-  /** The nearest of those that hold most leads. Of equally near ones, the first. */
+  /** All databases of the keyspace. The lead is the nearest of the most complete ones, and the first of equally near ones. */
   readonly addresses: readonly DatabaseAddress[]
-  /** Default: the setting `meridian.pause_ms`. */
+  /** The limit of one pause of writes. Defaults to the setting `meridian.pause_ms`. */
   readonly pauseMs?: number | undefined
   readonly clock: Clock
-  /** Tells people what the login waits for, and what the tool is not told. */
+  /** Shows the user what the login waits for, and error details that are withheld from the tool. */
   readonly note: (text: string) => void
 }
 
@@ -62,7 +73,7 @@ export interface DatabasesOptions {
 export const heldBy = ({ copies }: DatabaseState): KeyRange[] =>
   union(copies.filter(({ state }) => state === 'leading' || state === 'following'))
 
-/** Waits in the server, which spares a round trip for each look. It ends without an error after `ms`. */
+/** SQL that polls a condition inside the server, which saves a round trip for each poll. It ends without an error after `ms`. */
 export const waitSql = (condition: string, ms: number): string =>
   `do ${quoteText(`
 declare
@@ -71,7 +82,11 @@ begin
   while (${condition}) is not true and meridian.now_ms() < end_ms loop perform pg_sleep(0.003); end loop;
 end`)}`
 
-/** Waits for all, so that no connection is still in use. @throws the first error, with the name of its database */
+/**
+ * Runs `work` for all members in parallel, and awaits all even after a failure, so that no connection is still in use.
+ *
+ * @throws the first error; one that is no MeridianError gets the name of its database
+ */
 export async function inAll<T>(
   members: readonly Member[],
   work: (member: Member, at: number) => Promise<T>,
@@ -86,11 +101,11 @@ export async function inAll<T>(
 
 /** The databases of a keyspace, held by one login. */
 export class Databases implements Disposable {
-  /** The lead comes first. */
+  /** All databases, with the lead first. */
   readonly members: readonly [Member, ...Member[]]
   readonly keyType: KeyType
   readonly pauseMs: number
-  /** How long it waits for a database that is not ready. */
+  /** How long the login waits for a database that is not ready. */
   readonly lockWaitMs: number
   /** The settings with which a tool's session begins. */
   readonly defaults: Readonly<Record<string, string>> & { readonly role: string }
@@ -126,7 +141,8 @@ export class Databases implements Disposable {
       const missing = joined.flatMap(({ state }) => state.filters).find(({ reader }) => !nodes.includes(reader))
       if (missing !== undefined)
         throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
-      // The lead answers for the global rows, which belong to the first range.
+      // Prefer a lead with all tenants, and then one with the first range, which includes the global rows (those without a
+      // tenant).
       const lacks = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
       const fewest = Math.min(...joined.map(lacks))
@@ -158,7 +174,7 @@ export class Databases implements Disposable {
     return connectWork(address, APPLICATION, this.defaults, this.#over.signal)
   }
 
-  /** Runs `work` on the control connection of each database. @param signal ends the waiting, and not the work */
+  /** Runs `work` on the control connection of each database. Aborting `signal` ends the wait, but not the work. */
   each<T>(work: (db: Database, member: Member) => Promise<T>, signal: AbortSignal = this.#over.signal): Promise<T[]> {
     return unlessAborted(
       inAll(this.members, (member) => member.control.use((db) => work(db, member))),
@@ -195,7 +211,7 @@ export class Databases implements Disposable {
   async awaitBarriers(signal: AbortSignal, waitsFor: (why: string) => void): Promise<void> {
     const wait = waitSql(
       `not exists (select from ${BARRIERS} where barrier is null) or (select until_ms < meridian.now_ms() from meridian.migration)`,
-      // A rollback waits behind it.
+      // Keep each wait short, because a rollback would queue behind it on the control connection.
       Math.min(this.pauseMs / 10, ANSWER_MS_MAX / 2),
     )
     const look = async (db: Database, member: Member): Promise<Record<string, string | null> | undefined> => {
@@ -229,7 +245,7 @@ export class Databases implements Disposable {
 }
 
 async function join(address: DatabaseAddress, keyspace: string, signal: AbortSignal): Promise<Omit<Member, 'offset'>> {
-  // The server notices within seconds that the login's machine is gone.
+  // With these keepalives, the server notices within seconds if the login's machine is gone, and releases its locks.
   const settings = { tcp_keepalives_idle: '5', tcp_keepalives_interval: '1', tcp_keepalives_count: '5' }
   const db = await connectUntil(
     address,
@@ -255,7 +271,7 @@ async function join(address: DatabaseAddress, keyspace: string, signal: AbortSig
   return { node: state.node, address, control: new Wire(db), state }
 }
 
-/** The shortest of some. */
+/** Measures the round-trip time to a database, as the shortest of a few pings. */
 async function roundTripMs(wire: Wire, clock: Clock): Promise<number> {
   let least = Infinity
   for (let pings = 0; pings < PINGS && least > NEAR_MS; pings++) {
@@ -273,7 +289,7 @@ interface Found {
   readonly waitMs: string | null
 }
 
-/** The search path is the one that the owner of the tables gets in this database. */
+/** Reads the role that owns most tables, that role's search path in this database, and the configured time limits. */
 async function readSettings(db: Database): Promise<Found> {
   const role = await tableOwner(db)
   const found = await value<Omit<Found, 'role'>>(
@@ -288,7 +304,7 @@ async function readSettings(db: Database): Promise<Found> {
   return { ...found, role }
 }
 
-/** Why a database cannot begin a pause now. It follows its name. */
+/** Why a database cannot begin a pause now, as a phrase to follow its name. Undefined if it can. */
 function unrestOf(state: DatabaseState, lead: DatabaseState): string | undefined {
   if (!state.installed || state.standing !== 'resumed') return 'does not serve yet'
   if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'

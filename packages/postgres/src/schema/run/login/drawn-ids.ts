@@ -7,15 +7,22 @@ import type { Before } from '../enter.ts'
 import { OWN_SETTINGS } from '../settle.ts'
 import type { Written } from './written.ts'
 
-// All databases draw the ids of the lead. If none has all rows, two of them may give one id to different rows.
+// Keeps `meridian schema run` from giving one id to rows of different tenants. A migration runs in every region's database,
+// and all start their sequences at the same value, so that the same row gets the same id everywhere.
+//
+// That fails if no database holds every tenant: `ADD COLUMN id serial` would give the id 1 to one row in eu, and to another
+// in us. In such a cluster, this check runs before the commit, and refuses the transaction.
 
-/** A sequence from which the transaction has drawn. */
+/** A sequence from which the transaction has generated values. */
 export interface Drawn {
-  /** The OIDs of the tables that own it, or have it in a default. */
+  /** The OIDs of the tables that own the sequence, or use it in a default. */
   readonly tables: readonly string[]
 }
 
-/** Reading a sequence takes a weaker lock, and one that was only lent has no last value. */
+/**
+ * SQL for the sequences that this transaction has locked as `nextval` does, and that have moved since its start. Reading a
+ * sequence takes a weaker lock, and one that was only restarted has no last value.
+ */
 const MOVED = `
 with locked as materialized (select seqrelid from ${OWN_SEQUENCES}
   where seqrelid in (select relation from pg_locks where pid = pg_backend_pid() and mode = 'RowExclusiveLock'))
@@ -26,12 +33,13 @@ select seqrelid::text as oid, array(select coalesce(pg_partition_root(relation):
 from locked where pg_sequence_last_value(seqrelid) is not null
   and meridian.next_of(seqrelid)::text is distinct from $1::jsonb -> seqrelid::text ->> 0`
 
-/** It must run before the sequences return to their offsets. */
+/** Finds the sequences that the transaction has used. Call it before they are restarted at each database's own next value. */
 export async function readDrawn(db: Database, { sequences }: Before): Promise<Drawn[]> {
   await db.query(OWN_SETTINGS)
   const drawn: Drawn[] = []
   for (const { oid, tables } of await rows<Drawn & { oid: string }>(db, MOVED, [JSON.stringify(sequences)])) {
-    // An insert that the pause has refused moves a sequence too. Then this session has no current value.
+    // Another session's insert can move a sequence even while writes are refused. `currval` succeeds only if this session
+    // did.
     const isOurs = await db.query(`savepoint meridian_drawn; select currval(${oid})`).then(Boolean, () => false)
     await db.query('rollback to meridian_drawn; release meridian_drawn')
     if (isOurs) drawn.push({ tables })
@@ -39,7 +47,7 @@ export async function readDrawn(db: Database, { sequences }: Before): Promise<Dr
   return drawn
 }
 
-/** @throws MeridianError INVALID_ARGUMENT if rows of tenants may have got these ids */
+/** @throws MeridianError INVALID_ARGUMENT if a written table with a tenant column may have got ids from these sequences */
 export function assertOwnIds(drawn: readonly Drawn[], written: readonly Written[]): void {
   const table = written.find(
     ({ oid, column, hasRows }) =>

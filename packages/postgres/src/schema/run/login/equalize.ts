@@ -10,18 +10,27 @@ import { addedSql, formerSql, hashesSql, removedSql } from './noted.ts'
 import { bucketsSql, digestSql, inBucketsSql, readPatch } from './written.ts'
 import type { Written } from './written.ts'
 
-/** What the comparison works with. */
+// Makes the rows that a migration has written equal in all databases, before `meridian schema run` commits. Each region's
+// database runs the statements itself, so `UPDATE t SET at = now()` leaves other values in each. This file compares digests,
+// and overwrites differing rows with a patch: SQL that carries one database's rows, preferably those of the lead, the first
+// member.
+//
+// A database may hold only some tenants, so rows are compared and copied only among their holders. Triggers note the row
+// versions that the transaction removes and adds. If those notes are incomplete (`notes` is null), the whole table is
+// compared.
+
+/** What the comparison needs from the migration's transaction. */
 export interface Comparing {
   readonly databases: Pick<Databases, 'members' | 'keyType'>
-  /** Runs `work` in the transaction of each of these. */
+  /** Runs `work` inside the migration's open transaction in each of these databases. */
   readonly inEach: <T>(members: readonly Member[], work: (db: Database, member: Member) => Promise<T>) => Promise<T[]>
   /** Why one database's rows of this table must not replace those of the others. */
   readonly doubtAbout: (table: Written) => string | undefined
   /** Whether the table is new, or its rows were found equal before the transaction changed them. */
   readonly wasEqual: (table: Written) => boolean
-  /** For patches. */
+  /** How many more bytes of patches fit into the journal, from which the transaction is replayed after a crash. */
   readonly bytesLeft: () => number
-  /** @param holders no other database may get it */
+  /** Adds a patch to the journals of `holders`. No other database may get its rows. */
   readonly onPatch: (patch: string, holders: readonly Member[]) => void
 }
 
@@ -34,11 +43,16 @@ const differs = (table: Written, why: string): MeridianError =>
 /** Rows of a table, and the databases that have them. */
 interface Part {
   readonly condition: string
-  /** In the order of the members. */
+  /** The databases that hold these rows, in the order of `members`. */
   readonly holders: readonly Member[]
 }
 
-/** Splits the rows of a table by who holds them. @param column as in {@link Written} */
+/**
+ * Splits a table's rows by the databases that hold them.
+ *
+ * @param column the tenant column: empty for a global table, which has no tenants, and null for a table that is not
+ *   replicated
+ */
 export function partsOf({ members, keyType }: Comparing['databases'], column: string | null): Part[] {
   if (column === null) return [{ condition: 'true', holders: members }]
   let parts = [{ keys: [EVERY_KEY], holders: [] as Member[] }]
@@ -59,28 +73,29 @@ export function partsOf({ members, keyType }: Comparing['databases'], column: st
     .filter(({ condition }) => condition !== '(false)')
 }
 
-/** A statement that tells what a transaction has made of a table, and its result in each database. */
+/** A query for the digest of the transaction's effect on a table, and its result in each database. A replay is checked by it. */
 export interface Compared {
   readonly table: Written
   readonly sql: string
   readonly digests: readonly string[]
 }
 
-/** Gives the statement for the digest of the rows with a condition. */
+/** Builds the query for the digest of the rows that meet an SQL condition. */
 type Digest = (condition: string) => string
 
 /**
- * Compares the rows of a table among those who hold them: only the written ones, if all are noted. Where they differ, as
- * by `now()` or random ids, the first holder's replace the others'.
+ * Compares a table's rows among their holders: only the written rows, if all are noted. Where they differ, the first holder's
+ * rows replace the others'.
  *
- * @throws MeridianError INVALID_ARGUMENT if that would not be right
+ * @throws MeridianError INVALID_ARGUMENT if replacing the rows could lose data, or a database would get rows that it must not
+ *   hold
  */
 export async function equalize(comparing: Comparing, table: Written): Promise<Compared> {
   const { members, keyType } = comparing.databases
   const all = partsOf(comparing.databases, table.column)
   const parts = all.filter(({ holders }) => holders.length > 1)
   const isWhole = all.every(({ holders }) => holders.length === members.length)
-  // No index on the tenant may lure PostgreSQL away from the places of the rows.
+  // `is true` keeps PostgreSQL from using an index on the tenant column, instead of fetching the rows by ctid.
   const added = (condition: string): string => `${addedSql(table)} and (${condition}) is true`
   const removed: Digest = (condition) =>
     `select ${hashesSql(condition)} from ${removedSql(table, table.column, keyType)}`
@@ -97,7 +112,8 @@ export async function equalize(comparing: Comparing, table: Written): Promise<Co
     if (others.every((other) => other === first)) continue
     const doubt = comparing.doubtAbout(table)
     if (doubt !== undefined) throw differs(table, doubt)
-    // A replay may choose other rows. To replace what it has added would then lose some.
+    // A replay may change other rows, as with LIMIT. The patch would then lose rows, so it applies only if the same were
+    // removed.
     const guard = `(${removed(part.condition)}) = ${quoteText(removedIn(first))}`
     const rows = isSameChoice ? { where: added(part.condition), guard } : await differingRows(comparing, table, part)
     await patch(comparing, table, part, rows)
@@ -112,7 +128,7 @@ export async function equalize(comparing: Comparing, table: Written): Promise<Co
 
 const removedIn = (change: string): string => change.slice(0, change.indexOf('/'))
 
-/** @returns for each part, that of each holder */
+/** Returns, for each part, the digest in each of its holders. */
 const digestsOf = ({ inEach }: Comparing, parts: readonly Part[], digest: Digest): Promise<string[][]> =>
   Promise.all(
     parts.map(({ holders, condition }) =>
@@ -137,7 +153,10 @@ async function assertHeld(
   })
 }
 
-/** Reads the part in full. @throws unless its rows were equal before: a bad copy must not replace the owner's rows */
+/**
+ * Reads a part in full, and returns a condition for the hash buckets whose rows differ. Throws unless the rows were equal
+ * before the transaction, because a corrupt replica must not overwrite the owner's rows.
+ */
 async function differingRows(comparing: Comparing, table: Written, part: Part): Promise<{ where: string }> {
   const { databases, inEach, wasEqual } = comparing
   const { condition, holders } = part

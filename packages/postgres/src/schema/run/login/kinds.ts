@@ -12,13 +12,21 @@ import type { Before } from '../enter.ts'
 import { REDEFINED } from '../settle.ts'
 import type { Decision } from '../settle.ts'
 
-/** What the user says about tables that do not exist yet. */
+// Guesses how to distribute the tables that a migration tool creates through `meridian schema run` (the login), just before
+// the transaction commits. The user's options come first, then well-known tables, column names and foreign keys. The kinds
+// are:
+// - `tenant`: distributed by a tenant column. A child gets that column from its parent, through the foreign key column `via`.
+// - `global`: written in one region, and replicated to all. This is the default.
+// - `shared`: not replicated, but filled alike in every region.
+// - `local`: not replicated, with each region's own rows.
+
+/** The kinds that the user has chosen for tables that do not exist yet, by options such as `--local TABLE`. */
 export type Wishes = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
 
 type Kind = Omit<Decision, 'schema' | 'name'>
 
 interface Candidate extends Relation {
-  /** Else it is global so far. */
+  /** True for a new table, and false for an existing global table that may have gained a tenant. */
   readonly isNew: boolean
   /** The columns that the transaction has added. */
   readonly added: readonly string[]
@@ -63,7 +71,8 @@ export async function decideKinds(
     return relation === undefined ? [] : [{ ...relation, ...table }]
   })
   const { tables } = await readInstallation(db)
-  // The table of the tenants has its key as the tenant column, and most tables have a column of that name.
+  // The names of tenant columns, most common first. `id` is left out: it is the tenant column of the table of tenants, but
+  // most other tables have an unrelated `id`.
   const columns = [...Map.groupBy([...tables, ...(wishes.tables ?? [])], ({ column }) => column)]
     .toSorted(([, a], [, b]) => b.length - a.length)
     .flatMap(([column]) => (column === 'id' ? [] : [column]))
@@ -102,7 +111,12 @@ function ownKind(table: Candidate, wishes: Wishes, columns: readonly string[]): 
   return column === undefined ? undefined : { kind: 'tenant', column, why: `it has ${column}` }
 }
 
-/** A foreign key that may be NULL counts only when no other is left. @param column the name of the column that a child gets */
+/**
+ * Makes each undecided table that references a tenant table a tenant table too, transitively. A nullable foreign key counts
+ * only when no other is left.
+ *
+ * @param column the name of the tenant column that is added to a child
+ */
 function addChildren(
   candidates: readonly Candidate[],
   kinds: Map<Candidate, Kind>,

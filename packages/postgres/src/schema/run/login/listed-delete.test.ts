@@ -3,6 +3,8 @@ import { loadModule } from 'libpg-query'
 import { splitStatements } from './classify.ts'
 import { listedDelete } from './listed-delete.ts'
 
+// Tests how `schema run --rows` narrows `DELETE ... WHERE c IN (...)` to the values that one region may see.
+
 await loadModule()
 const read = (sql: string) => listedDelete(splitStatements(sql)[0])
 

@@ -4,17 +4,21 @@ import type { Parsed } from './classify.ts'
 
 const HEAD = /^\s*delete\s+from\b/i
 
-/** `DELETE FROM t WHERE c IN (constants)`, by which ORMs delete the rows that they have read. It can be cut into parts. */
+/**
+ * A `DELETE FROM t WHERE c IN (constants)`, by which ORMs delete the rows that they have read. `meridian schema run --rows`
+ * sends such a statement to each region that owns some of the rows. The list may have values of tenants that must not reach
+ * that region, so it is first narrowed to the rows that the region holds.
+ */
 export interface ListedDelete {
-  /** Gives the tenant column of its table, as JSON. */
+  /** A query for the name of the table's tenant column, as JSON. */
   readonly tenantColumnSql: string
-  /** Gives those of its values that rows with this condition have, as JSON. */
+  /** Builds a query for the listed values whose rows also meet `condition`, as a JSON array. */
   valuesSql(condition: string): string
   /** The statement with only these values. */
   limitedTo(values: readonly string[]): string
 }
 
-/** Undefined for any other statement. */
+/** Recognizes a {@link ListedDelete}. Returns undefined for any other statement. */
 export function listedDelete({ sql, node }: Parsed): ListedDelete | undefined {
   const { relation, whereClause, ...rest } = as(node, 'DeleteStmt') ?? {}
   const { kind, name, lexpr, rexpr } = as(whereClause, 'A_Expr') ?? {}

@@ -16,7 +16,16 @@ import type { Wishes } from './kinds.ts'
 import { ToolSession } from './tool-session.ts'
 import type { CommitStep, Ended } from './transaction.ts'
 
+// The core of `meridian schema run`. Logical replication carries no DDL, so a migration tool such as Django's connects to a
+// temporary endpoint, the migration login, which runs each changing transaction in every region's database while the
+// application's writes are paused. This file has the state that all of the tool's connections share, and lets them make
+// changes one at a time.
+//
+// The first of `members` is the lead, which answers the tool. Afterwards the command records the result as a schema version
+// by a rollout, in which each database's agent checks and accepts the version.
+
 export interface MigrationLoginOptions extends DatabasesOptions {
+  /** The user's choices of how to distribute new tables. */
   readonly wishes: Wishes
   /** Rows of tenant and global tables change at their owners, without a pause: see {@link Backfill}. */
   readonly rows?: boolean | undefined
@@ -29,7 +38,7 @@ export interface MigrationLoginOptions extends DatabasesOptions {
   readonly onStep?: (step: CommitStep) => Promise<void>
 }
 
-/** The names by which a statement is judged before it runs. */
+/** The names of the database's functions and tables, by category. They decide where a statement must run. */
 export interface Names {
   /** Functions that change nothing. */
   readonly harmless: ReadonlySet<string>
@@ -37,11 +46,14 @@ export interface Names {
   readonly tenant: ReadonlySet<string>
   /** Tables that may differ by region. */
   readonly regional: ReadonlySet<string>
-  /** Names that only tenant and global tables have, and their partitions. */
+  /** The names that belong only to replicated (tenant or global) tables and their partitions. */
   readonly streamed: ReadonlySet<string>
 }
 
-/** Unless every database has every tenant (`$1`), a stable function in SQL may read rows that only some have. */
+/**
+ * The query for {@link Names}. Unless every database has every tenant (`$1`), a stable function counts as harmless only if it
+ * is built in or written in C, because it may read rows that only some databases have.
+ */
 const NAMES = `
 select 'harmless' as kind, proname::text as name from pg_proc group by proname
   having bool_and(oid < 16384 or provolatile = 'i' or provolatile = 's' and ($1 or probin is not null)) and proname !~ '^(nextval|setval|lo_.*|lowrite)$'
@@ -69,7 +81,7 @@ export class MigrationLogin implements Disposable {
   readonly databases: Databases
   /** Each transaction that has paused the writes. */
   readonly pauses: Ended[] = []
-  /** Only with `rows`. */
+  /** Runs row changes without a pause. Set only with the option `rows`. */
   readonly backfill: Backfill | undefined
   readonly #options: MigrationLoginOptions
   #held: Promise<void> | undefined
@@ -90,7 +102,7 @@ export class MigrationLogin implements Disposable {
     return login
   }
 
-  /** The last for each table. */
+  /** The latest decision about each new table's kind: tenant, global, shared or local. */
   get decisions(): Decision[] {
     const committed = this.pauses.flatMap(({ decisions }) => decisions)
     return [...new Map(committed.map((each) => [quoteTable(each), each])).values()]
@@ -100,12 +112,12 @@ export class MigrationLogin implements Disposable {
     return (this.#names ??= this.databases.members[0].control.use((db) => readNames(db, this.databases.isWhole)))
   }
 
-  /** @param settings what the tool has asked for with its login */
+  /** Opens a session for one connection of the tool, with the settings of its startup message. */
   async session(settings: ReadonlyMap<string, string>): Promise<ToolSession> {
     return ToolSession.open(this, await this.databases.connect(this.databases.members[0]), settings)
   }
 
-  /** Waits until no other session changes anything, and all databases are ready. @returns ends the turn */
+  /** Waits until no other session changes anything, and all databases are ready. Returns the function that ends the turn. */
   async takeTurn(): Promise<() => void> {
     const { databases } = this
     const [earlier, { promise, resolve }] = [this.#turn, Promise.withResolvers<void>()]
@@ -128,7 +140,7 @@ export class MigrationLogin implements Disposable {
     }
   }
 
-  /** Waits until no session pauses the writes. From the first call on, the owners stay as they were read. */
+  /** Waits until no session pauses the writes. From the first call on, tenants cannot be moved to another owner. */
   async holdOwners(): Promise<void> {
     await (this.#held ??= this.takeTurn().then((end) => end()))
     await this.#turn
@@ -143,7 +155,7 @@ export class MigrationLogin implements Disposable {
     return decideKinds(db, before, this.#options.wishes, new Set(made))
   }
 
-  /** The tables and the count of freezes, from the database that is furthest. */
+  /** Reads the schema from the database that has committed the most freezes (schema changes in a pause), and that count. */
   async read(): Promise<{ schema: Schema; freezes: number }> {
     const results = await Promise.allSettled(
       this.databases.members.map(({ control }) =>
@@ -162,7 +174,7 @@ export class MigrationLogin implements Disposable {
     return { schema: found.schema, freezes }
   }
 
-  /** Whether a login has committed something that no version has. */
+  /** Whether this login or an earlier one has committed a change that no schema version records yet. */
   async hasUnrecorded(): Promise<boolean> {
     const sql = `select true from meridian.unrecorded join meridian.schema using (completed)`
     const found = await Promise.allSettled(

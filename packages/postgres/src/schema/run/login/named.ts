@@ -4,33 +4,40 @@ import { OF_APPLICATION, OWN_SEQUENCES } from '../enter.ts'
 import type { Classified } from './classify.ts'
 import { ALL_NOTES } from './noted.ts'
 
-/** What a statement may read or write, as far as names tell. */
+// Resolves the names in a migration tool's statement against the catalog, before `meridian schema run` runs the statement in
+// every region's database. The result says which tables may have to be compared between the databases, and which sequences
+// must start at the same value in all. Function bodies are searched by regular expressions, so the result is an estimate.
+
+/** The tables and sequences that a statement may use, judged by the names in it. */
 export interface Named {
   readonly tables: readonly (QualifiedName & {
     readonly oid: string
-    /** The tenant column: empty for a global table, and null for one that no stream carries. */
+    /** The tenant column: empty for a global table, which is replicated whole, and null for a table that is not replicated. */
     readonly column: string | null
-    /** It is global or shared. */
+    /** The table must have the same rows in every region: it is global, or shared (filled alike without replication). */
     readonly isEverywhere: boolean
     readonly isTemporary: boolean
     readonly columns: readonly string[]
-    /** The fence has noted a write of this transaction. */
+    /** Meridian's triggers have noted a write of this transaction to the table. */
     readonly hasNotes: boolean
-    /** Its own file, and those of its partitions, by OID. */
+    /** The `relfilenode` of the table and of each partition, by OID. A change reveals a rewrite. */
     readonly files: Readonly<Record<string, number>>
   })[]
-  /** Its code may run DDL, or switch triggers off. */
+  /** The statement's DO block, functions or triggers may run DDL, or switch triggers off. */
   readonly mayDefine: boolean
-  /** With their next values. */
+  /** The name and next value of each sequence that the statement may use, except those of regions' local tables. */
   readonly sequences: readonly (readonly [string, string])[]
 }
 
-/** In code, the name of a table follows one of these words. */
+/** Finds table names in a function's body, by the keywords that precede them. */
 const TABLE_IN_CODE = String.raw`(?:into|update|from|join|using|alter\s+table)\s+(?:only\s+)?(?:"?\w+"?\.)?"?(\w+)`
 
 const DDL_IN_CODE = String.raw`\m(create|alter|truncate|execute|constraints|session_replication_role)\M`
 
-/** A partition stands for its root, and a view for its tables. It also looks into functions and triggers, one level deep. */
+/**
+ * Builds the query that returns {@link Named} as JSON. A partition counts as its root, and a view as its tables. The bodies
+ * of functions and triggers are searched one level deep.
+ */
 export function namedSql({ tables, functions, code, draws }: Classified): string {
   const list = (names: readonly string[]): string => `array[${names.map(quoteText).join()}]::name[]`
   const drawsAny = draws && (functions.length > 0 || code !== '')

@@ -5,15 +5,17 @@ import { all, as, Statement, strings } from '../../apply/statement.ts'
 import { unfenceSql } from '../settle.ts'
 import type { Parsed } from './classify.ts'
 
-// The few statements that do not run as the tool has written them, or need our things out of their way.
+// `meridian schema run` runs a migration tool's statements in every region's database, in one transaction, while the
+// application's writes are paused. Most run unchanged. This file rewrites the few that cannot, and temporarily removes
+// Meridian's own triggers, row filters and columns where they would make an ALTER TABLE fail.
 
 export const commandsOf = (node: Node): AlterTableCmd[] => all(as(node, 'AlterTableStmt')?.cmds, 'AlterTableCmd')
 
-/** As the statement names it. */
+/** Quotes a relation's name, with a schema only if the statement gives one. */
 export const quoteRelation = ({ schemaname, relname = '' }: RangeVar = {}): string =>
   [...(schemaname === undefined ? [] : [schemaname]), relname].map(quoteName).join('.')
 
-/** Dropping an index or detaching a partition takes a moment in a pause, and can then be rolled back. */
+/** Removes CONCURRENTLY from DROP INDEX and DETACH PARTITION. The plain forms are quick in a pause, and can be rolled back. */
 export function withoutConcurrently({ sql, node }: Parsed): string {
   if (!as(node, 'DropStmt')?.concurrent && !all(node, 'PartitionCmd').some(({ concurrent }) => concurrent)) return sql
   const statement = new Statement(sql)
@@ -31,10 +33,13 @@ function presentTimeIn({ constraints }: ColumnDef): number | undefined {
 export const addsPresentTime = ({ subtype, def, missing_ok: mayExist }: AlterTableCmd): boolean =>
   subtype === 'AT_AddColumn' && !mayExist && presentTimeIn(as(def, 'ColumnDef') ?? {}) !== undefined
 
-/** With `ADD COLUMN ... DEFAULT now()`, old rows get one time in all databases, and no table is read or written. */
+/**
+ * Rewrites `ADD COLUMN ... DEFAULT now()` to add the column with the constant `time`, and then set the original default. So
+ * existing rows get the same time in all databases, and no table is read or written. Undefined for any other statement.
+ */
 export function withOneTime({ sql, node }: Parsed, time: string): string | undefined {
   if (!commandsOf(node).some(addsPresentTime)) return undefined
-  // The places in `node` are those in the whole query.
+  // Parse the statement again, because the locations in `node` refer to the whole query, which may have several statements.
   const statement = new Statement(sql)
   const [parts, defaults] = [[] as string[], [] as string[]]
   let from = 0
@@ -50,14 +55,14 @@ export function withOneTime({ sql, node }: Parsed, time: string): string | undef
   return [...parts, statement.slice(from, end), ...defaults].join(' ')
 }
 
-/** What of ours would make an `ALTER TABLE` fail. */
+/** The objects of Meridian that would make an `ALTER TABLE` fail. */
 export interface Hindrances {
   readonly table: string
-  /** Triggers and row filters depend on the tenant column. */
+  /** The statement drops or retypes the tenant column, on which Meridian's triggers (the fence) and row filters depend. */
   readonly isFenced: boolean
-  /** A column of the replica identity cannot become nullable. */
+  /** The statement drops NOT NULL from a column of the replica identity index, which PostgreSQL refuses. */
   readonly isIdentity: boolean
-  /** The column that we have given to a child, if the tool now adds one of that name. */
+  /** The tenant column that Meridian has added to this table, if the statement adds a column of the same name. */
   readonly taken: string | null
 }
 
@@ -83,7 +88,7 @@ export function hindrancesSql({ node }: Parsed): string | undefined {
     where c.oid = to_regclass(${quoteText(quoteRelation(as(node, 'AlterTableStmt')?.relation))}) and tenant_column is not null`
 }
 
-/** Empty if nothing is in the way. The commit puts all of this right again. */
+/** SQL that removes the obstacles, or an empty string if there are none. Meridian sets the table up again before the commit. */
 export const makeWaySql = ({ table, isFenced, isIdentity, taken }: Hindrances): string =>
   [
     ...(isFenced || taken !== null ? [unfenceSql(quoteText(table))] : []),

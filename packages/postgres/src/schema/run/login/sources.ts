@@ -13,12 +13,23 @@ import { formerSql, hashesSql } from './noted.ts'
 import { digestOf } from './written.ts'
 import type { Written } from './written.ts'
 
+// Tracks which tables a transaction of `meridian schema run` takes its values from. The transaction runs in every region's
+// database, but only one, the lead, answers the migration tool, and its rows replace those that come out differently
+// elsewhere.
+//
+// That is wrong if the inputs differ. Example: only eu may hold tenant 7. If the tool read that tenant's rows, or a statement
+// copied them into a table that every region has, they would leave eu. Such a transaction is refused.
+//
+// `isWhole` means that every database holds every tenant. A statement `isSeen` if it returns rows to the tool, `fills` if it
+// may write rows, and `isBlind` if its writes may escape the notes that Meridian's triggers take of each written row.
+
 type NamedTable = Named['tables'][number]
 
 /**
+ * How a table's rows compare between the databases:
  * - `equal`: all databases have the same rows.
- * - `split`: each has the rows of the tenants that it holds, and those who hold a tenant agree.
- * - `different`: a local table, or copies that differ.
+ * - `split`: each has the rows of the tenants that it holds, and the holders of a tenant agree.
+ * - `different`: a local table, which each region has for itself, or replicas that differ.
  */
 type Likeness = 'equal' | 'split' | 'different'
 
@@ -26,11 +37,11 @@ type Likeness = 'equal' | 'split' | 'different'
 export interface Used {
   readonly oid: string
   readonly name: string
-  /** Else it was only written, or checked for a foreign key. */
+  /** False if the table was only written, or checked for a foreign key. */
   readonly isRead: boolean
 }
 
-/** PostgreSQL's locks tell what names cannot. It must run before our own statements lock tables. */
+/** The query for {@link Used}, from `pg_locks`, which also shows indirect use. Run it before Meridian's own SQL locks tables. */
 export const USED: string = aside(`select coalesce(json_agg(json_build_object(
     'oid', relation::oid::text, 'name', regexp_replace(relation::text, '^public\\.', ''),
     'isRead', relation in (${lockedSql(`= 'AccessShareLock'`)}))), '[]')
@@ -44,7 +55,10 @@ const LOCAL_ROWS_MAX = 10_000
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
-/** The tool would take them for all rows, and could send them to a region that must not have them. */
+/**
+ * The error for returning a split table's rows. The tool would take them for all rows, and could send them to a region that
+ * must not have them.
+ */
 export const unseen = (name: string): MeridianError =>
   refusal(
     `the regions have different rows in ${name}. ${SPLIT}, so the tool would see only the rows of one. ` +
@@ -52,39 +66,39 @@ export const unseen = (name: string): MeridianError =>
   )
 
 /**
- * Where the values of a transaction may come from: the tables that it names, as they were before their first change.
- * Streams keep copies equal, so a copied table is read in full only if the notes of the fence may miss a change.
+ * The tables that one transaction names, and whether each was equal in all databases before its first change. Replication
+ * keeps replicas equal, so a replicated table is read in full only if the notes may miss a change.
  */
 export class Sources {
   readonly #databases: Databases
   readonly #askAll: <T>(sql: string) => Promise<T[]>
-  /** By the lead's OID. */
+  /** The likeness of each table examined so far, by its OID in the lead. */
   readonly #noted = new Map<string, { readonly name: string; readonly likeness: Promise<Likeness> }>()
-  /** Those that were read in full. */
+  /** The OIDs of the tables that were compared in full. */
   readonly #compared = new Set<string>()
   #split: string | undefined
 
-  /** @param askAll asks in the transaction of each database */
+  /** @param askAll runs a query inside the migration's transaction in each database */
   constructor(databases: Databases, askAll: <T>(sql: string) => Promise<T[]>) {
     this.#databases = databases
     this.#askAll = askAll
   }
 
-  /** The first split table that a statement has named. Its rows may be in any other table since. */
+  /** The first split table that a statement has named. From then on, any other table may contain its rows. */
   get split(): string | undefined {
     return this.#split
   }
 
   /**
-   * Call it before the statement runs.
+   * Examines the tables of a statement, before the statement runs.
    *
-   * @returns whether it names a split table
-   * @throws MeridianError INVALID_ARGUMENT if it would not do what it does in a single database
+   * @returns whether the statement names a split table
+   * @throws MeridianError INVALID_ARGUMENT if the statement would not do what it does in a single database
    */
   async note(statement: Classified, tables: readonly NamedTable[], before: Before): Promise<boolean> {
     const { isWhole, isLeadWhole } = this.#databases
     const { fills, isBlind, retypes } = statement
-    // What a function returns is compared instead.
+    // If the statement only calls functions, the caller compares the returned rows instead.
     const isSeen = statement.isSeen && (isWhole || statement.tables.length > 0)
     let split: string | undefined
     for (const table of tables) {
@@ -125,13 +139,17 @@ export class Sources {
     return split !== undefined
   }
 
-  /** Those of which not all databases are known to have had the same rows. */
+  /** Returns the tables among `used` that are not known to have had the same rows in all databases. */
   async unequal(used: readonly Used[]): Promise<Used[]> {
     const found = await Promise.all(used.map(async ({ oid }) => this.#noted.get(oid)?.likeness))
     return used.filter((_, at) => found[at] !== 'equal')
   }
 
-  /** @param used what {@link USED} has found, if not every database holds every tenant */
+  /**
+   * Returns the tests that decide, at the commit, whether one database's rows of a table may replace the others'.
+   *
+   * @param used what {@link USED} has found, if not every database holds every tenant
+   */
   async doubts(before: Before, used: readonly Used[]): Promise<Pick<Comparing, 'doubtAbout' | 'wasEqual'>> {
     const different = new Map<string, string>()
     for (const [oid, { name, likeness }] of this.#noted) if ((await likeness) === 'different') different.set(oid, name)
@@ -155,7 +173,10 @@ export class Sources {
     return { doubtAbout, wasEqual }
   }
 
-  /** It reads no more than one row of each database, if an index begins with the tenant. */
+  /**
+   * Finds out whether a table has rows that some database does not hold. This is cheap if an index begins with the tenant
+   * column: each test reads at most one row.
+   */
   async #lookForSplit(table: NamedTable): Promise<Likeness> {
     if (columnOf(table) === null) return this.#compare(table)
     const { members } = this.#databases
@@ -165,14 +186,21 @@ export class Sources {
     return found.includes(true) ? 'split' : 'equal'
   }
 
-  /** The savepoint takes our lock back, which would count as a read. */
+  /**
+   * Runs a query in all databases under a savepoint. The rollback releases its locks, which {@link USED} would count as
+   * reads.
+   */
   #askAside<T>(sql: string): Promise<T[]> {
     return this.#askAll<T>(
       `savepoint meridian_digest; ${aside(sql)}; rollback to meridian_digest; release meridian_digest`,
     )
   }
 
-  /** @param rows `former` are those from before the transaction */
+  /**
+   * Compares a table's digests between the databases.
+   *
+   * @param rows `all` current rows, the `former` rows from before the transaction, or `few`: up to {@link LOCAL_ROWS_MAX}
+   */
   async #compare(table: NamedTable, rows: 'all' | 'former' | 'few' = 'all'): Promise<Likeness> {
     const { members, keyType } = this.#databases
     const parts = partsOf(this.#databases, columnOf(table))
@@ -194,5 +222,5 @@ export class Sources {
   }
 }
 
-/** Null also if the transaction has renamed the tenant column. */
+/** The table's tenant column. Null if it has none, or the transaction has renamed it. */
 const columnOf = ({ columns, column }: NamedTable): string | null => columns.find((name) => name === column) ?? null

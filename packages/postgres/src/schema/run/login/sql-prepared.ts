@@ -3,22 +3,31 @@ import { as } from '../../apply/statement.ts'
 import { classify } from './classify.ts'
 import type { Classified, Parsed } from './classify.ts'
 
-/** The queries that a tool has prepared in SQL, as `pg_dump` does. Only the lead has them, so they may only read. */
+/**
+ * Tracks the statements that one session of a migration tool has prepared with SQL `PREPARE`, as `pg_dump` does.
+ * `meridian schema run` sends writes to every region's database, but reads only to one, the lead. Prepared statements exist
+ * only in the lead, so they are allowed only if they read.
+ */
 export class SqlPrepared {
   readonly #queries = new Map<string, Node>()
 
-  /** @param name undefined for any */
+  /** Whether a statement of this name is prepared. Without a name, whether any is. */
   has(name: string | undefined): boolean {
     return name === undefined ? this.#queries.size > 0 : this.#queries.has(name)
   }
 
-  /** `EXECUTE` counts as its query, with its arguments. */
+  /**
+   * Classifies a statement. `EXECUTE` counts as its prepared query together with its arguments. `PREPARE` and `EXECUTE` of
+   * anything but a read keep their default classification, which is `refused`.
+   *
+   * @param harmless the functions that change nothing
+   */
   classify(parsed: Parsed, harmless: ReadonlySet<string>): Classified {
     const own = classify(parsed, harmless)
     const [prepare, execute] = [as(parsed.node, 'PrepareStmt'), as(parsed.node, 'ExecuteStmt')]
     if (prepare === undefined && execute === undefined) return own
     const query = prepare?.query ?? this.#queries.get(execute?.name ?? '')
-    // The lead says that it does not exist.
+    // Let the lead report that the prepared statement does not exist.
     if (query === undefined) return { ...own, way: 'read' }
     const select = as(query, 'SelectStmt')
     if (select === undefined) return own
@@ -28,7 +37,7 @@ export class SqlPrepared {
     return prepare === undefined ? whole : { ...own, way: 'read', isSeen: false }
   }
 
-  /** Call it when a statement has succeeded. */
+  /** Records the effect of `PREPARE`, `DEALLOCATE` or `DISCARD ALL`. Call it after each statement that has succeeded. */
   note({ node }: Parsed): void {
     const [prepare, deallocate] = [as(node, 'PrepareStmt'), as(node, 'DeallocateStmt')]
     if (prepare?.query !== undefined) this.#queries.set(prepare.name ?? '', prepare.query)

@@ -16,7 +16,15 @@ import type { Hindrances } from './rewrite.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 import { Transaction } from './transaction.ts'
 
-/** What PostgreSQL reports to a client at its login. */
+// Routes the statements of one connection that a migration tool has made to `meridian schema run`. The tool sees one
+// PostgreSQL session, which lives in the lead, one of the regions' databases. But logical replication carries no DDL, so
+// changes must run in all databases, while the application's writes are paused.
+//
+// Example: `BEGIN; SET LOCAL lock_timeout = '1s'` runs in the lead alone. At a following ALTER TABLE, the session rolls back,
+// pauses writes, and repeats the SET in a transaction in all databases. With `--rows`, a backfill instead commits each plain
+// row change at once in the region that owns the rows. A restricted tenant is one that some regions must not have.
+
+/** The settings that PostgreSQL reports with ParameterStatus when a client connects. */
 const REPORTED = [
   'server_version',
   'server_encoding',
@@ -46,7 +54,7 @@ const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
   OUTCOME_UNKNOWN: '08007',
 }
 
-/** The messages that run a statement with this text, up to the one that causes ReadyForQuery. */
+/** Builds the protocol messages that run a statement with this text, up to the one that causes ReadyForQuery. */
 export type Encode = (sql: string) => Buffer
 
 const complete = (tag: string): Buffer[] => [wireMessage('C', `${tag}\0`)]
@@ -69,14 +77,17 @@ export class ToolSession {
   readonly #pid: number
   /** Settings with a dot in their name, which `pg_settings` does not list. */
   readonly #custom = new Set<string>()
-  /** What must run again if the present transaction begins again. */
+  /** The statements to repeat if the current transaction is restarted in all databases. */
   #prefix: { readonly bytes: Buffer; readonly statement: Classified }[] = []
   #transaction: Transaction | undefined
-  /** The tool has not begun the present transaction. */
+  /** The current transaction was begun by this class, and not by a BEGIN of the tool. */
   #isImplicit = false
-  /** A statement that allows no transaction runs in all databases. */
+  /** True while a statement that allows no transaction, such as VACUUM, runs in all databases. */
   #isAlone = false
-  /** With `--rows`: the count of kept statements at the start of the transaction, under `''`, and at each savepoint. */
+  /**
+   * With `--rows`: how many statements the backfill had committed at each savepoint, and (under `''`) at the transaction's
+   * start.
+   */
   readonly #keptAt = new Map<string, number>()
 
   private constructor(login: MigrationLogin, lead: Wire, pid: number) {
@@ -99,12 +110,12 @@ export class ToolSession {
     }
   }
 
-  /** For ReadyForQuery. */
+  /** The transaction status to send in ReadyForQuery: `I`, `T` or `E`. */
   get status(): string {
     return this.#lead.status
   }
 
-  /** For ParameterStatus. */
+  /** The values to send in ParameterStatus messages. */
   get parameters(): ReadonlyMap<string, string> {
     return this.#lead.parameters
   }
@@ -114,7 +125,11 @@ export class ToolSession {
     return this.#lead.lost
   }
 
-  /** @param isOneOfMany others follow in the same query, so they are one transaction */
+  /**
+   * Runs one statement, and returns the response for the tool.
+   *
+   * @param isOneOfMany the statement shares its query with others, so they form one implicit transaction
+   */
   async run(parsed: Parsed, encode: Encode, isOneOfMany: boolean): Promise<Buffer[]> {
     const answer = await this.#guarded(async () => {
       const names = await this.#login.names
@@ -132,12 +147,12 @@ export class ToolSession {
     return this.#forTool(answer)
   }
 
-  /** For messages that run nothing. */
+  /** Forwards messages that execute nothing, such as Parse and Describe, to the lead. */
   describe(bytes: Buffer): Promise<Buffer[]> {
     return this.#guarded(() => this.#lead.send(bytes))
   }
 
-  /** Fails the transaction as an error of the database would. */
+  /** Returns an error response, and aborts any open transaction as a real error would, by sending invalid SQL to the lead. */
   refuse(error: unknown): Promise<Buffer[]> {
     return this.#guarded(async () => {
       if (this.status === 'T') await this.#lead.send(queryOf('refused'))
@@ -145,20 +160,20 @@ export class ToolSession {
     })
   }
 
-  /** Ends a transaction that the tool has not begun. @returns an error, or nothing */
+  /** Ends an implicit transaction, if there is one. Returns an error response if the commit fails, and otherwise no message. */
   async sync(): Promise<Buffer[]> {
     if (!this.#isImplicit) return []
     const answer = await this.#guarded(() => this.#end(true))
     return errorIn(answer) === undefined ? [] : this.#forTool(answer)
   }
 
-  /** Like a cancel request. */
+  /** Cancels the statement that is running in the lead, as a CancelRequest would. */
   async cancel(): Promise<void> {
     const [{ control }] = this.#login.databases.members
     await control.use((db) => db.query('select pg_cancel_backend($1)', [this.#pid])).catch(() => {})
   }
 
-  /** The tool is gone. What runs fails, unless it commits already. */
+  /** Aborts the running work because the tool has disconnected. A transaction that is already committing goes on. */
   interrupt(): void {
     if (this.#transaction?.isCommitting) return
     this.#lead.close()
@@ -166,19 +181,25 @@ export class ToolSession {
     void this.#transaction?.rollBack()
   }
 
-  /** Rolls back what is open. */
+  /** Closes the session, and rolls back any open transaction. */
   async close(): Promise<void> {
     this.#lead.close()
     await this.#transaction?.rollBack()
   }
 
-  /** Some tools, such as Prisma, store an error in their history table, which every region has. */
+  /**
+   * Removes row values from errors if some database lacks tenants. Tools such as Prisma store an error in their history
+   * table, which every region has.
+   */
   #forTool(answer: Buffer[]): Buffer[] {
     const { isWhole, note } = this.#login.databases
     return isWhole ? answer : withoutValues(answer, note)
   }
 
-  /** An error of ours ends the transaction in all databases. The tool finds its own one failed. */
+  /**
+   * Runs `work`, and turns an exception into an error response after rolling back in all databases. If the tool had begun a
+   * transaction, the lead is left in an aborted one, as the tool expects.
+   */
   async #guarded(work: () => Promise<Buffer[]>): Promise<Buffer[]> {
     const wasOpen = this.status !== 'I'
     try {
@@ -240,7 +261,10 @@ export class ToolSession {
     return transaction.answer(encode(text), statement)
   }
 
-  /** With `--rows`, a rollback takes no row back. @returns an error if the tool would go on as if it had */
+  /**
+   * Tracks savepoints under `--rows`, where a rollback undoes no row change. Warns the user at a ROLLBACK, and returns an
+   * error for a ROLLBACK TO, after which the tool would go on as if its changes were undone.
+   */
   #followRollbacks({ kept }: Backfill, { node, way }: Classified): MeridianError | undefined {
     const { kind, savepoint_name: name = '' } = as(node, 'TransactionStmt') ?? {}
     if (this.status === 'I' || !this.#keptAt.has('')) this.#keptAt.set('', kept)
@@ -252,7 +276,10 @@ export class ToolSession {
     return kind === 'TRANS_STMT_ROLLBACK_TO' ? new MeridianError('INVALID_ARGUMENT', text) : undefined
   }
 
-  /** With `--rows`. @returns undefined if the statement goes the usual way */
+  /**
+   * Runs a plain read or row change under `--rows`, without a pause. Returns undefined if the statement must take the usual
+   * path.
+   */
   async #runAsRows(
     backfill: Backfill,
     statement: Classified,
@@ -284,7 +311,10 @@ export class ToolSession {
     return answer
   }
 
-  /** A read in the lead is right if streams keep its tables equal. In a transaction, it must also be current. */
+  /**
+   * Whether a statement needs a transaction in all databases. A read needs none if replication keeps its tables equal
+   * everywhere. Inside a transaction, tenants' rows must also be current, which only a pause ensures.
+   */
   async #needsPause({ way, node, tables, isSeen }: Classified, names: Names): Promise<boolean> {
     const isOpen = this.status !== 'I'
     if (way === 'write') {
@@ -331,7 +361,7 @@ export class ToolSession {
   async #end(commits: boolean): Promise<Buffer[]> {
     const transaction = this.#transaction
     const isCommit = commits && this.status === 'T'
-    // A commit that fails leaves no transaction.
+    // As in PostgreSQL, a failed commit leaves no transaction open. This flag keeps `#guarded` from beginning an aborted one.
     this.#isImplicit = true
     if (transaction === undefined) await this.#lead.run(isCommit ? 'commit' : 'rollback')
     else await (isCommit ? transaction.commit((db, before) => this.#login.decide(db, before)) : transaction.rollBack())
@@ -357,7 +387,10 @@ export class ToolSession {
     }
   }
 
-  /** What the tool has set for its session. The role comes last: it may lack the right for another setting. */
+  /**
+   * Reads the tool's session settings, to repeat them elsewhere. The role comes last, because it may not be allowed to set
+   * the others.
+   */
   #settings(): Promise<TransactionJournal['settings']> {
     return this.#lead
       .ask(`select pg_catalog.json_agg(array[name, pg_catalog.current_setting(name, true)] order by name = 'role') from (

@@ -30,9 +30,20 @@ import type { Used } from './sources.ts'
 import { readWritten } from './written.ts'
 import type { Written } from './written.ts'
 
-/** Of the statements and the copied rows of one transaction. */
+// Commits one transaction of a migration tool in every region's database or in none, for `meridian schema run`. If an ADD
+// COLUMN committed in us but not in eu, logical replication (the streams) from us to eu would stop.
+//
+// The application's writes are paused, and all databases run the same statements. The lead, the first member, answers the
+// tool. Before the commit, each database is settled: its publications, sequences and fence (Meridian's triggers, which here
+// note each written row) are adapted to the new tables. Differing rows are patched. Then each database's record in
+// `meridian.migration` gets a journal, from which the agent that manages the database replays a missed commit.
+//
+// `isWhole` means that every database holds every tenant. Otherwise a table is split if the databases hold different rows of
+// it.
+
+/** The size limit for the statements and the patched rows of one transaction. */
 const JOURNAL_BYTES_MAX = 64 * 2 ** 20
-/** How long the end of a pause is awaited, ms. */
+/** How long to wait, after the transaction, for the databases to accept writes again. */
 const REOPEN_MS_MAX = 5_000
 
 /** Each phase is reached in all databases before the next begins. Up to `finished`, any failure undoes the transaction. */
@@ -46,7 +57,7 @@ const NEXT_PHASE = {
   committed: 'committed',
 } as const
 
-/** Tests kill something there. */
+/** The phases that are reported to `onStep`, so that tests can kill a process at each. */
 export type CommitStep = Exclude<keyof typeof NEXT_PHASE, 'pausing' | 'committing'>
 
 export interface TransactionOptions {
@@ -55,7 +66,7 @@ export interface TransactionOptions {
   readonly lead: Wire
   readonly settings: TransactionJournal['settings']
   readonly onStep: (step: CommitStep) => Promise<void>
-  /** Called once, when the writes go on. */
+  /** Called once, when the transaction has ended and the pause is over. */
   readonly onEnd: (end: Ended) => void
 }
 
@@ -65,7 +76,7 @@ export interface Ended {
   readonly decisions: readonly Decision[]
   /** The databases that have missed the commit. Their agents repeat it. */
   readonly late: readonly string[]
-  /** Set if the limit of the pause has ended it: what happened, and what to do. */
+  /** Set if the transaction has exceeded the limit of the pause: what happened, and what to do. */
   readonly expiry?: string
 }
 
@@ -80,7 +91,7 @@ const refusal = (message: string): MeridianError => new MeridianError('INVALID_A
 export class Transaction {
   /** When the pause began, for `ADD COLUMN ... DEFAULT now()`. */
   readonly time: string = new Date().toISOString()
-  /** Else it only reads, and makes no version. */
+  /** False while the transaction has only read. Such a transaction leads to no new schema version. */
   hasWritten = false
   readonly #options: TransactionOptions
   readonly #id = newId()
@@ -89,17 +100,18 @@ export class Transaction {
   readonly #begunMs: number
   readonly #steps: [string, string | null][] = []
   readonly #patches: { readonly sql: string; readonly holders: readonly Member[] }[] = []
-  /** Each rejects if a database has not done as the lead did. */
+  /** The pending results that the commit awaits. Each rejects if a database has failed, or has not done as the lead did. */
   readonly #checks: Promise<unknown>[] = []
   readonly #sources: Sources
-  /** For each kind of statement so far: whether it names a split table. */
+  /** Caches, by {@link keyOf}, whether a statement names a split table, and whether its functions or triggers may run DDL. */
   readonly #prepared = new Map<string, { readonly isSplit: boolean; readonly mayDefine: boolean }>()
+  /** The sequences that all databases have restarted at the lead's next value, so that they generate the same ids. */
   readonly #lent = new Set<string>()
   #before: Promise<Before>[] = []
   #bytes = 0
   #waitsFor: string | undefined = 'not every owner has stopped its writes and sent its last rows'
   #expiry: string | undefined
-  /** Undefined if it must be set before the next write. */
+  /** What the fence currently notes about written rows. Undefined if that must be set before the next write. */
   #noting: Noting | undefined
   #hasNoted = false
   #phase: keyof typeof NEXT_PHASE = 'pausing'
@@ -133,12 +145,12 @@ export class Transaction {
     await this.#enter('paused')
   }
 
-  /** Sends messages to all databases. @returns the lead's answer */
+  /** Sends protocol messages to all databases, adds them to the journal, and returns the lead's response. */
   async send(bytes: Buffer, sql: string): Promise<Buffer[]> {
     return (await this.#send(bytes, sql)).answer
   }
 
-  /** Like {@link send}, for a statement of the tool. It follows {@link prepareFor}. */
+  /** Runs a statement of the tool in all databases, and returns the response for the tool. Call {@link prepareFor} first. */
   async answer(bytes: Buffer, statement: Classified): Promise<Buffer[]> {
     const { databases, lead } = this.#options
     const { answer, others } = await this.#send(bytes, statement.sql)
@@ -177,14 +189,21 @@ export class Transaction {
     if (error !== undefined) throw error
   }
 
-  /** Names may now mean other tables, triggers may be new or deferred, or a rollback to a savepoint has taken the lead's ids back. */
+  /**
+   * Drops what {@link prepareFor} has cached, because names may now mean other tables, and triggers may be new or deferred.
+   *
+   * @param isRolledBack a rollback to a savepoint may also have undone the restart of sequences
+   */
   forget(isRolledBack: boolean): void {
     this.#prepared.clear()
     this.#noting = undefined
     if (isRolledBack) this.#lent.clear()
   }
 
-  /** Before a statement that reads or writes rows: finds out whether its tables are equal, lends their sequences, and has its rows noted. */
+  /**
+   * Prepares for a statement that reads or writes rows: finds out whether its tables are equal in all databases, restarts
+   * their sequences at the lead's values, and makes the fence note the written rows.
+   */
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
     const { tables, functions, code, isSeen, fills, retypes } = statement
@@ -236,7 +255,7 @@ export class Transaction {
     return NEXT_PHASE[this.#phase] === 'committed'
   }
 
-  /** It can be repeated. */
+  /** Rolls back in all databases, and ends the pause. Further calls return the same promise. */
   rollBack(): Promise<void> {
     return (this.#ended ??= this.#end({ outcome: 'rolled back', decisions: [], late: [] }))
   }
@@ -325,7 +344,8 @@ export class Transaction {
     const bytesLeft = (): number => JOURNAL_BYTES_MAX - this.#bytes
     const comparing = { databases, inEach: this.#inEach, ...doubts, bytesLeft, onPatch }
     const compared: Compared[] = []
-    // A table that only a follower has written has the OID of none of the lead's.
+    // OIDs differ between databases, and only the lead's are used. So a table that only another database has written gets
+    // none.
     const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
@@ -344,7 +364,10 @@ export class Transaction {
     work: (db: Database, member: Member) => Promise<T>,
   ): Promise<T[]> => inAll(members, (member) => this.#wireOf(member).use((db) => work(db, member)))
 
-  /** After a rollback, a statement would commit by itself in one database. */
+  /**
+   * The transaction's connection to a database. Throws after a rollback, when a statement would autocommit in that database
+   * alone.
+   */
   #wireOf(member: Member): Wire {
     this.#limit.signal.throwIfAborted()
     return this.#connectionOf(member)
@@ -409,7 +432,7 @@ export class Transaction {
       )
       if (this.#hasNoted) member.control.run(FORGET_NOTES).catch(() => {})
     }
-    // The agent of a database that does not answer does the same.
+    // Do not wait long for a database that does not respond: its agent cleans up in the same way.
     const patience = new AbortController()
     await Promise.race([
       Promise.allSettled(members.map(release)),
