@@ -1,4 +1,6 @@
-// Importing this loads PostgreSQL's parser. Only the commands that plan do so.
+// The entry point for schema changes: the planner of `meridian schema apply`, which rolls out a folder of SQL files, and the
+// migration login of `meridian schema run`, which runs a migration tool's transactions in the databases of all regions.
+// Importing this module loads PostgreSQL's parser, so only the commands that need the parser import it.
 export { readFolder } from './apply/folder.ts'
 export type { Folder } from './apply/folder.ts'
 export { pendingIn } from './apply/pending.ts'

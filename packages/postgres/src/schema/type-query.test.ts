@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { readTypeQuery } from './type-query.ts'
 
-/** With a question mark if it is not certain. */
+/** Lists the parameters and literals that are taken for type OIDs. An uncertain one gets a question mark. */
 const valuesOf = (sql: string): string[] =>
   readTypeQuery(sql).values.map(
     (each) => ('text' in each ? each.text : `$${each.parameter + 1}`) + (each.isCertain ? '' : '?'),
@@ -19,12 +19,12 @@ it.each([
   ['select $1::oid::regtype, format_type($2, $3), $4::text::regtype', ['$1', '$2']],
   ['select attname from pg_attribute where attrelid = $1 and atttypid <> $2', ['$2']],
   ['with accounts as (select oid from pg_type) select 1 from accounts a where a.oid = $1', ['$1']],
-  // Values of the application.
+  // These numbers are the application's values, and not type OIDs.
   ['update accounts set balance = $1 where id = 17000 and exists (select from pg_type)', []],
   ['select 1 from orders o, pg_type t where o.oid = $1', []],
   ['select 1 from pg_class c, pg_type where c.oid = 17000', []],
   ['select 1 from pg_type where oid = 17000 + 1', []],
-  // Doubts.
+  // These numbers may or may not be type OIDs.
   ['select 1 from orders where oid = 17000 and exists (select from pg_type)', ['17000?']],
   ['with orders as (select * from orders) select 1 from orders, pg_type where oid = $1', ['$1?']],
   ['select $1 from pg_type where oid = $1', ['$1?']],

@@ -3,11 +3,15 @@ import type { Node, RangeVar } from 'libpg-query'
 import { all, as, strings } from './apply/statement.ts'
 import type { Body } from './apply/statement.ts'
 
-/** Besides `pg_type.oid`. */
+// A user-defined type, such as an enum, has a different OID in each region's database. A client of Meridian's proxy reaches
+// several of those databases through one connection, and drivers cache type OIDs, so the proxy translates them. This file
+// analyzes a driver's catalog query, such as `select typname from pg_type where oid = $1`, to find the numbers to translate.
+
+/** The catalog columns that hold type OIDs, besides `pg_type.oid`. */
 const TYPE_COLUMN = /^(?:typ(?:elem|array|basetype)|enumtypid|rng(?:typid|subtype|multitypid)|atttypid|reltype)$/
-/** A cast to one of these keeps a number as it is. */
+/** The types to which an OID can be cast without changing its number. */
 const NUMBER_TYPE = /^(?:oid|regtype|int[248])$/
-/** Functions that make no OID of a value of the application. */
+/** Functions that are known not to turn an application's value into an OID. */
 const KNOWN_FUNCTION =
   /^(?:array_agg|array_upper|max|min|count|unnest|generate_series|current_schemas?|format_type|to_regtype|pg_typeof|pg_get_\w+|pg_\w+_is_visible|(?:col|obj)_description)$/
 const READS = ['SelectStmt', 'TransactionStmt', 'VariableSetStmt', 'DeclareCursorStmt']
@@ -15,32 +19,35 @@ const WRITES = ['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt'] as const
 
 /** A parameter or a literal that stands for the OIDs of types. */
 type TypeValue = {
-  /** False if it may mean something else, or has a second use. */
+  /** False if the value may mean something other than a type, or the statement also uses it for something else. */
   readonly isCertain: boolean
 } & ({ readonly parameter: number } | { readonly text: string; readonly start: number })
 
 /** What a statement does with the OIDs of types. Parameters and columns are counted from 0. @internal */
 export interface TypeQuery {
-  /** Literals in the order of the text. */
+  /** The values that stand for type OIDs: first the parameters, then the literals in the order of the text. */
   readonly values: readonly TypeValue[]
-  /** It reads only the catalog, and makes no OID of a number. So a computed column of the type `oid` comes from there too. */
+  /**
+   * The statement reads only the catalog, and turns no other number into an OID. So even a computed column of the type `oid`
+   * comes from the catalog.
+   */
   readonly isPure: boolean
   readonly mayWrite: boolean
   /** Columns of the result that have the OID of a type as an integer or as text. */
   readonly castColumns: readonly number[]
-  /** It has such a cast in another place, where the number cannot be followed. */
+  /** The statement casts a type OID to an integer or text in a place that cannot be traced to a result column. */
   readonly losesOids: boolean
 }
 
 /**
- * Finds the places where PostgreSQL's catalog gives a number the meaning of a type.
+ * Finds the parameters, literals and result columns of a query that stand for type OIDs.
  *
- * @param sql one character for each byte
- * @throws if it is no SQL
+ * @param sql the query, decoded with one character for each byte
+ * @throws if the query has a syntax error
+ * @internal
  */
-/** @internal */
 export function readTypeQuery(sql: string): TypeQuery {
-  // Places in the tree count bytes.
+  // Locations in the parse tree count UTF-8 bytes. With only ASCII left, they are also indexes into `sql`.
   const statements = (parseSync(sql.replaceAll(/[\x80-\xff]/g, '_')).stmts ?? []).flatMap(({ stmt }) => stmt ?? [])
   const mayWrite =
     statements.some((each) => !READS.some((kind) => kind in each) || as(each, 'SelectStmt')?.intoClause) ||
@@ -49,7 +56,7 @@ export function readTypeQuery(sql: string): TypeQuery {
   const onlyCatalog = !mayWrite && tables.every(isCatalog) && callsOnlyKnown(all(statements, 'RangeFunction'))
   const isTypeColumn = typeColumnsOf(statements, tables, onlyCatalog)
 
-  /** Parameters and literals, and whether each is certain. */
+  /** The parameters and literals that may be type OIDs, and whether that is certain. */
   const found = new Map<unknown, boolean>()
   const add = (node: Node | undefined, isType: boolean | undefined): void => {
     if (isType !== false) for (const value of valuesOf(node)) found.set(value, isType === true)
@@ -120,7 +127,11 @@ function valuesOf(node: Node | undefined): unknown[] {
   return value ? [value] : (as(node, 'List')?.items ?? as(node, 'A_ArrayExpr')?.elements ?? []).flatMap(valuesOf)
 }
 
-/** @param queries the names that a WITH has given */
+/**
+ * Lists the tables in a parse tree, without references to CTEs.
+ *
+ * @param queries the names of the CTEs in scope
+ */
 function tablesIn(tree: unknown, queries: readonly string[]): RangeVar[] {
   if (typeof tree !== 'object' || tree === null) return []
   if ('relname' in tree) {
@@ -136,14 +147,14 @@ function tablesIn(tree: unknown, queries: readonly string[]): RangeVar[] {
   ]
 }
 
-/** Whether an expression is a column of the catalog that has the OIDs of types. Undefined: it may be. */
+/** Returns a test of whether an expression is a catalog column of type OIDs. The test gives undefined if it is unsure. */
 function typeColumnsOf(
   statements: readonly Node[],
   tables: readonly RangeVar[],
   onlyCatalog: boolean,
 ): (node: Node | undefined) => boolean | undefined {
   const isTypes = (table: RangeVar): boolean => isCatalog(table) && table.relname === 'pg_type'
-  /** Of `oid` or `t.oid`: the tables that it may be a column of. None: a subquery. */
+  /** The tables to which a column such as `oid` or `t.oid` may belong. Empty if the column comes from a subquery. */
   const ownersOf = (names: readonly string[]): RangeVar[] =>
     names.length === 1
       ? tables.filter(({ relname }) => relname !== 'pg_range' && relname !== 'pg_attribute')

@@ -1,13 +1,22 @@
-// A row that was written before a column was added lacks it in its stream, and a standby fills in its own default. That
-// standby may be away for any number of versions. So the default must stay until a freeze has emptied the streams.
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { SqlStep } from './planned-version.ts'
 import { all, as, nameOf, Statement } from './statement.ts'
 
+// Tracks recently added columns for the planner of `schema apply`, so that changing a default cannot make regions differ.
+//
+// Example: a row is written, then `ADD COLUMN plan text DEFAULT 'free'` runs, and later the default becomes 'pro'. Logical
+// replication carries that row without the column, so a lagging subscriber fills in 'pro' where the publisher has 'free'. The
+// subscriber may lag by any number of schema versions. So the default must stay until there has been a freeze: a pause of all
+// writes, in which every subscription catches up.
+
 export const columnKey = ({ schema, name }: QualifiedName, column: string): string =>
   JSON.stringify([schema, name, column])
 
-/** The keys of the columns that were added since the last freeze. @param before those before the steps */
+/**
+ * Returns the {@link columnKey} of each column that was added since the last freeze.
+ *
+ * @param before the keys of such columns before these steps
+ */
 export function addedSinceFreeze(steps: readonly SqlStep[], before: Iterable<string> = []): string[] {
   const last = steps.findLastIndex(({ freeze }) => freeze)
   const added = steps.slice(last + 1).flatMap(({ sql }) => sql.flatMap(addedBy))

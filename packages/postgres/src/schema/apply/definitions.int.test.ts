@@ -13,7 +13,8 @@ import { readSchema } from './read-schema.ts'
 import { definitionOf } from './schema.ts'
 import type { Schema } from './schema.ts'
 
-// The planner derives definitions and ways back from statements. PostgreSQL's catalog says whether they are right.
+// The planner of `schema apply` predicts table definitions and undo statements from a migration's SQL alone. These tests run
+// the SQL in PostgreSQL, and compare the predictions with the catalog.
 
 let server: PostgresServer
 let db: Database
@@ -101,7 +102,7 @@ it.each([
 
 const long = 'a_name_that_is_long_enough_to_be_cut_in_the_names_of_its_parts'
 
-// Each builds on those before it.
+// Each case builds on the schema that the earlier cases have left.
 it.each([
   `create schema billing;
    create table billing."Invoice" (

@@ -1,7 +1,10 @@
-/** The tool whose conventions a folder follows. A file of dbmate has the name of a plain one. */
+// Parses the file names in a migration folder for `meridian schema apply`, which accepts the conventions of several tools.
+// For example, `V1.2__add_note.sql` is a Flyway up migration with the label (version) `1.2` and the description "add note".
+
+/** The migration tool whose conventions a folder follows. Files of dbmate differ from plain files only in their content. */
 export type Form = 'plain' | 'flyway' | 'golang-migrate' | 'dbmate' | 'prisma'
 
-/** What the name of a file says. */
+/** The meaning of a file name: an up or down migration, an error that stops the plan, or a warning that the file is skipped. */
 export type NamedFile =
   | {
       readonly kind: 'up' | 'down'
@@ -18,15 +21,15 @@ const LIKE_A_VERSION = /^[VU]?_?\d/i
 const PROGRAM = /\.(java|kt|class|go|py|rb|[cm]?[jt]s|sh|ps1|psql|pgsql|ddl)$/i
 const WAY_BACK = /[._-](down|undo|rollback|revert)\.sql$/i
 
-/** Whether the name of a plain file says that it takes a migration back. */
+/** Whether the name of a plain file suggests a down migration, as `1_users_rollback.sql` does. */
 export const soundsLikeWayBack = (path: string): boolean => WAY_BACK.test(path)
 
 const words = (text = ''): string => text.replaceAll('_', ' ').trim()
 
 /**
- * Undefined for a file that has nothing to do with migrations.
+ * Classifies a file by its name. Returns undefined for a file that is no migration and needs no warning.
  *
- * @param path relative to the folder, with `/`
+ * @param path relative to the migration folder, with `/` as the separator
  */
 export function readName(path: string): NamedFile | undefined {
   const parts = path.split('/')
@@ -43,7 +46,7 @@ export function readName(path: string): NamedFile | undefined {
       ? { kind: 'refused', code: 'not-sql', message: 'Only .sql files can be migrations. Write it as one.' }
       : skipped('stray-file', 'its name does not end with .sql.')
   }
-  // Flyway is the only one that looks into subfolders.
+  // Flyway's names are tried first, because only they are valid in subfolders.
   const [, prefix, version = '', title] = FLYWAY.exec(name) ?? []
   if (prefix === 'B') return skipped('flyway-baseline', 'a B file is for empty databases. Use `schema baseline`.')
   if (prefix === 'V' || prefix === 'U') {

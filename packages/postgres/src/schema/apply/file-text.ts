@@ -3,12 +3,15 @@ import { readFileSync, statSync } from 'node:fs'
 import { messageOf } from '@meridian/topology'
 import { lineAfter, Refusal } from './problem.ts'
 
+// Reads and checksums migration files for `meridian schema apply`. The checksum detects edits to a file that was already
+// applied. A `Refusal` is an error that the caller reports to the user with the file's name.
+
 const FILE_BYTES_MAX = 16 * 1024 * 1024
 
 /**
- * The text of a file, without a byte order mark and with LF as line end. So a checkout on Windows gives the same SQL.
+ * Reads a file without its byte order mark, and with LF as the line end, so that a checkout on Windows gives the same SQL.
  *
- * @param encoding for a file without a byte order mark
+ * @param encoding the encoding to assume if the file has no byte order mark
  */
 export function readText(path: string, encoding = 'utf-8'): string {
   const bytes = bytesOf(path)
@@ -50,7 +53,7 @@ function decoder(label: string, fatal: boolean): InstanceType<typeof TextDecoder
   }
 }
 
-/** Line ends at the end of the file do not count: editors add and remove them. */
+/** The SHA-256 of a file's text. Trailing newlines are ignored, because editors add and remove them. */
 export function checksumOf(text: string): string {
   let end = text.length
   while (text[end - 1] === '\n') end -= 1

@@ -5,6 +5,8 @@ import { afterAll, describe, expect, it } from 'vitest'
 import { readFolder } from './folder.ts'
 import { pendingIn } from './pending.ts'
 
+// Tests how `schema apply` reads a migration folder, and compares it with the files that were already applied.
+
 const root = mkdtempSync(join(tmpdir(), 'meridian-folders-'))
 afterAll(() => rmSync(root, { recursive: true }))
 

@@ -9,7 +9,11 @@ import { noting, Refusal } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { dbmateSections, flywaySettings, isDbmate } from './tool-syntax.ts'
 
-/** SQL from a file. Its lines have the numbers that they have there. */
+// The first step of `meridian schema plan` and `schema apply`: reads a folder of migration files, detects its form (which
+// tool's naming convention it follows), pairs up and down files, and sorts them by label, the version in a file's name.
+// Mistakes in the folder are collected as problems, so that the user sees all of them at once.
+
+/** The SQL of a file, or of one section of it. Line numbers in `text` match those of the file. */
 export interface Script {
   readonly file: string
   readonly text: string
@@ -24,9 +28,9 @@ export interface Migration extends AppliedFile {
 }
 
 export interface Folder {
-  /** Undefined if it has no migration. */
+  /** The folder's naming convention. Undefined if the folder has no migration. */
   readonly form: Form | undefined
-  /** In the order in which they apply. */
+  /** The migrations, in the order in which they apply. */
   readonly migrations: readonly Migration[]
   readonly problems: readonly Problem[]
 }
@@ -35,16 +39,16 @@ type Entry = Extract<NamedFile, { form: Form }> & { readonly file: string }
 
 const FILES_MAX = 20_000
 const DEPTH_MAX = 8
-/** Larger numbers are dates, which have gaps by nature. */
+/** Matches a label that is a counter. Longer numbers are dates, which have gaps by nature. */
 const COUNTED = /^0*\d{1,5}$/
 
-/** Prisma goes by the bytes of the names, all others by numbers. */
+/** Returns the comparator for labels. Prisma sorts by bytes, and all other tools numerically. */
 export function orderOf(form: Form | undefined): (a: string, b: string) => number {
   return form === 'prisma' ? (a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)) : compareLabels
 }
 
 /**
- * Finds the migrations of a folder. It reads no SQL: files that were applied long ago may hold anything.
+ * Reads the migrations of a folder. Their SQL is not parsed yet, because files that were applied long ago may hold anything.
  *
  * @throws MeridianError INVALID_ARGUMENT if there is no such folder
  */
@@ -56,7 +60,7 @@ export function readFolder(folder: string): Folder {
   const entries = files.flatMap((file): Entry[] => {
     const named = readName(file)
     if (named === undefined) return []
-    // A file of dbmate has both directions, whatever it is called.
+    // A dbmate file has both an up and a down section, so its name may sound like a down migration.
     const hasSections = (): boolean => isDbmate(readScript(folder, file, false, [])?.text ?? '')
     if ('form' in named && named.form === 'plain' && soundsLikeWayBack(file) && !hasSections()) {
       const message = 'By its name this takes a migration back. Name such pairs 1_name.up.sql and 1_name.down.sql.'
@@ -143,7 +147,7 @@ function gapsIn(ups: readonly Entry[]): Problem[] {
     return COUNTED.test(before) && COUNTED.test(entry.label) ? [{ entry, before }] : []
   })
   const gaps = steps.filter(({ entry, before }) => Number(entry.label) - Number(before) > 1)
-  // Some count in tens.
+  // If every number is followed by a gap, the project probably counts in steps, such as 10, 20, 30.
   if (gaps.length > 1 && gaps.length === steps.length) return []
   return gaps.map(({ entry, before }) => ({
     severity: 'warning',
@@ -154,7 +158,7 @@ function gapsIn(ups: readonly Entry[]): Problem[] {
   }))
 }
 
-/** Sorted, without hidden files. */
+/** Lists the files of a folder recursively, sorted, and without hidden files. */
 function filesIn(folder: string): string[] {
   const files: string[] = []
   const visit = (path: string, depth: number): void => {

@@ -12,49 +12,56 @@ import { all, as, statementsIn } from './statement.ts'
 import type { Located, Statement } from './statement.ts'
 import { sqlOf } from './tool-syntax.ts'
 
-/** A statement with its verdict. */
+// The first pass of planning a migration for `meridian schema apply`. It splits a file into statements, and has each judged:
+// a rule either refuses the statement, or says how it can run safely in databases that are linked by logical replication.
+// This file adds what lies between statements: BEGIN and COMMIT, SET, and directives in comments (`-- meridian: freeze`).
+//
+// The running version is the schema before the migration. A rule's `contract` is the reason why a statement must wait until
+// the new version is active, and `freeze` means that it also needs a pause of all writes.
+
+/** A statement, with its rule's assessment and the table definitions that it changes. */
 export interface Judged {
   readonly statement: Statement
   readonly line: number
   readonly verdict: Verdict
   readonly changes: readonly Change[]
-  /** The line of the `BEGIN` that it follows. Undefined outside a transaction block. */
+  /** The line of the `BEGIN` of the statement's transaction block. Undefined outside a block. */
   readonly block: number | undefined
 }
 
 export interface ScriptOptions {
-  /** Is changed as the statements will change the databases. */
+  /** The model of the schema. It is mutated as the statements will change the databases. */
   readonly schema: Schema
-  /** As the running version has it. */
+  /** The schema before the migration. */
   readonly before: Schema
   readonly placeholders: ReadonlyMap<string, string>
   readonly isUp: boolean
-  /** Is added to. */
+  /** The list to which refusals are appended. */
   readonly problems: Problem[]
 }
 
-/** The agent has its own values for these. */
+/** Settings whose SET is skipped, because the agent (the process that runs the migration in a database) has its own values. */
 const OWN_SETTINGS =
   /^(\w+_timeout|client_(encoding|min_messages)|standard_conforming_strings|default_table_access_method|default_tablespace)$/
 
-/** Judges each statement of a file. Those that are refused are left out. */
+/** Judges each statement of a file. A refused statement goes to `options.problems` instead of the result. */
 export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
   const { schema, before, problems } = options
   const { file } = script
   const found =
     noting(problems, file, null, () => statementsIn(sqlOf(script, options.placeholders, options.isUp))) ?? []
   const judged: Judged[] = []
-  /** Tables of this version, and tables under a new name: what the running version has of them. */
+  /** Maps a renamed table to its definition before the migration, and a newly created table to undefined. */
   const origins = new Map<string, Table | undefined>()
   const running = (table: QualifiedName): Table | undefined =>
     origins.has(formatTable(table)) ? origins.get(formatTable(table)) : before.find(table)
-  /** Statements about these would only repeat the refusal. */
+  /** The tables whose CREATE TABLE was refused. Later statements about them are skipped, to avoid follow-up errors. */
   const refusedTables = new Set<string>()
   let block: number | undefined
 
   const judgeOne = (statement: Statement, { line, directives }: Located): void => {
     const { kind, freeze } = readDirectives(directives)
-    // Those of a statement that was refused.
+    // Discard the recorded changes of an earlier statement that was refused.
     schema.takeChanges()
     const given = judge({ schema, statement, kind, running })
     const changes = schema.takeChanges()

@@ -3,7 +3,11 @@ import type { Folder, Migration } from './folder.ts'
 import type { AppliedFile } from './planned-version.ts'
 import type { Problem } from './problem.ts'
 
-/** The migrations that follow those that were applied, and where the folder contradicts the history. */
+/**
+ * Compares a migration folder with the files that were already applied, and returns the migrations that `schema apply` still
+ * has to run. Files are matched by label, the version in their name. An applied file that is missing or edited is a problem,
+ * and so is a new file that sorts before the last applied one.
+ */
 export function pendingIn(
   folder: Folder,
   applied: readonly AppliedFile[],
@@ -18,7 +22,7 @@ export function pendingIn(
   for (const file of applied) {
     const found = left.values().find(({ label }) => order(label, file.label) === 0)
     if (found === undefined) {
-      // The oldest files may be cleared away. The last one shows that this is the right folder.
+      // Users may delete the oldest files. The last applied file must remain, as proof that this is the right folder.
       if (hasBegun || file === last)
         refuse(file.name, 'missing', 'This was applied, but is not in the folder. Is the folder old, or another one?')
       continue

@@ -11,10 +11,14 @@ import { definitionOf } from './schema.ts'
 import type { Schema } from './schema.ts'
 import type { SchemaState } from './stored-version.ts'
 
+// The top of the planner behind `meridian schema plan`, `apply` and `baseline`. Each pending migration file becomes one
+// schema version, and is planned against the schema that the previous file leaves. No database is queried. A label is the
+// version in a file's name.
+
 export interface FolderPlan {
-  /** They end with the first that is refused: what later files mean depends on it. */
+  /** One plan for each pending migration. The list ends at the first refused one, because later files depend on it. */
   readonly plans: readonly Plan[]
-  /** Of the folder itself. Each plan has its own. */
+  /** The problems of the folder itself. Each plan lists the problems of its own file. */
   readonly problems: readonly Problem[]
   readonly ok: boolean
 }
@@ -34,7 +38,7 @@ function upTo(folder: Folder, label: string): Migration[] {
   throw new MeridianError('INVALID_ARGUMENT', `the folder has no version ${quoted(label)}${advice}`)
 }
 
-/** Plans the migrations that follow the state. */
+/** Plans the migrations that have not been applied according to `state`, the stored schema and its history. */
 export function planFolder(folder: Folder, state: SchemaState, options: PlanOptions = {}): FolderPlan {
   if (isRefused(folder.problems)) return { plans: [], problems: folder.problems, ok: false }
   const { pending, problems: conflicts } = pendingIn(folder, state.files)
@@ -55,7 +59,7 @@ export function planFolder(folder: Folder, state: SchemaState, options: PlanOpti
 export const filesUpTo = (folder: Folder, label: string): AppliedFile[] =>
   upTo(folder, label).map((each) => ({ label: each.label, name: each.name, checksum: each.checksum }))
 
-/** A version that takes the tables as they are, and these files as applied. */
+/** Builds a baseline: a version without steps, which accepts the existing tables and records these files as applied. */
 export function baselineOf(schema: Schema, files: readonly AppliedFile[]): PlannedVersion {
   const tables = [...schema.tables()].toSorted((a, b) => (tableKey(a) < tableKey(b) ? -1 : 1))
   const baseline = digestOf(JSON.stringify(tables.map((table) => definitionOf(table).sql)))

@@ -4,9 +4,12 @@ import { planVersion } from './plan-version.ts'
 import { parsePlannedVersion } from './planned-version.ts'
 import { Schema } from './schema.ts'
 
+// Tests the plan that `schema apply` makes of one migration. The gate is the commit that makes the new version active:
+// `expand` statements run before it and can be undone, and `contract` statements run after it. A freeze pauses all writes.
+
 const shop = planVersion(new Schema(), migrationOf(SHOP_SQL), new Map())
 const plan = (up: string, down?: string) => planVersion(shop.schema, migrationOf(up, down), new Map([['Size', '7']]))
-/** Such as `expand ACCESS EXCLUSIVE scan tightens`, for each statement in the order of the run. */
+/** Summarizes each statement in execution order, as in `expand ACCESS EXCLUSIVE scan tightens`. */
 const verdicts = (up: string, down?: string) => {
   const { statements, problems } = plan(up, down)
   return statements.map(({ stage, freeze, lock, work, line }) =>

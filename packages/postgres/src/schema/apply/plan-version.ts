@@ -14,16 +14,25 @@ import type { Table } from './schema.ts'
 import { staged, withFreezes } from './stages.ts'
 import type { Staged } from './stages.ts'
 
-/** A statement of the plan, for people. */
+// Turns one migration file into the steps that `meridian schema apply` runs in each region's database.
+//
+// Logical replication carries no DDL, and regions change one after another. Running a file as written could therefore stop
+// replication: a subscriber that has dropped a column cannot apply rows that still have it. So the plan has two stages around
+// the gate, the commit that makes the new version active in place of the running version:
+// - `expand`, before the gate, has what can be undone, such as ADD COLUMN. Each step carries its undo SQL, the way back.
+// - `contract`, after the gate, has the rest. DROP COLUMN also needs a freeze: a pause of all writes until replication is
+//   drained.
+
+/** A statement as `schema plan` shows it to the user. */
 export interface PlannedStatement {
   readonly line: number
-  /** As it runs. */
+  /** The SQL that will run, which may differ from the file's. */
   readonly sql: string
   readonly stage: 'expand' | 'contract'
-  /** Why it waits for the gate. */
+  /** Why the statement runs after the gate. Null if it runs before. */
   readonly why: string | null
   readonly freeze: boolean
-  /** Null if it locks no table of the running version. */
+  /** The lock mode. Null if the statement locks no table that existed before the migration. */
   readonly lock: Lock | null
   readonly work: 'scan' | 'rewrite' | null
   readonly tables: readonly string[]
@@ -31,16 +40,16 @@ export interface PlannedStatement {
 
 export interface Plan {
   readonly version: PlannedVersion
-  /** In the order in which they run. */
+  /** The statements in execution order. */
   readonly statements: readonly PlannedStatement[]
-  /** Of the statements before the gate. `none` if there are none. */
+  /** Where the undo SQL of the expand stage comes from. `none` if that stage is empty. */
   readonly wayBack: 'derived' | 'down-file' | 'none'
   readonly problems: readonly Problem[]
-  /** After the version. */
+  /** The schema after the migration. */
   readonly schema: Schema
 }
 
-/** A statement whose way to run is decided. */
+/** A statement with its stage and its final SQL. */
 interface Run extends Staged {
   readonly isConcurrent: boolean
   readonly sql: readonly string[]
@@ -48,7 +57,7 @@ interface Run extends Staged {
 
 const bare = ({ schema, name }: QualifiedName): QualifiedName => ({ schema, name })
 
-/** Plans one migration. It does not change `before`. */
+/** Plans one migration against the schema `before`, which is not mutated. */
 export function planVersion(before: Schema, migration: Migration, placeholders: ReadonlyMap<string, string>): Plan {
   const { label, description, name: file, checksum } = migration
   const schema = before.copy()
@@ -76,7 +85,7 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
     const undo = !isExpand ? null : down === undefined ? undoOf(group) : [down]
     return { ...stepOf(group), stage: isExpand ? 'expand' : 'contract', source: `${file}:${group[0]?.line}`, undo }
   })
-  // The agent runs all steps from the first freeze to the last in one transaction.
+  // The agent, which applies the plan to a database, runs all steps from the first freeze to the last in one transaction.
   const frozen = groups.slice(
     steps.findIndex(({ freeze }) => freeze),
     steps.findLastIndex(({ freeze }) => freeze) + 1,
@@ -115,7 +124,7 @@ function tablesOf(group: readonly Judged[]): QualifiedName[] {
   return [...new Map(tables.map((table) => [formatTable(table), bare(table)])).values()]
 }
 
-/** Tables that exist only after the statements, and those that existed only before. */
+/** The tables that a group of statements creates and drops, not counting those that it creates and drops again. */
 function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> {
   const creates = new Map<string, Table>()
   const drops: QualifiedName[] = []
@@ -123,7 +132,7 @@ function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> 
     const gone = changes.flatMap(({ before, after }) => (after === undefined && before ? [before] : []))
     const come = changes.flatMap(({ before, after }) => (before === undefined && after ? [after] : []))
     const old = gone.filter((table) => !creates.delete(formatTable(table)))
-    // A table keeps its place in the list under a new name.
+    // Renaming an existing table is neither a drop nor a creation: the table stays in Meridian's list of tables.
     if (come.length > 0 && old.length > 0) continue
     drops.push(...old.map(bare))
     for (const table of come) creates.set(formatTable(table), table)
@@ -159,8 +168,9 @@ function undoOf(group: readonly Run[]): SqlStep[] {
 }
 
 /**
- * The down file as a step, if the version needs it. A derived way back is better: it also fits a database that has
- * applied only some steps. So the down file counts only for a version that can be one transaction before the gate.
+ * Returns the migration's down file as an undo step, if the version needs it. Derived undo statements are preferred, because
+ * they also fit a database that has applied only some steps. So the down file is used only if some statement has no derived
+ * undo, and the whole version can be one transaction before the gate.
  */
 function downStep(
   { down, name }: Migration,
@@ -240,7 +250,7 @@ function problemsOf(run: Run, planned: PlannedStatement | undefined): Omit<Probl
   return problems
 }
 
-/** What is new in the findings of each table that changes. They stand at its last statement. */
+/** The replication problems that the migration introduces. Each is reported at the last statement about its table. */
 function tableProblems(runs: readonly Run[], before: Schema, after: Schema, file: string): Problem[] {
   const keyType = before.tables().filter(isSharded).map(keyTypeOfTable).next().value
   const lines = new Map(runs.flatMap((run) => tablesOf([run]).map((table) => [formatTable(table), run.line] as const)))

@@ -2,10 +2,16 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import { z } from 'zod'
 import type { QualifiedName } from '../../db/quoting.ts'
 
-/** The name of the text in a version's manifest that holds its `PlannedVersion`, as JSON. */
+// The stored format of a planned migration. `meridian schema apply` writes it, and each agent (the process that manages one
+// region's database) parses and runs it. The gate is the commit that makes the version active: steps before it can be undone,
+// and steps after it cannot.
+//
+// A sharded table is replicated by its tenant column, and a global table as a whole. A shared table is not replicated.
+
+/** The key under which a stored schema version has its `PlannedVersion`, as JSON. */
 export const PLAN_TEXT = 'plan'
 
-/** A table that a step creates, and what it is to Meridian. */
+/** A table that a step creates, with its kind. */
 export interface NewTable extends QualifiedName {
   /** The tenant column. Empty for a global table, and null for a shared one. */
   readonly column: string | null
@@ -13,17 +19,20 @@ export interface NewTable extends QualifiedName {
 
 /** Statements that an agent runs as one unit, with the `search_path` `public`. */
 export interface SqlStep {
-  /** One statement each, without `BEGIN` and `COMMIT`. Exactly one if the step is not transactional. */
+  /** One statement in each element, without `BEGIN` and `COMMIT`. A step that is not transactional has exactly one. */
   readonly sql: readonly string[]
   /** False for statements with `CONCURRENTLY`. */
   readonly transactional: boolean
-  /** It may run only while all ranges are frozen and every standby is at the barrier. */
+  /** The step may run only while all writes are paused, and every subscriber has applied the last write before the pause. */
   readonly freeze: boolean
-  /** The tables that it creates, changes or drops. */
+  /** The tables that the step creates, changes or drops. */
   readonly tables: readonly QualifiedName[]
-  /** They join the list of tables, and sharded ones get the fence. Partitions are not here: their root is in `tables`. */
+  /**
+   * The tables to add to Meridian's list. Sharded ones also get the fence, the triggers that refuse writes to another
+   * region's tenants. A new partition is not listed here: its root is in `tables`.
+   */
   readonly creates: readonly NewTable[]
-  /** They leave the list of tables, and the streams. */
+  /** The tables to remove from Meridian's list and from replication. */
   readonly drops: readonly QualifiedName[]
   /** The index of `CREATE INDEX CONCURRENTLY` or `DROP INDEX CONCURRENTLY`. An interrupted run leaves it invalid. */
   readonly index?: (QualifiedName & { readonly action: 'create' | 'drop' }) | undefined
@@ -32,9 +41,9 @@ export interface SqlStep {
 export interface PlannedStep extends SqlStep {
   /** `expand` runs before the gate, `contract` after it. */
   readonly stage: 'expand' | 'contract'
-  /** Where its first statement stands, for messages: `V2__add_note.sql:3`. */
+  /** The file and line of the step's first statement, for messages: `V2__add_note.sql:3`. */
   readonly source: string
-  /** What takes this step back, in order. Null for `contract`, and only there. */
+  /** The steps that undo this step, in order. Null exactly if the stage is `contract`. */
   readonly undo: readonly SqlStep[] | null
 }
 
@@ -42,7 +51,7 @@ export interface PlannedStep extends SqlStep {
 export interface AppliedFile {
   readonly label: string
   readonly name: string
-  /** SHA-256 of its text without a byte order mark, and with LF as line end. */
+  /** The SHA-256 of the file's text without a byte order mark, and with LF as the line end. */
   readonly checksum: string
 }
 
@@ -50,13 +59,16 @@ export interface AppliedFile {
 export interface PlannedVersion {
   readonly label: string
   readonly description: string
-  /** One file. A baseline has all files that the databases had applied before. */
+  /** The version's migration file. A baseline lists all files that the databases had applied before it. */
   readonly files: readonly AppliedFile[]
-  /** A baseline has no steps: it takes the tables as they are. This is the digest of their definitions. */
+  /** Set for a baseline, which has no steps and accepts the existing tables: the digest of their definitions. */
   readonly baseline?: string | undefined
-  /** Of a version that `schema run` has made: a database has it once it has come through so many freezes. */
+  /**
+   * Set for a version that records a `schema run`, in which a migration tool has changed the databases directly. A database
+   * has this version once its count of committed freezes (schema changes in a write pause) reaches this number.
+   */
   readonly freezes?: number | undefined
-  /** All of `expand`, then all of `contract`. Each is recorded by its position here. */
+  /** All `expand` steps, then all `contract` steps. A database records each step by its index in this list. */
   readonly steps: readonly PlannedStep[]
 }
 

@@ -1,16 +1,16 @@
-/** Something to say about a place in a migration folder. */
+/** An error or warning about a migration file, which `meridian schema plan` and `apply` print. `refused` stops the migration. */
 export interface Problem {
   readonly severity: 'refused' | 'warning'
   readonly code: string
-  /** Relative to the folder. */
+  /** The file's path, relative to the migration folder. */
   readonly file: string
-  /** From 1. Null if it is about the whole file. */
+  /** The line number, from 1. Null if the problem is about the whole file. */
   readonly line: number | null
   /** What is wrong, and what to do. */
   readonly message: string
 }
 
-/** Ends the reading of a file or the planning of a statement. Whoever catches it knows the file. */
+/** Thrown to reject a file or a statement. {@link noting} adds the file's name, and turns it into a {@link Problem}. */
 export class Refusal extends Error {
   readonly code: string
   readonly line: number | null
@@ -22,7 +22,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Runs `work`. If that refuses, the refusal is added to `problems`, and the result is undefined. */
+/** Runs `work`. If it throws a {@link Refusal}, appends that to `problems` and returns undefined. */
 export function noting<T>(problems: Problem[], file: string, line: number | null, work: () => T): T | undefined {
   try {
     return work()

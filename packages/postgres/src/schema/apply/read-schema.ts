@@ -7,6 +7,12 @@ import type { ObjectKind, Table } from './schema.ts'
 import { as, Statement } from './statement.ts'
 import { readIndex, readTable } from './table-parts.ts'
 
+// Builds the migration planner's model of a schema from a live database, for `meridian schema baseline` and after
+// `schema run`. The catalog is printed as CREATE statements, which the planner then parses as it would parse a migration.
+//
+// `meridian.listed_table` has the tables that Meridian manages. Its `tenant_column` is empty for a global table, which is
+// replicated whole, and null for a shared table, which is not replicated.
+
 interface Found extends QualifiedName, Pick<Table, 'replicaIdentity' | 'identityIndex' | 'partitions'> {
   readonly tenantColumn: string
   readonly isGlobal: boolean
@@ -55,14 +61,15 @@ const OBJECTS = `
   union all select 'extension', 'public', extname from pg_extension`
 
 /**
- * The tables that `postgres install` has listed, as the catalog has them.
+ * Reads the definitions of the listed tables, the names of other objects, and the keyspace (Meridian's name for this data
+ * set).
  *
- * @throws MeridianError CONFIG_INVALID if nothing is installed
+ * @throws MeridianError CONFIG_INVALID if Meridian is not installed in the database
  */
 export async function readSchema(db: Database): Promise<{ keyspace: string; schema: Schema }> {
   const { keyspace } = await readInstallation(db)
   const [path] = await rows<{ search_path: string }>(db, 'show search_path')
-  // The catalog leaves out the schemas that are on the path.
+  // `pg_get_indexdef` and its relatives omit schemas that are on the search path, so the path must be the same everywhere.
   await db.query('set search_path = public')
   const found = await rows<Found>(db, TABLES)
   const objects = await rows<QualifiedName & { kind: ObjectKind }>(db, OBJECTS)

@@ -6,6 +6,12 @@ import { isSame } from '../../setup/catalog.ts'
 import { Refusal } from './problem.ts'
 import { ident, tableIdent } from './statement.ts'
 
+// The in-memory model on which `meridian schema plan` simulates migrations without a database.
+//
+// The tables of the keyspace are those that Meridian manages. A sharded table has a tenant column, by which its rows are
+// placed in regions. A global table is replicated to all regions. A shared table is not replicated, but filled alike
+// everywhere.
+
 export type Table = Omit<TableDefinition, 'sql'>
 /** `relation` is a view, a sequence, or a table that the keyspace does not list. */
 export type ObjectKind = 'relation' | 'type' | 'function' | 'schema' | 'extension'
@@ -22,7 +28,7 @@ export const objectKey = (kind: ObjectKind, object: QualifiedName): string => `$
 export class Schema {
   readonly #tables: Map<string, Table>
   readonly objects: Set<string>
-  /** See `added-columns.ts`. */
+  /** The columns added since writes were last paused for a schema change. Rows that are still being replicated may lack them. */
   readonly added: Set<string>
   #changes = new Map<string, Change>()
 
@@ -80,7 +86,7 @@ export class Schema {
     this.#set(name, undefined)
   }
 
-  /** Since the last call. */
+  /** Returns the changes to tables since the last call, and forgets them. */
   takeChanges(): Change[] {
     const changes = [...this.#changes.values()]
     this.#changes = new Map()
@@ -98,10 +104,10 @@ export class Schema {
 
 export const isSharded = (table: Table): boolean => table.tenantColumn !== ''
 
-/** Whether streams carry its rows. */
+/** Whether logical replication carries the table's rows. */
 export const isCopied = (table: Table): boolean => isSharded(table) || table.isGlobal === true
 
-/** The columns by which a standby finds a row. */
+/** The columns of the table's replica identity. Empty if it has no usable one. */
 export function identityOf(table: Table): readonly string[] {
   const { replicaIdentity, identityIndex, constraints, indexes, columns } = table
   if (replicaIdentity === 'full') return columns.map(({ name }) => name)
@@ -116,7 +122,7 @@ export function identityOf(table: Table): readonly string[] {
 const byName = <T extends { readonly name: string }>(list: readonly T[]): T[] =>
   list.toSorted((a, b) => (a.name < b.name ? -1 : 1))
 
-/** The table as clients get it. */
+/** The table's definition as the admin API serves it: with its parts sorted, and with its DDL. */
 export function definitionOf(table: Table): TableDefinition {
   const name = tableIdent(table)
   const [constraints, indexes] = [byName(table.constraints), byName(table.indexes)]

@@ -4,10 +4,17 @@ import { isCopied } from './schema.ts'
 import type { Change } from './schema.ts'
 import { all, as, Statement } from './statement.ts'
 
+// Decides when each statement of a migration runs in `meridian schema apply`. The gate is the commit that makes the new
+// schema version active. Statements that can be undone run before it (expand), and the others after it (contract).
+//
+// That reorders the file, which must not change its meaning. Example: in `DROP COLUMN note; ADD COLUMN note int`, the drop
+// waits for the gate, so the addition must wait too. Dependencies are found conservatively, by the names that a statement
+// mentions.
+
 export interface Staged extends Judged {
-  /** Why it runs after the gate. Undefined if it runs before. */
+  /** Why the statement runs after the gate. Undefined if it runs before. */
   readonly contract: string | undefined
-  /** It adds something, and waits only for an earlier statement. */
+  /** The statement could run before the gate, but depends on one that cannot, or shares its transaction. */
   readonly isHeldBack: boolean
 }
 
@@ -38,11 +45,12 @@ export function staged(judged: readonly Judged[]): Staged[] {
 }
 
 /**
- * After the gate, a standby may be ahead of its owner, and nothing is taken back. So there a statement needs a freeze if the
- * standby would refuse a row that the owner still takes, or would store other values.
+ * Marks further statements as needing a freeze, a pause of all writes in which all databases change together. After the gate,
+ * a subscriber may change before its publisher, and nothing is undone. So a statement needs a freeze there if the subscriber
+ * would reject a row that the publisher still accepts, or would store other values.
  */
 export function withFreezes(statements: readonly Staged[]): Staged[] {
-  /** Tables of this version, and whether they join the streams at the gate. The others join at its end. */
+  /** For each table that this version creates: true if its replication begins at the gate, false if after the last step. */
   const joinsAtGate = new Map<string, boolean>()
   return statements.map((each) => {
     const { verdict, changes, contract, statement } = each
@@ -63,13 +71,13 @@ export function withFreezes(statements: readonly Staged[]): Staged[] {
 const reasonOf = ({ verdict }: Judged): string | undefined =>
   verdict.contract ?? (verdict.undo === undefined ? 'it could not be taken back' : undefined)
 
-/** Stands for all columns of the table beside it. No name has a NUL. */
+/** A pseudo-name for a statement that may use any column of its tables. It cannot collide, because no identifier has a NUL. */
 const ALL_COLUMNS = '\0'
 
 function mentionsOf({ statement, verdict }: Judged): Set<string> {
   const mentions = new Set((verdict.sql ?? [statement.text]).flatMap((sql) => [...new Statement(sql).mentions()]))
   const { node } = statement
-  // The bodies of functions are text, and a foreign key needs an index that it does not name.
+  // These statements depend on columns or keys that they need not name. A function's body, for example, is opaque text.
   const isWide =
     all(node, 'A_Star').length > 0 ||
     as(node, 'InsertStmt') !== undefined ||
@@ -78,7 +86,7 @@ function mentionsOf({ statement, verdict }: Judged): Set<string> {
   return isWide ? mentions.add(ALL_COLUMNS) : mentions
 }
 
-/** Groups of names. A statement that mentions all of one group depends on the change. */
+/** Describes a table change as groups of names. A statement that mentions every name of one group depends on the change. */
 function namesOf({ before, after }: Change): string[][] {
   const table = (after ?? before)?.name ?? ''
   const differing = (list: 'columns' | 'constraints' | 'indexes') => {

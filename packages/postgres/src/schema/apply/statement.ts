@@ -5,9 +5,12 @@ import { quoteName } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { lineAfter, Refusal } from './problem.ts'
 
+// Helpers around PostgreSQL's own parser and scanner, for the code that plans and rewrites migrations: typed access to parse
+// trees, access to a statement's tokens, and splitting a file into statements. A `Refusal` is an error in the user's file.
+
 await loadModule()
 
-/** `Node` is a union of objects with one key each. */
+/** The name of a node type, such as `CreateStmt`. A `Node` is an object with that name as its only key. */
 export type Kind = Node extends infer Each ? (Each extends unknown ? keyof Each : never) : never
 export type Body<K extends Kind> = Extract<Node, Record<K, unknown>>[K]
 
@@ -51,13 +54,13 @@ export function ident(name: string): string {
 export const tableIdent = ({ schema, name }: QualifiedName): string =>
   schema === 'public' ? ident(name) : `${ident(schema)}.${ident(name)}`
 
-/** The name that a token stands for. */
+/** The identifier that a token stands for: unquoted, or folded to lower case. */
 function wordOf({ text }: ScanToken): string {
   if (text.startsWith('"')) return text.slice(1, -1).replaceAll('""', '"')
   return text.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())
 }
 
-/** A part of a statement, with a column under its new name. */
+/** Renames a column in an SQL fragment. Function names, type names after `::` and the first token are left alone. */
 export function withRenamed(text: string, from: string, to: string): string {
   const bytes = Buffer.from(text)
   const { tokens } = scanSync(text)
@@ -75,7 +78,7 @@ export function withRenamed(text: string, from: string, to: string): string {
 export class Statement {
   readonly text: string
   readonly node: Node | undefined
-  /** Without comments. */
+  /** The statement's tokens, without comments. The methods address them by index. */
   readonly #tokens: readonly ScanToken[]
   readonly #bytes: Buffer
 
@@ -90,17 +93,20 @@ export class Statement {
     return this.#tokens.length
   }
 
-  /** The token at a `location` of the tree. */
+  /** The index of the token at a `location` (byte offset) of the parse tree. */
   at(location = 0): number {
     return this.#tokens.findIndex(({ start }) => start >= location)
   }
 
-  /** A keyword or punctuation in lower case, or a quoted name with its quotes. */
+  /** A token's text in lower case. A quoted name keeps its quotes, so it never equals a keyword. */
   word(token: number): string {
     return this.#tokens[token]?.text.toLowerCase() ?? ''
   }
 
-  /** The first of these words outside brackets. Else the bracket that closes around `from`, or the end. */
+  /**
+   * The index of the first of `words` outside nested brackets; otherwise of the bracket that closes around `from`, or the
+   * end.
+   */
   find(from: number, ...words: string[]): number {
     let depth = 0
     for (let at = from; at < this.length; at += 1) {
@@ -130,7 +136,7 @@ export class Statement {
     return `${this.slice(0, token)} ${words} ${this.slice(token)}`
   }
 
-  /** All names in it, and the words in its strings: these may be names too. */
+  /** All words of the statement, including those in string literals, which may be names too. */
   mentions(): Set<string> {
     return new Set(
       this.#tokens.flatMap((token) =>
@@ -146,11 +152,15 @@ export class Statement {
 export interface Located {
   readonly statement: Statement
   readonly line: number
-  /** What follows `-- meridian:` in the comments before and in it. */
+  /** The text after `-- meridian:` in each comment before or inside the statement, such as `freeze`. */
   readonly directives: readonly string[]
 }
 
-/** @throws Refusal with the line of a syntax error */
+/**
+ * Splits a file's text into statements.
+ *
+ * @throws Refusal with the line of a syntax error or a misplaced directive
+ */
 export function statementsIn(text: string): Located[] {
   if (text.trim() === '') return []
   const raws = parsed(text)
@@ -192,7 +202,7 @@ function parsed(text: string): RawStmt[] {
     return parseSync(text).stmts ?? []
   } catch (error) {
     const position = hasSqlDetails(error) ? (error.sqlDetails?.cursorPosition ?? 0) : 0
-    // PostgreSQL counts characters.
+    // The position of a syntax error counts code points, not bytes or UTF-16 units.
     const characters = Array.from(text)
     const [first = ''] = messageOf(error).split('\n')
     const line = lineAfter(

@@ -1,4 +1,3 @@
-/** What a schema version consists of: its plan, the names of other objects, and the pages of its tables. */
 import { makeVersion, NO_VERSION, pagesOf, schemaSubject, tablePages, tablesIn } from '@meridian/topology'
 import type { MadeVersion, Version, Versions } from '@meridian/topology'
 import { addedSinceFreeze } from './added-columns.ts'
@@ -6,24 +5,33 @@ import { parsePlannedVersion, PLAN_TEXT } from './planned-version.ts'
 import type { AppliedFile, PlannedVersion } from './planned-version.ts'
 import { definitionOf, Schema } from './schema.ts'
 
+// Converts schema versions to and from the form in which Meridian's control plane stores them, for the `meridian schema`
+// commands. A stored version names its parent and some texts, which are fetched by digest: the plan of its migration, the
+// table definitions (split into pages), and the names of other objects. A baseline is a version that accepts the existing
+// tables without running SQL.
+
 const OBJECTS_TEXT = 'objects'
 const DESCRIPTION_CHARACTERS_MAX = 200
 
-/** Where the next version begins. */
+/** A stored version, as the starting point for planning the next migration. */
 export interface SchemaState {
   readonly version: Version
   readonly schema: Schema
-  /** Oldest first. */
+  /** The migration files applied so far, oldest first. */
   readonly files: readonly AppliedFile[]
 }
 
 export interface Author {
-  /** RFC 3339 */
+  /** The time of creation, in RFC 3339 format. */
   readonly createdAt: string
   readonly createdBy: string
 }
 
-/** @throws MeridianError VALUE_TOO_LARGE */
+/**
+ * Builds the stored form of a planned version, without storing it.
+ *
+ * @throws MeridianError VALUE_TOO_LARGE
+ */
 export function storedVersion(
   keyspace: string,
   parent: Version,
@@ -40,7 +48,8 @@ export function storedVersion(
       [OBJECTS_TEXT]: JSON.stringify([...schema.objects].toSorted()),
       ...tablePages(schema.tables().map(definitionOf)),
     },
-    // New columns and tables open after the gate too.
+    // Any version with steps has work left once it is active (the contract stage): new columns and tables become writable
+    // then.
     contract: steps.length > 0,
     facts: {
       ...author,
@@ -68,7 +77,7 @@ export async function readState(versions: Versions, version: Version, signal: Ab
   const digests = pagesOf(manifest).map(({ digest }) => digest)
   const tables = (await versions.texts(digests, signal)).flatMap(tablesIn)
   const objects: string[] = JSON.parse((await versions.text(manifest.texts[OBJECTS_TEXT] ?? '', signal)).toString())
-  // A baseline lists all files before it anew.
+  // A baseline lists all files that were applied before it, so earlier versions add none.
   const since = plans.slice(
     Math.max(
       0,

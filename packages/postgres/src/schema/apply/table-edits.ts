@@ -1,10 +1,12 @@
-/** Removals and new names. They reach into indexes, constraints and the foreign keys of other tables. */
 import type { ConstraintDefinition } from '@meridian/topology'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { isSame } from '../../setup/catalog.ts'
 import type { Schema, Table } from './schema.ts'
 import { withRenamed } from './statement.ts'
 import { foreignKeyText, withChanged } from './table-parts.ts'
+
+// Simulates DROP and RENAME on the migration planner's in-memory model of the schema. As in PostgreSQL, the change also
+// reaches indexes, constraints, and the foreign keys of other tables. No database is touched.
 
 type Reference = NonNullable<ConstraintDefinition['references']>
 
@@ -14,7 +16,7 @@ const withKey = (key: ConstraintDefinition, change: Partial<ConstraintDefinition
   definition: foreignKeyText({ ...key, ...change }) + key.definition.slice(foreignKeyText(key).length),
 })
 
-/** Changes the foreign keys that point to a table. Undefined drops one. */
+/** Edits each foreign key that references `target`. If `edit` returns undefined, the foreign key is dropped. */
 function editReferences(
   schema: Schema,
   target: QualifiedName,
@@ -79,7 +81,7 @@ export function renameColumn(schema: Schema, table: Table, from: string, to: str
   editReferences(schema, table, (reference) => ({ ...reference, columns: names(reference.columns) }))
 }
 
-/** Of an index or a constraint. */
+/** Renames an index or a constraint. */
 export function renamePart(schema: Schema, table: Table, from: string, to: string): void {
   const renamed = <T extends { name: string }>(part: T): T => (part.name === from ? { ...part, name: to } : part)
   schema.put({
@@ -90,7 +92,7 @@ export function renamePart(schema: Schema, table: Table, from: string, to: strin
   })
 }
 
-/** Of an index or a constraint. With a unique one go the foreign keys that need it: PostgreSQL asks for `CASCADE`. */
+/** Drops an index or a constraint. With `CASCADE`, dropping a unique one also drops the foreign keys that depend on it. */
 export function dropPart(schema: Schema, table: Table, name: string, cascades: boolean): void {
   const key = [
     ...table.constraints.filter(({ kind }) => kind === 'primary' || kind === 'unique'),

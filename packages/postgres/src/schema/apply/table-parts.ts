@@ -1,4 +1,3 @@
-/** Turns the parts of `CREATE TABLE`, `ALTER TABLE` and `CREATE INDEX` into those of a definition. */
 import type { ColumnDef, Constraint, CreateStmt, IndexStmt, Node } from 'libpg-query'
 import type { ColumnDefinition, ConstraintDefinition, IndexDefinition } from '@meridian/topology'
 import { formatTable } from '../../db/quoting.ts'
@@ -9,6 +8,10 @@ import { all, as, ident, nameOf, strings, tableIdent } from './statement.ts'
 import type { Statement } from './statement.ts'
 import { isSerial, typeText } from './type-names.ts'
 
+// Turns parsed `CREATE TABLE`, `ALTER TABLE` and `CREATE INDEX` statements into the migration planner's table definitions.
+// The planner has no database, so this file predicts what PostgreSQL would put in its catalog, including generated names.
+// Expressions are cut from the statement's text by token index. A `Refusal` is an error in the user's migration.
+
 const NAME_BYTES_MAX = 63
 const KINDS: Partial<Record<string, readonly [kind: ConstraintDefinition['kind'], suffix: string]>> = {
   CONSTR_PRIMARY: ['primary', 'pkey'],
@@ -18,7 +21,7 @@ const KINDS: Partial<Record<string, readonly [kind: ConstraintDefinition['kind']
   CONSTR_EXCLUSION: ['exclusion', 'excl'],
 }
 
-/** The name that PostgreSQL gives to a part without one. */
+/** The name that PostgreSQL generates for an unnamed constraint, index or sequence, such as `orders_pkey`. */
 function defaultName(table: Table, columns: readonly string[], suffix: string, schema?: Schema): string {
   const cut = (text: string, bytes: number): string =>
     new TextDecoder().decode(Buffer.from(text).subarray(0, bytes), { stream: true })
@@ -40,7 +43,7 @@ export const columnsIn = (tree: unknown): string[] => [
   ...new Set(all(tree, 'ColumnRef').flatMap(({ fields }) => strings(fields).slice(-1))),
 ]
 const keysOf = (tree: unknown): string[] => all(tree, 'IndexElem').flatMap(({ name }) => name ?? [])
-/** For a default name, an expression counts as its function. */
+/** The words that index keys contribute to a generated name. An expression contributes its function's name, or `expr`. */
 const keyNamesOf = (tree: unknown): string[] =>
   all(tree, 'IndexElem').map(({ name, expr }) => name ?? strings(as(expr, 'FuncCall')?.funcname).at(-1) ?? 'expr')
 const listOf = (columns: readonly string[]): string => `(${columns.map(ident).join(', ')})`
@@ -62,12 +65,12 @@ export function foreignKeyText({ columns, references }: Pick<ConstraintDefinitio
   return `FOREIGN KEY ${listOf(columns)} REFERENCES ${target}`
 }
 
-/** A constraint, and its tokens without `CONSTRAINT name`. */
+/** A constraint and the range of its tokens, without the leading `CONSTRAINT name`. */
 interface Clause {
   readonly constraint: Constraint
   readonly from: number
   readonly to: number
-  /** It is written as a part of this column. */
+  /** The column's name, if this is a column constraint rather than a table constraint. */
   readonly column?: string
 }
 
@@ -80,7 +83,7 @@ export function clauseOf(statement: Statement, constraint: Constraint): Clause {
   }
 }
 
-/** The column, and its constraints that are no part of a `ColumnDefinition`. */
+/** Reads a column definition. Its keys and checks are returned as `clauses`, because they belong to the table. */
 export function readColumn(
   statement: Statement,
   table: Table,
@@ -116,7 +119,7 @@ export function readColumn(
   return { column, clauses: clauses.filter(({ constraint }) => KINDS[constraint.contype ?? ''] !== undefined) }
 }
 
-/** The new constraint is the last one. */
+/** Returns the table with the clause's constraint appended to `constraints`. */
 export function withConstraint(schema: Schema, statement: Statement, table: Table, clause: Clause): Table {
   const { constraint, from, to, column } = clause
   const [kind, suffix = ''] = KINDS[constraint.contype ?? ''] ?? []
@@ -169,7 +172,7 @@ export function withConstraint(schema: Schema, statement: Statement, table: Tabl
   }
 }
 
-/** It is not sharded yet. */
+/** Reads a `CREATE TABLE`. The tenant column, by which Meridian shards the table, is left for the caller to set. */
 export function readTable(schema: Schema, statement: Statement, create: CreateStmt): Table {
   const elements: readonly Node[] = create.tableElts ?? []
   const by = statement.at(create.partspec?.location) + 2
@@ -195,7 +198,7 @@ export function readTable(schema: Schema, statement: Statement, create: CreateSt
     table = { ...table, columns: [...table.columns, read.column] }
     clauses.push(...read.clauses)
   }
-  // A foreign key may point to the primary key of this table.
+  // Foreign keys come last, because one may reference this table's own primary key.
   const rank = ({ constraint }: Clause): number => (constraint.contype === 'CONSTR_FOREIGN' ? 1 : 0)
   for (const clause of clauses.toSorted((a, b) => rank(a) - rank(b)))
     table = withConstraint(schema, statement, table, clause)

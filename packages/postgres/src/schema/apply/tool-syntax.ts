@@ -1,14 +1,23 @@
 import type { Script } from './folder.ts'
 import { lineAfter, Refusal } from './problem.ts'
 
+// Handles what migration tools add to plain SQL, so that `meridian schema apply` can read their folders: dbmate's up and down
+// sections, and Flyway's placeholders and per-script settings. A `Refusal` is an error in the user's file.
+
 const DBMATE = /^[ \t]*--\s*migrate:(up|down)(?:\s|$)/
-/** Of goose, sql-migrate, tern, MyBatis and Play. As plain SQL, such a file would also run its way back. */
+/**
+ * Matches the start of a down section in goose, sql-migrate, tern, MyBatis and Play. Run as plain SQL, such a file would undo
+ * its own migration.
+ */
 const OTHER_TOOLS =
   /^[ \t]*(--[ \t]*\+(goose|migrate)[ \t]+down|-+ create above \/ drop below -+|--[ \t]*\/\/[ \t]*@undo|--+[ \t]*!downs|--[ \t]*migrate:down|--+[ \t]*down([ \t]+migration)?[ \t]*$)/im
 
 export const isDbmate = (text: string): boolean => text.split('\n').some((line) => DBMATE.test(line))
 
-/** Each section keeps its lines; those of the other are empty. `transaction:false` is not needed: statements tell. */
+/**
+ * Splits a dbmate file into its up and down scripts. Each keeps its line numbers, because the other's lines are blanked.
+ * `transaction:false` is ignored: the planner sees from a statement whether it can run in a transaction.
+ */
 export function dbmateSections(script: Script): { up: Script; down: Script | undefined } {
   const lines = script.text.split('\n')
   const sections: (string | undefined)[] = []
@@ -30,7 +39,7 @@ export function dbmateSections(script: Script): { up: Script; down: Script | und
   return { up: only('up'), down: blocks === 1 && sections.includes('down') ? only('down') : undefined }
 }
 
-/** Reads `V1__name.sql.conf`. */
+/** Parses Flyway's settings for one script, from a file such as `V1__name.sql.conf`. */
 export function flywaySettings(text: string): { encoding: string | undefined; hasPlaceholders: boolean } {
   const settings = new Map<string, string>()
   for (const [at, line] of text.split('\n').entries()) {
@@ -52,7 +61,7 @@ export function flywaySettings(text: string): { encoding: string | undefined; ha
   return { encoding: settings.get('encoding'), hasPlaceholders: settings.get('placeholderReplacement') !== 'false' }
 }
 
-/** The SQL that a script stands for. */
+/** Returns a script's SQL with Flyway's placeholders filled in. Refuses an up script that seems to have a down section. */
 export function sqlOf(script: Script, placeholders: ReadonlyMap<string, string>, isUp: boolean): string {
   const { text } = script
   const marker = isUp ? OTHER_TOOLS.exec(text) : null
@@ -62,7 +71,7 @@ export function sqlOf(script: Script, placeholders: ReadonlyMap<string, string>,
     throw new Refusal('down-section', message, lineAfter(text.slice(0, marker.index)))
   }
   if (!script.hasPlaceholders) return text
-  // Flyway ignores the case of their names.
+  // Flyway ignores the case of placeholder names.
   const values = new Map([
     ['flyway:defaultschema', 'public'],
     ...[...placeholders].map(([name, value]) => [name.toLowerCase(), value] as const),

@@ -2,7 +2,9 @@ import type { TypeName } from 'libpg-query'
 import type { KeyType } from '../../db/keys.ts'
 import { as, ident, qualified, strings, tableIdent } from './statement.ts'
 
-/** As `format_type` spells them. `%` stands for the modifiers. */
+// What the migration planner, which has no database to ask, knows about PostgreSQL's data types.
+
+/** Maps internal type names to their spelling by `format_type`. `%` stands for the type modifiers. */
 const SPELLINGS = new Map([
   ['int2', 'smallint'],
   ['int4', 'integer'],
@@ -30,7 +32,7 @@ const SERIALS = new Map([
   ['serial8', 'bigint'],
 ])
 
-/** Those that the parser does not put into `pg_catalog` by itself. */
+/** Further built-in types, which the parser does not qualify with `pg_catalog`. */
 const BUILT_IN =
   /^(text|name|char|bytea|date|interval|uuid|jsonb|jsonpath|xml|money|inet|cidr|macaddr8?|tsvector|tsquery|point|line|lseg|box|path|polygon|circle|[cot]id|xid8?|reg(class|config|dictionary|namespace|proc|procedure|role|type)|(int[48]|num|ts|tstz|date)(multi)?range)$/
 
@@ -41,7 +43,11 @@ export function isBuiltIn({ names }: TypeName): boolean {
 
 export const isSerial = (type: TypeName | undefined): boolean => SERIALS.has(strings(type?.names).join('.'))
 
-/** @param written the type as the statement has it */
+/**
+ * Spells a parsed type as `format_type` would.
+ *
+ * @param written the type's text in the statement, which is used for intervals and for modifiers that are not integers
+ */
 export function typeText(type: TypeName | undefined, written: string): string {
   const names = strings(type?.names).filter((part, at) => at > 0 || part !== 'pg_catalog')
   const name = names.join('.')
@@ -57,13 +63,13 @@ export function typeText(type: TypeName | undefined, written: string): string {
 
 export const isTime = (type: string): boolean => /^(date|time)/.test(type)
 
-/** Undefined if a column of this type cannot be a tenant column. */
+/** The kind of sharding key that a tenant column of this type gives. Undefined if tables cannot be sharded by this type. */
 export function keyTypeOf(type: string): KeyType | undefined {
   if (['smallint', 'integer', 'bigint'].includes(type)) return 'bigint'
   return type === 'uuid' ? 'uuid' : /^(text|character varying(\(\d+\))?)$/.test(type) ? 'text' : undefined
 }
 
-/** Whether PostgreSQL leaves the rows as they are. False where that is not certain. */
+/** Whether `ALTER COLUMN ... TYPE` between these types certainly needs no table rewrite. */
 export function keepsRows(from: string, to: string): boolean {
   const limits = (type: string): { family: string; size: number; scale: string } | undefined => {
     const [, base, size = 'Infinity', scale = ''] =

@@ -14,14 +14,25 @@ import { varyingIn } from './varying.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict, Warning } from './verdict.ts'
 
+// The rules of `meridian schema plan` for ALTER TABLE. Regions apply a migration one after another while logical replication
+// (the streams) runs between them, so careless DDL could stop a subscription or make rows differ. For example,
+// `ADD COLUMN ... DEFAULT now()` would give the existing rows another time in each region, and is refused.
+//
+// Each rule updates the in-memory schema, and throws a `Refusal` or says how the command runs:
+// - `undo`: it can run before the gate, the commit that replaces the running schema version with the new one.
+// - `contract`: the reason why it must run after the gate. A command without `undo` normally waits for the gate too.
+// - `freeze`: it needs a pause of all writes. `tightens`: the table then rejects rows that it accepted before.
+//
+// A copied table is a replicated one. The fence is Meridian's triggers, which refuse writes to another region's tenants.
+
 interface Altering extends Context {
   readonly table: Table
   readonly command: AlterTableCmd
-  /** `ALTER TABLE name` */
+  /** The SQL prefix `ALTER TABLE name`, for undo statements and advice. */
   readonly alter: string
   /** The first token of the command. */
   readonly start: number
-  /** The running version has the table. */
+  /** The table existed before this migration, so it may have rows and be in use. */
   readonly isOld: boolean
 }
 
@@ -31,7 +42,10 @@ const TIGHTENS: Warning = {
   message: 'It holds from the first wave on. Writes of the running version that break it fail.',
 }
 
-/** One statement for each command, because they may belong to different stages. As in PostgreSQL, drops come first. */
+/**
+ * Splits an ALTER TABLE into one statement for each subcommand, because they may run on different sides of the gate. As in
+ * PostgreSQL, drops come first.
+ */
 export function commandsOf(statement: Statement): Statement[] {
   const alter = as(statement.node, 'AlterTableStmt')
   if (alter?.objtype !== 'OBJECT_TABLE' || (alter.cmds?.length ?? 0) < 2) return [statement]
@@ -246,12 +260,13 @@ function addConstraint({ schema, statement, table, alter, isOld, running }: Alte
     sql: [constraint.conname ? statement.text : statement.inserted(clause.from, `CONSTRAINT ${ident(name)}`)],
     lock: kind === 'foreign' ? 'SHARE ROW EXCLUSIVE' : 'ACCESS EXCLUSIVE',
     names: kind === 'primary' ? [table.name] : [],
-    // Streams do not check foreign keys.
+    // Apply workers do not check foreign keys, so a new one cannot reject a replicated row.
     tightens: kind === 'primary' || (kind !== 'foreign' && constraint.indexname === undefined),
   }
   const undo = [`${alter} DROP CONSTRAINT ${ident(name)}`]
   if (!isOld) return { ...verdict, undo }
-  // Dropping these would also drop the index, or leave columns NOT NULL.
+  // DROP CONSTRAINT is no exact undo after USING INDEX, whose index it would drop, or of a primary key, which leaves NOT
+  // NULL.
   const isUndoable = constraint.indexname === undefined && kind !== 'primary'
   const isUsed = running(table)?.columns.some((each) => columns.includes(each.name)) === true
   const warnings = isUsed && constraint.indexname === undefined ? [TIGHTENS] : []

@@ -1,4 +1,3 @@
-/** Finds names of columns that their table does not have. */
 import type { Node, RangeVar } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
@@ -8,9 +7,12 @@ import { all, as, nameOf, qualified, strings } from '../statement.ts'
 import { columnOf } from '../table-parts.ts'
 import type { Context } from './verdict.ts'
 
+// Lets `meridian schema plan` catch a misspelled column before any database runs the migration. Column names are checked
+// against the planner's in-memory schema, and statements that cannot be resolved there pass.
+
 /** System columns, and names of whole rows. */
 const IMPLICIT = ['tableoid', 'ctid', 'xmin', 'xmax', 'cmin', 'cmax', 'new', 'old', 'excluded']
-/** Their columns are not known here. */
+/** Row sources whose columns the planner does not know. */
 const OTHER_SOURCES = ['RangeFunction', 'RangeSubselect', 'RangeTableFunc', 'JsonTable', 'CommonTableExpr'] as const
 const ABOUT_A_COLUMN = /^AT_(SetStatistics|SetOptions|ResetOptions|SetStorage|SetCompression)$/
 
@@ -22,7 +24,7 @@ export function subjectOf(node: Node | undefined): RangeVar | undefined {
   return body?.relation ?? body?.table
 }
 
-/** Call it after the rule, when the schema has the columns that the statement adds. */
+/** Throws a `Refusal` for an unknown column. Call it after the statement's rule has added any new columns to the schema. */
 export function checkColumns({ schema, statement: { node } }: Context): void {
   for (const [name, columns] of listedColumns(node)) {
     const table = schema.find(name) ?? schema.rootOf(name)
@@ -31,6 +33,7 @@ export function checkColumns({ schema, statement: { node } }: Context): void {
   checkExpressions(schema, node)
 }
 
+/** Yields each table with the columns that the statement names outside expressions, as in a key or an INSERT's column list. */
 function* listedColumns(node: Node | undefined): Generator<[QualifiedName, string[]]> {
   const own = nameOf(subjectOf(node))
   for (const { keys, including, fk_attrs, fk_del_set_cols, pktable, pk_attrs } of all(node, 'Constraint')) {
@@ -58,7 +61,10 @@ function* listedColumns(node: Node | undefined): Generator<[QualifiedName, strin
   for (const path of paths) yield [qualified(path.slice(0, -1)), path.slice(-1)]
 }
 
-/** It refuses only a name that none of the statement's tables has. */
+/**
+ * Checks column references in expressions. Scopes are ignored: a name is refused only if none of the statement's tables has
+ * it.
+ */
 function checkExpressions(schema: Schema, node: Node | undefined): void {
   if (as(node, 'CreateFunctionStmt') || OTHER_SOURCES.some((kind) => all(node, kind).length > 0)) return
   // The parser takes MINVALUE and MAXVALUE for columns.

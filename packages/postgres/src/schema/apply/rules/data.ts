@@ -10,7 +10,15 @@ import { sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
 import type { Context, Verdict } from './verdict.ts'
 
-/** Every database runs the statement. That is right only for shared tables, and only if all get the same rows. */
+/**
+ * The rule of `meridian schema plan` for INSERT, UPDATE, DELETE, MERGE and TRUNCATE in a migration.
+ *
+ * Every region's database runs the statement by itself. That is right only for shared tables, such as a list of countries,
+ * which are not replicated but filled alike everywhere. So the rule refuses a statement that reads or writes a replicated
+ * ("copied": sharded or global) table, or that could give each region other values, as `now()` or a serial column would.
+ *
+ * The statement counts as undoable only if this migration creates its tables, because dropping them removes the rows.
+ */
 export function changeRows(context: Context): Verdict {
   const { schema, statement, running } = context
   const { node } = statement
@@ -65,6 +73,7 @@ export function changeRows(context: Context): Verdict {
   }
 }
 
+/** The columns for which an INSERT gives no value, and which therefore get their defaults. */
 function leftOut({ columns }: Table, { cols, selectStmt }: InsertStmt): Table['columns'] {
   const named = cols?.map((each) => as(each, 'ResTarget')?.name)
   if (named !== undefined) return columns.filter(({ name }) => !named.includes(name))

@@ -1,4 +1,3 @@
-/** Warnings about what a statement may mean in the databases, where the planner cannot be sure. */
 import type { Node, TypeName } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
@@ -9,17 +8,20 @@ import { isBuiltIn } from '../type-names.ts'
 import { subjectOf } from './columns.ts'
 import type { Context, Warning } from './verdict.ts'
 
+// Warnings of `meridian schema plan`, which checks a migration against an in-memory schema and asks no database: names that
+// the planner does not know, and time literals that may not mean what their author intended.
+
 const WITHOUT_ZONE = /^\s*\d{4}-\d\d?-\d\d?([ T][\d:.]+)?\s*$/
 const YEAR_LAST = /^\s*\d\d?[./-]\d\d?[./-]\d{4}\b/
 const OWN_TRIGGERS = /^(suppress_redundant_updates_trigger|tsvector_update_trigger(_column)?)$/
 
-/** Only a warning: objects that are made by hand are no drift, so the databases may have it. */
+/** An unknown name is only a warning, because users may create types, functions and views by hand without Meridian noticing. */
 export const unknownName = (kind: ObjectKind, name: QualifiedName): Warning => ({
   code: 'unknown-name',
   message: `The plan knows no ${kind} ${formatTable(name)}. \`schema apply --check\` asks the databases.`,
 })
 
-/** Call it after the rule. */
+/** Returns the warnings about a statement. Call it after the statement's rule has updated the schema. */
 export const doubtsOf = (context: Context): Warning[] => [...unknownNames(context), ...timeWarnings(context)]
 
 function unknownNames({ schema, statement: { node } }: Context): Warning[] {
@@ -52,7 +54,7 @@ function* namesIn(node: Node | undefined): Generator<[ObjectKind, QualifiedName]
   for (const each of all(node, 'RangeVar')) if (!own.has(each.relname)) yield ['relation', nameOf(each)]
 }
 
-/** Agents read times alike in all databases, which may not be as the author's session does. */
+/** Warns of ambiguous time literals. Migrations run in UTC with the month first, which the author's own session may not do. */
 function timeWarnings({ schema, statement }: Context): Warning[] {
   const { node } = statement
   const name = nameOf(subjectOf(node))

@@ -1,4 +1,3 @@
-/** Finds the rule for a statement, and has those for everything that is no table. */
 import type { DropStmt, Node, RangeVar } from 'libpg-query'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { Refusal } from '../problem.ts'
@@ -14,6 +13,15 @@ import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { createIndex, createTable, dropIndexes, dropTables, rename } from './tables.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict } from './verdict.ts'
+
+// Dispatches each statement of a migration to its rule for `meridian schema plan`, and has the rules for objects other than
+// tables. Every region runs the migration by itself, so only statements with a predictable effect pass. A DO block, for
+// example, is refused: it could change a table in a way that stops logical replication.
+//
+// A rule updates the in-memory schema, and throws a `Refusal` or says how the statement runs. With `undo`, it can run before
+// the gate, the commit that replaces the running schema version with the new one. With `contract` (a reason), or without
+// `undo`, it waits for the gate. `freeze` asks for a pause of all writes, and later statements that mention one of `names`
+// stay behind it. The fence is Meridian's own triggers, which no migration may touch.
 
 const DROPPED: Partial<Record<string, ObjectKind>> = {
   OBJECT_VIEW: 'relation',
@@ -156,7 +164,7 @@ export function judge(context: Context): Verdict {
   return { ...verdict, warnings: [...(verdict.warnings ?? []), ...doubtsOf(context)] }
 }
 
-/** Only what did not exist can be dropped again. */
+/** The rule for creating an object. DROP undoes that only if the object is new, so replacing one waits for the gate. */
 function creates(
   { schema, statement }: Context,
   kind: ObjectKind,
@@ -176,6 +184,7 @@ function creates(
   return { undo: [`DROP ${word} IF EXISTS ${tableIdent(name)}`], names }
 }
 
+/** The rule for creating a trigger or a policy. It waits for the gate, unless this migration creates the table. */
 function onTable({ schema, running }: Context, word: string, name: string, relation: RangeVar | undefined): Verdict {
   const target = nameOf(relation)
   const isView = schema.objects.has(objectKey('relation', target))
@@ -184,7 +193,7 @@ function onTable({ schema, running }: Context, word: string, name: string, relat
   return { ...verdict, undo: [`DROP ${word} ${ident(name)} ON ${tableIdent(target)}`] }
 }
 
-/** @returns whether a copied table has such a column */
+/** Renames a type in all columns that use it, and returns whether a replicated table has such a column. */
 function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: string): boolean {
   const [from, to] = [tableIdent(old), tableIdent({ ...old, name })]
   const types = new Map([
@@ -218,7 +227,7 @@ function drop(context: Context, body: DropStmt): Verdict {
     throw new Refusal('cascade', 'CASCADE may drop columns and tables unseen. Drop what depends on it by name first.')
   const known = paths.filter((path) => context.schema.objects.has(objectKey(kind, qualified(path))))
   if (known.length === 0 && body.missing_ok === true) return NO_EFFECT
-  // Another function may have the same name.
+  // A function's name stays known, because an overload may remain.
   if (kind !== 'function') for (const path of known) context.schema.objects.delete(objectKey(kind, qualified(path)))
   const unknown = body.missing_ok === true ? [] : paths.filter((path) => !known.includes(path))
   return { contract: REMOVES, names, warnings: unknown.map((path) => unknownName(kind, qualified(path))) }

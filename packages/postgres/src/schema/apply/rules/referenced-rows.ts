@@ -11,8 +11,11 @@ import type { Context } from './verdict.ts'
 type Touched = readonly (string | undefined)[] | 'rows'
 
 /**
- * Each region has other rows that point to a shared table. So a change of the rows that they point to would pass in one
- * database, and fail in the next.
+ * Refuses a migration statement that deletes rows of a shared table, or changes their keys, if a replicated table references
+ * it. A shared table is not replicated: `meridian schema apply` runs the statement in each region's database.
+ *
+ * Example: `DELETE FROM countries WHERE code = 'FR'` succeeds in a region without French customers, and violates a foreign
+ * key in the next. Tables that the same migration creates (`running` is undefined) are exempt.
  *
  * @throws Refusal
  */
@@ -49,7 +52,7 @@ function writesOf(node: Node | undefined): (readonly [RangeVar | undefined, Touc
   ]
 }
 
-/** Names a foreign key of a sharded table that the write reaches, also through cascades among shared tables. */
+/** Names a foreign key of a replicated table that the write affects, directly or through cascades among shared tables. */
 function shardedKeyTo(schema: Schema, target: Table, touched: Touched, seen: Set<string>): string | undefined {
   for (const table of schema.tables()) {
     for (const { name, references, definition } of table.constraints) {

@@ -6,6 +6,11 @@ import type { Schema, Table } from '../schema.ts'
 import { ident, tableIdent } from '../statement.ts'
 import { keyTypeOf } from '../type-names.ts'
 
+// Lets `meridian schema plan` check that a table can still be distributed after a migration. A sharded table is published
+// with a row filter on its tenant column, so PostgreSQL would reject every update if the replica identity lacked that column.
+// A region may hold only some tenants, so unique and foreign keys should stay within one tenant. A global table is replicated
+// whole.
+
 type Finding = Pick<Problem, 'severity' | 'code' | 'message'>
 
 const refused = (code: string, message: string): Finding => ({ severity: 'refused', code, message })
@@ -14,7 +19,11 @@ const warning = (code: string, message: string): Finding => ({ severity: 'warnin
 export const keyTypeOfTable = ({ columns, tenantColumn }: Table): KeyType | undefined =>
   keyTypeOf(columns.find(({ name }) => name === tenantColumn)?.type ?? '')
 
-/** What `postgres check` would say of a table, as far as its definition tells. */
+/**
+ * Returns the findings of `meridian postgres check` that follow from a table's definition alone.
+ *
+ * @param keyType the type of the tenant column in the existing sharded tables, if there are any
+ */
 export function replicationFindings(schema: Schema, table: Table, keyType: KeyType | undefined): Finding[] {
   const keys = foreignKeyFindings(schema, table)
   if (!isSharded(table)) return table.isGlobal ? [...identityFindings(table), ...keys] : keys

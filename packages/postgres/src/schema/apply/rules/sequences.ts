@@ -1,10 +1,13 @@
 import { Refusal } from '../problem.ts'
 import { all, as } from '../statement.ts'
 
+// Meridian keeps ids unique across regions by interleaving sequences: each database generates every 16th value, from its own
+// offset. The planner of `schema apply` uses these helpers to refuse migrations that would break that.
+
 export const sameValues = (advice: string): Refusal =>
   new Refusal('sequence', `Regions could draw the same values. ${advice}`)
 
-/** Refuses the options of a new sequence or identity with which it would not keep the offset of its database. */
+/** Refuses the options with which a new sequence or identity column could lose its database's offset. */
 export function checkSequenceOptions(options: unknown): void {
   for (const { defname, arg } of all(options, 'DefElem')) {
     if (defname === 'unlogged' || (defname === 'cycle' && as(arg, 'Boolean')?.boolval === true))

@@ -1,4 +1,3 @@
-/** The rules for statements that create, rename or drop tables and indexes. */
 import type { CreateStmt, DropStmt, IndexStmt, RenameStmt } from 'libpg-query'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
@@ -13,6 +12,15 @@ import { BY_HAND, checkConstraint, keepTenantColumn, losesData } from './alter-t
 import { checkSequenceOptions } from './sequences.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
 import type { Context, Verdict } from './verdict.ts'
+
+// The rules of `meridian schema plan` for creating, renaming and dropping tables and indexes. Regions apply a migration one
+// after another while logical replication runs, so renaming a replicated ("copied") table in one region would stop its
+// subscriptions.
+//
+// Each rule updates the in-memory schema, and throws a `Refusal` or says how the statement runs. With `undo`, it can run
+// before the gate, the commit that makes the new schema version active. `contract` is a reason to run after the gate, and
+// `freeze` asks for a pause of all writes, in which all regions change together. `running` gives a table as it was before the
+// migration.
 
 const isTaken = (schema: Schema, name: QualifiedName): boolean =>
   schema.objects.has(objectKey('relation', name)) || (schema.find(name) ?? schema.rootOf(name)) !== undefined
@@ -42,7 +50,10 @@ export function createTable(context: Context, create: CreateStmt): Verdict {
   return { undo: [`DROP TABLE ${tableIdent(table)}`] }
 }
 
-/** The one that most sharded tables have. A rarer one, such as `id` in the table of tenants, would be a wrong guess. */
+/**
+ * Guesses the column by which a new table is sharded: the tenant column that most sharded tables have. A rarer one, such as
+ * `id` in the table of tenants, would be a wrong guess.
+ */
 function usualTenantColumn(schema: Schema, table: Table): string {
   const groups = [...Map.groupBy(schema.tables().filter(isSharded), ({ tenantColumn }) => tenantColumn)]
   const most = Math.max(...groups.map(([, tables]) => tables.length))
@@ -60,10 +71,11 @@ function createPartition({ schema, statement, running }: Context, create: Create
   if (isCopied(root) && root.replicaIdentity === 'index')
     throw new Refusal('replica-identity', `Give ${formatTable(root)} REPLICA IDENTITY DEFAULT or FULL first.`)
   schema.put({ ...root, partitions: [...root.partitions, name] })
-  // A partition does not inherit it.
+  // A partition does not inherit its parent's replica identity.
   const full = root.replicaIdentity === 'full' ? [`ALTER TABLE ${tableIdent(name)} REPLICA IDENTITY FULL`] : []
   const verdict: Verdict = { sql: [statement.text, ...full], lock: 'ACCESS EXCLUSIVE', names: [name.name] }
-  // A late standby would put its rows into a default partition, and then could never create it.
+  // Without a freeze, a subscriber that lacks the partition would put its rows into a default partition, and could then never
+  // create it.
   return running(root) === undefined
     ? { ...verdict, undo: [`DROP TABLE ${tableIdent(name)}`] }
     : { ...verdict, contract: 'it takes rows at once, so it could not be taken back', freeze: isCopied(root) }
@@ -74,7 +86,7 @@ export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
   if (names.length === 0) return NO_EFFECT
   let freeze = false
   for (const name of names) {
-    // Such as a partition that was detached.
+    // The relation is not one that Meridian manages, such as a detached partition.
     if (schema.objects.delete(objectKey('relation', name))) continue
     const root = schema.rootOf(name)
     const table = root ?? schema.table(name)
@@ -130,6 +142,7 @@ export function dropIndexes({ schema, statement }: Context, drop: DropStmt): Ver
   return { ...verdict, concurrent: { sql: statement.text, index: { ...first, action: 'drop' }, isRequired: true } }
 }
 
+/** The rule for renaming a table, column, constraint or index. Returns undefined for any other object. */
 export function rename({ schema }: Context, body: RenameStmt): Verdict | undefined {
   const { renameType, subname = '', newname = '' } = body
   const name = nameOf(body.relation)

@@ -1,6 +1,9 @@
 import { all, as, strings } from '../statement.ts'
 
-/** Common functions whose result depends on their arguments alone. Of all others that is not known. */
+// `meridian schema apply` runs a migration separately in each region's database, so `now()` or `random()` would store
+// different values in each. The planner uses this file to find such expressions, and refuses them.
+
+/** Common functions whose result depends on their arguments alone. Any other function is assumed to vary. */
 const SAME_EVERYWHERE = new Set(
   `abs array_append array_cat array_length array_remove array_to_string ascii btrim cardinality ceil ceiling char_length
    chr concat concat_ws count decode div encode floor generate_series initcap json_build_array json_build_object
@@ -11,9 +14,9 @@ const SAME_EVERYWHERE = new Set(
 const MOMENTS = /^\s*(now|today|tomorrow|yesterday)\s*$/i
 
 /**
- * Something in the tree that can have another value in each database. Undefined if there is none.
+ * Names an expression in a parse tree that may have another value in each database. Undefined if there is none.
  *
- * @param mayBeTime whether a string in it may be read as a date or time
+ * @param mayBeTime whether a string literal without a cast, such as 'now', may be read as a date or time
  */
 export function varyingIn(tree: unknown, mayBeTime: boolean): string | undefined {
   const call = all(tree, 'FuncCall')

@@ -11,7 +11,14 @@ import { recordStep, setUndo } from './journal.ts'
 import type { NumberedStep, VersionEntry } from './journal.ts'
 import { at, readBefore, runAs, settle, tableOwner } from './statements.ts'
 
-/** Runs a step that needs no freeze, and records it. */
+// Runs and undoes the steps of a migration in one database while the application keeps writing. The agent, the process that
+// manages that database, calls this during `meridian schema apply`. Progress is recorded in `meridian.schema_step`, so that
+// after a crash no step is lost or runs twice.
+//
+// `briefly` is a transaction with a short lock timeout, and `patiently` retries it. `settle` checks that the DDL is safe for
+// replication, and hides new columns and tables until the gate, the commit that makes the version active in all regions.
+
+/** Runs a step that needs no pause of writes, and records it. */
 export async function applyStep(context: SchemaContext, step: NumberedStep): Promise<void> {
   const { db, log } = context
   const fields = { step: `schema ${step.stage}`, version: step.version, source: step.source }
@@ -23,7 +30,7 @@ export async function applyStep(context: SchemaContext, step: NumberedStep): Pro
     await patiently(context, step.tables, () =>
       briefly(db, step.tables, async () => {
         await recordStep(db, step, true)
-        // What was there before must outlast a rollback.
+        // IF NOT EXISTS has found an existing object. Clear the step's undo, so that a rollback does not drop that object.
         if (await runAs(db, before.role, step.sql)) await setUndo(db, step.version, step.number, [])
         await settle(db, before, step.stage)
       }),
@@ -32,18 +39,21 @@ export async function applyStep(context: SchemaContext, step: NumberedStep): Pro
   log.info(fields, 'step done')
 }
 
-/** Undefined if there is no such index. */
+/** Whether an index is valid. Undefined if it does not exist. */
 const isValid = (db: Database, index: NonNullable<SqlStep['index']>): Promise<boolean | undefined> =>
   value(db, 'select indisvalid from pg_index where indexrelid = to_regclass($1)', [quoteTable(index)])
 
-/** No transaction can record such a step. So it is recorded before it begins, and the index tells how far it came. */
+/**
+ * Applies a `CONCURRENTLY` step, which cannot share a transaction with its record. So the step is recorded before it begins,
+ * and after a crash the state of the index shows how far it came.
+ */
 async function applyAlone(context: SchemaContext, step: NumberedStep): Promise<void> {
   const { db } = context
   const key = [step.version, step.number]
   const isBegun = await value(db, 'select true from meridian.schema_step where version = $1 and step = $2', key)
   const created = step.index?.action === 'create' ? step.index : undefined
   if (created !== undefined && isBegun !== true && (await isValid(db, created)) === true) {
-    // It fails without IF NOT EXISTS.
+    // The index existed before. Run the statement anyway, so that it fails unless it has IF NOT EXISTS.
     await runAlone(context, step)
     return durably(db, () => recordStep(db, { ...step, undo: [] }, true))
   }
@@ -52,7 +62,11 @@ async function applyAlone(context: SchemaContext, step: NumberedStep): Promise<v
   await durably(db, () => db.query('update meridian.schema_step set done = true where version = $1 and step = $2', key))
 }
 
-/** Reads and writes do not queue behind `CONCURRENTLY`, so it may wait long. @param mayBeDone it was interrupted */
+/**
+ * Runs a step outside a transaction. Reads and writes do not queue behind `CONCURRENTLY`, so its lock timeout is long.
+ *
+ * @param mayBeDone an interrupted attempt may already have completed the step
+ */
 async function runAlone({ db, limits, blocker }: SchemaContext, step: SqlStep, mayBeDone = false): Promise<void> {
   const { index } = step
   const dropInvalid = async (): Promise<void> => {
@@ -68,7 +82,7 @@ async function runAlone({ db, limits, blocker }: SchemaContext, step: SqlStep, m
   } catch (error) {
     if (isLockFailure(error))
       throw stillLocked(`${blocker() ?? 'another process'} keeps a transaction open`, limits.lockWaitMs)
-    // An invalid index slows writes, and a unique one refuses some. If this fails, the next run drops it.
+    // An invalid index slows writes, and rejects some if it is unique. If this drop fails, the next attempt repeats it.
     await dropInvalid().catch(() => {})
     throw error
   } finally {
@@ -76,7 +90,7 @@ async function runAlone({ db, limits, blocker }: SchemaContext, step: SqlStep, m
   }
 }
 
-/** Takes back all that a version has done before its gate, from wherever it or an earlier call has stopped. */
+/** Undoes the steps of a version that is not active yet, last first. It can resume after a partial apply or a partial undo. */
 export async function revertVersion(context: SchemaContext, entry: VersionEntry): Promise<void> {
   const { db } = context
   const { version, steps } = entry

@@ -4,29 +4,35 @@ import type { SchemaContext } from './context.ts'
 import { Party, readStand } from './party.ts'
 import type { Stand } from './party.ts'
 
+// Keeps `meridian schema apply` from reporting success for a migration that has stopped replication. For example, a new CHECK
+// at a standby may reject a row that the row's owner has already committed.
+//
+// A stream is logical replication from one database to another; the `steady` one is permanent, and others make a first copy.
+// Each database that owns tenants (`leads`) sends marks, numbered heartbeat rows. Once a newer mark has arrived, so have all
+// earlier rows.
+
 const LOOK_EVERY_MS = 100
 
 interface Late {
   readonly from: NodeId
   readonly to: NodeId
-  /** Of its last mark. */
+  /** The number of the last mark that the stream has delivered, or 0 if the stream is failing. */
   readonly n: number
 }
 
 /**
- * Waits until streams have delivered all rows that were written so far. One of them may not fit the tables of its standby.
- * Databases that do not answer are left out.
+ * Waits until streams have delivered all rows that were written so far. Databases that do not respond are skipped.
  *
- * @param completed Without it, the streams from this database. With it, those from and to the databases that have
- *   completed this version: of two databases, the later one looks at both directions.
- * @throws MeridianError UNAVAILABLE if a stream stands still
+ * @param completed If absent, only the streams from this database count. Otherwise the streams from and to the databases that
+ *   have completed this schema version count, so that the later of two databases checks both directions.
+ * @throws MeridianError UNAVAILABLE if a stream makes no progress
  */
 export async function awaitRows(context: SchemaContext, completed?: number): Promise<void> {
   const { db, self, clock, signal, limits, note } = context
   await using party = new Party(context)
   const goals = new Map<NodeId, number>()
   const followed = new Set<string>()
-  /** The stream, if it has not passed the first mark that was seen at its owner. */
+  /** Returns the stream if it has not yet passed the mark that its source had at the first poll. */
   const lateOf = (from: NodeId, owner: Stand, to: NodeId, standby: Stand): Late[] => {
     if (!owner.hasAgent || !owner.leads || owner.mark === null) return []
     const [goal, pair] = [goals.get(from) ?? owner.mark.n, `${from} ${to}`]

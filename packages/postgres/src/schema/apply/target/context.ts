@@ -10,16 +10,20 @@ import type { TableDigests } from './drift.ts'
 
 const LOOK_EVERY_MS = 100
 
+/** A schema version, with the planned steps of its migration. */
 export interface Version {
   readonly number: number
-  /** Of its manifest. */
+  /** The digest of the version's stored manifest, which identifies it. */
   readonly digest: string
   readonly plan: PlannedVersion
 }
 
-/** What the work for one order has at hand. */
+/**
+ * What the code that applies a migration needs. The agent, the process that manages one region's database, creates a context
+ * for each order of a schema rollout, such as to check, apply or undo a version. Peers are the other agents' databases.
+ */
 export interface SchemaContext {
-  /** A connection to the own database, for this work alone. */
+  /** A connection to the agent's own database, used for this order alone. */
   readonly db: Database
   readonly self: NodeId
   readonly peers: readonly NodeId[]
@@ -29,21 +33,21 @@ export interface SchemaContext {
   readonly clock: Clock
   readonly log: Logger
   readonly signal: AbortSignal
-  /** A new connection, which ends with the signal. */
+  /** Opens a connection to a peer, which closes when the signal aborts. */
   readonly connectTo: (peer: NodeId, signal: AbortSignal) => Promise<Client>
-  /** The tables that were changed by hand since the last version, for people. */
+  /** Names the tables that were changed by hand since the last version, for a message. Undefined if there are none. */
   readonly drift: (now: TableDigests) => Promise<string | undefined>
-  /** The database has changed: the agent reads it again. */
+  /** Makes the agent read the database's state again, after a change. */
   readonly changed: () => Promise<void>
-  /** Tells people what the work does or waits for. */
+  /** Reports to the operator what the work is doing or waiting for. */
   readonly note: (text: string) => void
-  /** Who has last kept a statement of `db` waiting, since the last note. */
+  /** Describes the backend that last blocked a statement of `db` during the activity last reported by `note`. */
   readonly blocker: () => string | undefined
 }
 
 /**
- * Repeats `attempt` while it fails for a lock. While one transaction keeps the lock it is not tried, so a long
- * transaction delays the application once.
+ * Retries `attempt` while it fails to get a lock on `tables`. DDL that waits for a lock blocks the queries behind it, so no
+ * retry is made while the same transaction holds the lock. A long transaction thus delays the application only once.
  *
  * @throws MeridianError UNAVAILABLE after `lockWaitMs`
  */

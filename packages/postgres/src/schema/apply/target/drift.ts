@@ -5,6 +5,10 @@ import type { Database } from '../../../db/connection.ts'
 import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 
+// Detects drift: table definitions that were changed outside Meridian's migrations, or that differ between regions. Each
+// completed schema version stores a digest of every managed table in `meridian.schema`, and the digests are compared before
+// the next one.
+
 /** The digest of each table, by its name. */
 export type TableDigests = Readonly<Partial<Record<string, string>>>
 
@@ -13,8 +17,8 @@ const NAMES_MAX = 10
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex')
 
 /**
- * Covers the columns with their types and defaults, the constraints, the indexes and the replica identity of the sharded
- * and shared tables. The order of columns, partitions, rights, triggers and functions do not count.
+ * Hashes the definition of each managed table: its columns with their types and defaults, constraints, indexes and replica
+ * identity. Column order, partitions, privileges, triggers and functions do not count.
  */
 export async function tableDigests(db: Database): Promise<TableDigests> {
   const tables = await rows<QualifiedName & { parts: string[] }>(
@@ -34,11 +38,12 @@ export async function tableDigests(db: Database): Promise<TableDigests> {
   )
 }
 
-/** The tables that were changed by hand since the last version. */
+/** Names the tables whose digests `now` differ from those of the last completed version. Undefined if there are none. */
 export async function driftOf(db: Database, address: DatabaseAddress, now: TableDigests): Promise<string | undefined> {
   const recorded = await value<TableDigests>(db, 'select tables from meridian.schema')
   if (recorded === undefined || differing(recorded, now) === undefined) return undefined
-  // Release 0.4.0 recorded constants as the settings of the database print them, such as its time zone.
+  // Digests stored by release 0.4.0 depend on the database's own settings, such as its time zone. So a table also passes if
+  // its digest matches in a session without Meridian's settings.
   const plain = await withDatabase(address, tableDigests, { plain: true })
   const same = Object.entries(plain).filter(([name, digest]) => recorded[name] === digest)
   return differing(recorded, { ...now, ...Object.fromEntries(same) })
@@ -47,7 +52,7 @@ export async function driftOf(db: Database, address: DatabaseAddress, now: Table
 export const digestOfTables = (tables: TableDigests): string =>
   sha256(JSON.stringify(Object.entries(tables).toSorted(([a], [b]) => (a < b ? -1 : 1))))
 
-/** The tables that differ, for people. Undefined if there are none. */
+/** Names the tables whose digests differ, for a message. Undefined if there are none. */
 export function differing(a: TableDigests, b: TableDigests): string | undefined {
   const names = Object.keys({ ...a, ...b })
     .filter((name) => a[name] !== b[name])

@@ -4,26 +4,37 @@ import type { DatabaseState, Stream } from '../../../stored/state.ts'
 import { copiesOn, ownOwnerships } from '../../../streams/plan/copy-index.ts'
 import type { Stand } from './party.ts'
 
-// When a database may take the next step of a freeze. Each function names what it waits for, or returns undefined.
+// The conditions for each phase of a freeze: a pause of all writes, in which all databases run the same DDL. Without it, one
+// database could drop a column while rows with that column are still being replicated to it, and its apply worker would fail.
+//
+// The agent that manages each database polls the others, and goes through four phases: declare itself willing, pause writes,
+// change the tables, commit. Each `before...` function is pure, and returns what its phase still waits for, or undefined.
+//
+// A stream is logical replication from a `source` database, and its copies are the tenant ranges that it keeps current. A
+// mark is a heartbeat row in a stream, and a barrier is the mark after the source's last write. `freezes` counts the freezes
+// that a database has committed, so a database with a higher count is ahead: it has made this change already.
 
-/** A stream that is further behind would make the freeze long, ms. */
+/** The most replication lag with which a freeze begins. More would make the pause long. */
 const LAG_MS_MAX = 1_000
-/** A database that has less of its pause left may give up before it sees the commit, ms. */
+/** The time that a peer's pause must still last. With less, the peer might give up before it sees this database's commit. */
 const MARGIN_MS = 500
 
 export interface FreezeFacts {
   readonly local: DatabaseState
-  /** Of the databases that answer. */
+  /** The status of each other database that responds. */
   readonly stands: ReadonlyMap<NodeId, Stand>
 }
 
 const isAhead = ({ local }: FreezeFacts, stand: Stand | undefined): boolean =>
   stand !== undefined && stand.freezes > local.schema.freezes
 
-/** One database has committed the change, so all others must follow. */
+/** Whether some database has committed the change, so that all others must follow. */
 const isDecided = (facts: FreezeFacts): boolean => facts.stands.values().some((stand) => isAhead(facts, stand))
 
-/** Streams that began before the change. Others have no rows of the old form. One without copies counts only while its source takes part. */
+/**
+ * The incoming streams that began before the change, and so may carry rows of the old definition. A stream without copies
+ * counts only while its source's agent runs.
+ */
 const oldStreams = ({ local, stands }: FreezeFacts): Stream[] =>
   local.streams.filter(
     ({ name, source, freezes }) =>
@@ -35,7 +46,10 @@ const first = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined
     .map(why)
     .find((text) => typeof text === 'string')
 
-/** Every owner of a stream must take part. So does every other database whose agent runs, unless the change is decided. */
+/**
+ * The databases to wait for: the source of each old stream, and, until one has committed, every database whose agent runs.
+ * Databases that are ahead are left out.
+ */
 function partners(facts: FreezeFacts): [NodeId, Stand | undefined][] {
   const sources = oldStreams(facts).map(({ source }) => source)
   const others = isDecided(facts) ? [] : [...facts.stands].flatMap(([node, { hasAgent }]) => (hasAgent ? [node] : []))
@@ -44,18 +58,22 @@ function partners(facts: FreezeFacts): [NodeId, Stand | undefined][] {
     .filter(([, stand]) => !isAhead(facts, stand))
 }
 
-/** Whether the stream has all that its owner wrote before the freeze. */
+/** Whether the stream has delivered all that its source wrote before the freeze. */
 function isAtBarrier(facts: FreezeFacts, { name, source }: Stream): boolean {
   const own = markOf(facts.local, name)?.barrier
   const stand = facts.stands.get(source)
   if (own === undefined || own === null) return false
   if (stand === undefined) return isDecided(facts)
-  // After several freezes the owner remembers only the last. The plan finds out if this was the wrong barrier.
+  // The source remembers only the barrier of its last freeze. If this barrier is the wrong one, the planner of streams
+  // notices.
   if (stand.freezes > facts.local.schema.freezes + 1) return true
   return own === (isAhead(facts, stand) ? stand.mark?.frozenAt : stand.mark?.barrier)
 }
 
-/** Streams of owners that have made the change already. They stop at its barrier, so no write need wait for them. */
+/**
+ * The streams that are still catching up with a source that has made the change. They stop at that source's barrier by
+ * themselves, so this database can wait for them without pausing writes.
+ */
 export const lateStreams = (facts: FreezeFacts): Stream[] =>
   oldStreams(facts).filter(
     (stream) =>
@@ -65,7 +83,7 @@ export const lateStreams = (facts: FreezeFacts): Stream[] =>
 const liveStreams = (facts: FreezeFacts): Stream[] =>
   oldStreams(facts).filter(({ source }) => !isAhead(facts, facts.stands.get(source)))
 
-/** Before it tells the others that it is willing. */
+/** What the database waits for before it declares itself willing: its incoming streams must be complete and current. */
 export function beforeWilling(facts: FreezeFacts): string | undefined {
   const { local } = facts
   return first(liveStreams(facts), ({ name, source, kind, tables }) => {
@@ -78,7 +96,7 @@ export function beforeWilling(facts: FreezeFacts): string | undefined {
   })
 }
 
-/** Before it stops its writes. It must also hold until the commit. */
+/** What the database waits for before it pauses writes: all partners must be willing. That must also hold until the commit. */
 export function beforePause(facts: FreezeFacts): string | undefined {
   return first(partners(facts), ([node, stand]) => {
     if (stand === undefined) return !isDecided(facts) && `${node} does not answer`
@@ -88,7 +106,7 @@ export function beforePause(facts: FreezeFacts): string | undefined {
   })
 }
 
-/** Before it changes the tables: no row is on its way to or from them. */
+/** What the database waits for before it runs the DDL: its own writes are paused, and its sources' barriers have arrived. */
 export function beforeChange(facts: FreezeFacts): string | undefined {
   const { local } = facts
   const isSending = local.slots.length > 0 || ownOwnerships(local.copies).length > 0
@@ -99,7 +117,7 @@ export function beforeChange(facts: FreezeFacts): string | undefined {
   )
 }
 
-/** Before it commits: the change has succeeded everywhere. */
+/** What the database waits for before it commits: the DDL has succeeded everywhere, or another database has committed. */
 export function beforeCommit(facts: FreezeFacts): string | undefined {
   if (isDecided(facts)) return beforeChange(facts)
   return (

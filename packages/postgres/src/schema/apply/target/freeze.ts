@@ -13,20 +13,31 @@ import { Party, READY_LOCK } from './party.ts'
 import { at, readBefore, runAs, settle } from './statements.ts'
 import type { Before } from './statements.ts'
 
+// Runs the DDL of `meridian schema apply` that is unsafe while rows are being replicated. For example, if one database
+// renamed a column while rows with the old name were on their way to it, its apply worker would fail. So the DDL runs in a
+// freeze, a short pause of writes in all databases.
+//
+// Each database has an agent, which runs this code. A stream is logical replication between two databases, a mark is a
+// heartbeat row in it, and a barrier is the mark that follows a database's last write. A shard is a range of tenants that the
+// database writes.
+
+/** The poll interval before the pause. */
 const WAITING_MS = 50
+/** The poll interval during the pause. */
 const PAUSED_MS = 5
+/** How long a declaration of willingness lasts unless it is renewed. */
 const WILLING_MS = 2_000
-/** So often writes are paused for one order. */
+/** How often this database may call the freeze off before the migration fails. */
 const ATTEMPTS_MAX = 3
 /** Between two pauses, writes go on for at least this time, ms. */
 const REST_MS = 1_000
-/** How long a pause lasts in which the tables stay locked by others, ms. */
+/** How long to retry, with writes paused, while other transactions hold locks on the tables. */
 const LOCKED_MS_MAX = 1_000
 const CANCELED = '57014'
 
-/** The freeze did not come about. Nothing has changed. */
+/** Thrown when an attempt to freeze is abandoned. Nothing has changed, so the attempt can be repeated. */
 class CalledOff extends Error {
-  /** Another database has given up, so this one's attempts do not count. */
+  /** Another database has given up, so this attempt does not count towards {@link ATTEMPTS_MAX}. */
   readonly isByOther: boolean
 
   constructor(why: string, isByOther = false) {
@@ -74,6 +85,7 @@ export async function applyFrozen(context: SchemaContext, steps: readonly Number
   }
 }
 
+/** Waits, without pausing writes, until this database and its peers are all willing to freeze. */
 async function agree(context: SchemaContext, party: Party, steps: readonly NumberedStep[]): Promise<void> {
   const { db, clock, signal, limits, note } = context
   const holders = new Holders(steps.flatMap(({ tables }) => tables))
@@ -88,7 +100,7 @@ async function agree(context: SchemaContext, party: Party, steps: readonly Numbe
     const holder = await holders.look(db)
     if (holder === undefined) freeMs = nowMs
     else if (nowMs - freeMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
-    // A stream that never reaches its barrier is given up: its rows are copied again.
+    // Stop waiting for a stream that makes no progress towards its barrier. Its rows will be copied again.
     const awaited = lateStreams(facts)
     const progress = JSON.stringify(awaited.map(({ name }) => markOf(facts.local, name)?.n))
     if (progress !== late.progress) late = { progress, sinceMs: nowMs }
@@ -128,7 +140,7 @@ async function changeInPause(
   const read = async (): Promise<FreezeFacts> => ({ local: await observe(db), stands: party.stands })
 
   const change = async (): Promise<void> => {
-    // No ownership begins, and no shard opens, until this transaction has ended.
+    // These row locks keep the database from taking over tenants or resuming writes until this transaction ends.
     await db.query(`select from meridian.schema for update;
       select from meridian.mark where term = '' for update`)
     const facts = await read()

@@ -6,12 +6,19 @@ import { columnListSql } from '../../../stored/sql/copy-sql.ts'
 import type { NewTable } from '../planned-version.ts'
 import type { ColumnShape, TableShape } from './shape.ts'
 
-// Until the gate, streams leave out what is new, and triggers refuse to write it. So a database with the new version
-// exchanges rows with one without, and taking the version back loses nothing.
+// Hides the columns and tables that a migration adds until its schema version is active. `meridian schema apply` changes
+// regions one after another, and a subscriber that lacks a new column could not apply rows that have it.
+//
+// While an object is listed in `meridian.hidden` (by attribute number, or 0 for a whole table), Meridian's publications leave
+// it out, and guard triggers refuse to write it. So databases with and without the version exchange rows, and undoing it
+// loses no data.
 
 const guardName = (number: number): string => `meridian_hidden_${number}`
 
-/** Gives the table its present column list in all publications of the agent. It keeps their row filters. */
+/**
+ * SQL that makes Meridian's publications list the table's columns that are not hidden. It keeps their row filters, and
+ * updates their stamps: the fingerprints by which Meridian detects that someone else has changed a publication.
+ */
 export const republishSql = (oid: number): string => `
 do $$
 declare
@@ -28,7 +35,7 @@ begin
   end loop;
 end $$`
 
-/** Some types have no equality, so the values are compared as texts. */
+/** SQL that hides new columns, and allows only their defaults. Values are compared as text, because some types lack equality. */
 export function hideColumnsSql(table: TableShape, columns: readonly ColumnShape[]): string[] {
   if (columns.length === 0) return []
   const guard = ({ number, name, type, fallback }: ColumnShape): string =>
@@ -42,7 +49,10 @@ export function hideColumnsSql(table: TableShape, columns: readonly ColumnShape[
   ]
 }
 
-/** A shared table has no guard: a migration may fill it. */
+/**
+ * SQL that hides a new table. A shared table (`column` is null) is not replicated, and gets no guard: a migration may fill
+ * it.
+ */
 export function hideTableSql(table: NewTable): string[] {
   const name = quoteTable(table)
   const row = (column: string): string => `insert into meridian.hidden values (${quoteText(name)}, 0, ${column})`
@@ -55,11 +65,11 @@ export function hideTableSql(table: NewTable): string[] {
 
 export interface Hidden extends QualifiedName {
   readonly oid: number
-  /** Of its hidden columns. */
+  /** The attribute numbers of the table's hidden columns, or 0 for the table itself. */
   readonly numbers: readonly number[]
   /** The whole table is hidden. */
   readonly isNew: boolean
-  /** The tenant column of a new sharded table. Empty for a global one. */
+  /** The tenant column of a new sharded table. Empty for a new global table, which is replicated whole, and otherwise null. */
   readonly column: string | null
 }
 

@@ -18,7 +18,18 @@ import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import type { Hidden } from './hidden.ts'
 import { interleave, offsetOf, sequenceOids } from './sequences.ts'
 
-/** @throws MeridianError INVALID_ARGUMENT if `postgres check` would refuse one of the new tables */
+// Brings the columns and tables that a migration has added into use. `meridian schema apply` keeps them hidden (unpublished,
+// and closed to writes) until the schema version is active. Then the agent that manages each database calls `reveal`.
+//
+// A new table's `column` gives its kind: the tenant column of a sharded table, `NO_TENANT` for a global table, which is
+// replicated whole, or null for a shared table, which is not replicated. The fence is the triggers that let only a row's
+// owning region write it.
+
+/**
+ * Checks that the hidden new tables are fit for replication.
+ *
+ * @throws MeridianError INVALID_ARGUMENT if `meridian postgres check` would refuse one of them
+ */
 export async function assertJoinable(db: Database): Promise<void> {
   const added = (await readHidden(db)).filter(({ isNew }) => isNew)
   if (added.length === 0) return
@@ -49,13 +60,16 @@ export async function assertJoinable(db: Database): Promise<void> {
   throw new MeridianError('INVALID_ARGUMENT', `the new table ${first.subject}: ${first.message}${fix}`)
 }
 
-/** Opens what is hidden. A new table gets the fence here; the reconciler then adds it to the streams. */
+/**
+ * Makes all hidden columns and tables writable. A new table is fenced and listed here, and its sequences get this database's
+ * offset. The agent's replication loop then adds it to the publications and subscriptions.
+ */
 export async function reveal(context: SchemaContext): Promise<void> {
   const { db } = context
   const hidden = await readHidden(db)
   if (hidden.length === 0) return
   context.note('opens the new columns and tables')
-  // Tables that refer to each other must join the streams together.
+  // All new tables share one transaction, because tables that reference each other must begin to replicate together.
   const added = hidden.filter(({ isNew }) => isNew)
   for (const tables of [added, ...hidden.filter(({ isNew }) => !isNew).map((table) => [table])]) {
     await patiently(context, tables, () =>
@@ -70,7 +84,7 @@ export async function reveal(context: SchemaContext): Promise<void> {
   await context.changed()
 }
 
-/** They join the streams with the first global table. */
+/** Starts replicating Meridian's table of tombstones, which records deletes of global rows, once there is a global table. */
 async function streamTombstones(db: Database): Promise<void> {
   const { keyType, global = [], hasTombstones } = await readInstallation(db)
   if (hasTombstones || global.length === 0) return
@@ -82,7 +96,7 @@ async function revealSql(context: SchemaContext, table: Hidden): Promise<string[
   const { db } = context
   const { oid, isNew, column } = table
   const forget = `delete from meridian.hidden where relation = ${oid}::oid`
-  // Only dropping a trigger stops the application, so it comes last.
+  // Only DROP TRIGGER takes a lock that blocks the application, so it comes last.
   if (!isNew) return [forget, republishSql(oid), ...dropGuardsSql(table)]
   const opened = [forget, ...dropGuardsSql(table)]
   if (column === null) return [...opened, `insert into meridian.listed_table values (${oid}, null)`]

@@ -3,7 +3,11 @@ import type { Database } from '../../../db/connection.ts'
 import type { PlannedStep, SqlStep } from '../planned-version.ts'
 import type { Version } from './context.ts'
 
-/** A step with its place in the version. */
+// Reads and writes one database's progress in `meridian schema apply`. The progress is stored in that database, so its agent
+// (the process that runs the migration there) can resume or undo a version after a crash. Each schema version is first
+// expanded, by the steps that can be undone, then made active, and then completed, by the remaining `contract` steps.
+
+/** A planned step, with the number of its version and its index in that version's plan. */
 export interface NumberedStep extends PlannedStep {
   readonly version: number
   readonly number: number
@@ -13,7 +17,7 @@ export interface StepEntry {
   readonly step: number
   readonly source: string
   readonly done: boolean
-  /** What is still to run to take it back. */
+  /** The steps that must still run to undo this step. */
   readonly undo: readonly SqlStep[]
 }
 
@@ -25,14 +29,14 @@ export interface VersionEntry {
   readonly steps: readonly StepEntry[]
 }
 
-/** What the database has applied. */
+/** What the database has applied: the number of the last version that has reached each state, and the unfinished versions. */
 export interface Journal {
   readonly expanded: number
   readonly active: number
   readonly completed: number
-  /** Of the completed version. Empty before the first. */
+  /** The digest that identifies the completed version. Empty before the first version. */
   readonly digest: string
-  /** Those after it, in their order. */
+  /** The versions that are begun but not completed, oldest first. */
   readonly pending: readonly VersionEntry[]
 }
 
@@ -62,7 +66,7 @@ export async function recordVersion(db: Database, { number, digest, plan }: Vers
   await db.query(sql, [number, digest, plan.label])
 }
 
-/** It fails for a step that is there already, so none runs twice. */
+/** Records a step. The insert fails if the step is already recorded, so no step runs twice. */
 export async function recordStep(db: Database, step: NumberedStep, done: boolean): Promise<void> {
   await db.query('insert into meridian.schema_step (version, step, source, done, undo) values ($1, $2, $3, $4, $5)', [
     step.version,

@@ -8,21 +8,32 @@ import type { Mark, Stream } from '../../../stored/state.ts'
 import { AGENT_LOCK } from '../../../streams/agent-lock.ts'
 import type { SchemaContext } from './context.ts'
 
+// Lets the agents, which manage one database each, coordinate a schema change by polling each other's databases.
+//
+// A freeze is a pause of all writes, in which all databases run the same DDL. Its signals are advisory locks and sequence
+// values, which other sessions see without a commit. A stream is logical replication between two databases, and a mark is a
+// numbered heartbeat row in it. A barrier is the mark after the last write before a pause.
+
 /** The transaction of a freeze takes this advisory lock when only its commit is left. */
 export const READY_LOCK = BASE_LOCKS + 4
 
-/** Where a database stands in a change of the schema. */
+/** One database's progress in a schema change. */
 export interface Stand {
   readonly hasAgent: boolean
+  /** How many freezes the database has committed. */
   readonly freezes: number
+  /** The number of the last schema version that the database has completed. */
   readonly completed: number
+  /** The database is prepared to pause its writes. */
   readonly isWilling: boolean
+  /** The database has run the DDL of the freeze, and waits to commit. */
   readonly isReady: boolean
   readonly pauseLeftMs: number
-  /** The last that it has sent. */
+  /** The last mark that the database has sent. */
   readonly mark: Pick<Mark, 'n' | 'barrier' | 'frozenAt'> | null
-  /** Those that bring it rows, with their last mark. `fails`: a first copy has met an error. */
+  /** The incoming streams, each with the number of its last mark. `fails` means that an initial copy has met an error. */
   readonly streams: readonly (Pick<Stream, 'source' | 'kind'> & { readonly n: number; readonly fails: boolean })[]
+  /** The database owns some tenants. */
   readonly leads: boolean
 }
 
@@ -50,11 +61,11 @@ export async function readStand(db: Database): Promise<Stand> {
 
 const AGAIN_MS = 500
 
-/** Keeps reading the other databases, with a short statement, until it is disposed. */
+/** Polls the status of every other database in the background until it is disposed, and reconnects after errors. */
 export class Party implements AsyncDisposable {
-  /** Between two readings of one database. */
+  /** The interval between two polls of one database. */
   everyMs = 50
-  /** Null: it does not answer. Absent: it was not tried yet. */
+  /** The last status of each peer. Null if the peer does not respond, and absent until its first poll has ended. */
   readonly #stands = new Map<NodeId, Stand | null>()
   readonly #over: LinkedAbort
   readonly #loops: Promise<unknown>
@@ -71,7 +82,7 @@ export class Party implements AsyncDisposable {
     return this.#stands.size === this.#context.peers.length
   }
 
-  /** Of those that answer. */
+  /** The last status of each peer that responds. */
   get stands(): Map<NodeId, Stand> {
     return new Map([...this.#stands].flatMap(([node, stand]) => (stand === null ? [] : [[node, stand]])))
   }

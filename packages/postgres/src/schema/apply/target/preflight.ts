@@ -14,23 +14,34 @@ import type { NumberedStep } from './journal.ts'
 import { assertHarmless, readShapes } from './shape.ts'
 import { at, runAs, tableOwner } from './statements.ts'
 
+// The check that each database's agent runs before `meridian schema apply` changes anything, so that a migration does not
+// fail halfway through the regions. It looks for drift (table definitions that were changed by hand, or differ from another
+// region's), missing privileges and lack of disk space. Then it runs the steps in a trial, a short transaction that is rolled
+// back.
+//
+// `expand` steps run before the new schema version is active, and `contract` steps after. A baseline is a version that
+// accepts the tables as they are.
+
 /** The trial gives up when it has held its locks for so long, ms. */
 const TRIAL_MS = 50
-/** It builds an index only on a table of at most this size. */
+/** The largest table on which the trial builds an index. */
 const TRIAL_BYTES_MAX = 2 ** 20
-/** A time limit, a new value of an enum, or a statement that allows no transaction. */
+/**
+ * SQLSTATEs that say nothing about the migration: a timeout, use of an uncommitted enum value, or a statement that cannot run
+ * in a transaction.
+ */
 const INCONCLUSIVE = new Set(['57014', '55P04', '25001'])
 
-/** What these make, a later statement reaches only by way of the table's name. */
+/** Matches statements on which a later statement can depend only by naming their table. */
 const ABOUT_TABLES = /^(alter\s+table|create\s+(table|index|unique\s+index))\s/i
 
 const refusal = (message: string): MeridianError => new MeridianError('INVALID_ARGUMENT', message)
 
 /**
- * Finds what would stop a version in this database. It changes nothing.
+ * Checks that this database can apply a version, without changing anything.
  *
- * @returns what could not be checked
- * @throws MeridianError INVALID_ARGUMENT
+ * @returns a message for each thing that could not be checked
+ * @throws MeridianError INVALID_ARGUMENT if the version cannot be applied
  */
 export async function preflight(context: SchemaContext, version: Version): Promise<string[]> {
   const { db } = context
@@ -51,7 +62,7 @@ export interface PeerSchema {
   readonly completed: number
 }
 
-/** Visits the other databases that answer and have no version under way. @returns those that do not answer */
+/** Calls `visit` for each other database that has no unfinished version, and returns the databases that do not respond. */
 export async function visitPeers(
   context: SchemaContext,
   visit: (peer: PeerSchema) => Promise<void>,
@@ -114,14 +125,18 @@ async function assertRights(db: Database, role: string, steps: readonly Numbered
     )
 }
 
-/** With all partitions. @param size a function of PostgreSQL */
+/**
+ * The total size of the tables with their partitions.
+ *
+ * @param size the name of a size function, such as `pg_relation_size`
+ */
 async function bytesOf(db: Database, tables: readonly QualifiedName[], size: string): Promise<number> {
   const sql = `select coalesce(sum(${size}(oid)), 0)::float8 from pg_class
     where relkind = 'r' and coalesce(pg_partition_root(oid), oid) in (select to_regclass(unnest($1::text[])))`
   return tables.length === 0 ? 0 : ((await value<number>(db, sql, [tables.map(quoteTable)])) ?? 0)
 }
 
-/** A new index is taken to be half of its table, and a change of a type to write the table again with its indexes. */
+/** Checks the free disk space. A new index is estimated at half its table, and a type change at the table with its indexes. */
 async function assertSpace({ db, isLocal }: SchemaContext, steps: readonly NumberedStep[]): Promise<string[]> {
   let needed = 0
   for (const { index, freeze, sql, tables } of steps) {
@@ -131,7 +146,7 @@ async function assertSpace({ db, isLocal }: SchemaContext, steps: readonly Numbe
   }
   if (needed === 0) return []
   const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6)} MB`
-  // Only a role with pg_read_all_settings sees it.
+  // Only a role with pg_read_all_settings can see data_directory.
   const folder = await value<string>(db, `select setting from pg_settings where name = 'data_directory'`)
   const disk = isLocal && folder !== undefined ? await statfs(folder).catch(() => undefined) : undefined
   if (disk === undefined) return [`it needs about ${megabytes(needed)}, and the agent cannot see the free space`]
@@ -140,7 +155,10 @@ async function assertSpace({ db, isLocal }: SchemaContext, steps: readonly Numbe
   return []
 }
 
-/** Steps that are about other tables are tried apart, so that no table stays locked for their time. */
+/**
+ * Groups the steps by the tables that they share. Each group gets its own trial, so no table stays locked for unrelated
+ * steps.
+ */
 function independent(steps: readonly NumberedStep[]): (readonly NumberedStep[])[] {
   const isPlain = ({ stage, sql }: NumberedStep): boolean =>
     stage === 'expand' && sql.every((text) => ABOUT_TABLES.test(text))
@@ -156,7 +174,7 @@ function independent(steps: readonly NumberedStep[]): (readonly NumberedStep[])[
   return groups
 }
 
-/** Runs the steps in a transaction that is rolled back, as far as they are quick. */
+/** Runs the steps in a transaction that is rolled back. If it must stop early, returns a message that says where and why. */
 async function trial({ db, clock }: SchemaContext, role: string, steps: readonly NumberedStep[]): Promise<string[]> {
   if (steps.length === 0) return []
   const shapes = await readShapes(db)

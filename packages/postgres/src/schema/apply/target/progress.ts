@@ -5,9 +5,12 @@ import { processText } from '../../../stored/table-locks.ts'
 
 const LOOK_EVERY_MS = 250
 
-/** Tells people what a piece of work does, and for whom its statement waits. */
+/**
+ * Produces the status line that an operator sees while one database applies a migration: the current activity, and the
+ * backend that blocks it, if any.
+ */
 export class Progress {
-  /** Who has last kept the present activity waiting. */
+  /** Describes the backend that last blocked the current activity. */
   blocker: string | undefined
   readonly #tell: (text: string) => void
   #activity = 'reads the database'
@@ -22,7 +25,10 @@ export class Progress {
     this.#tell(activity)
   }
 
-  /** Looks from another connection until the signal aborts. `CONCURRENTLY` also waits for transactions without a lock on its table. */
+  /**
+   * Polls for a blocker of the backend `pid`, from another connection, until the signal aborts. It uses `pg_blocking_pids`,
+   * because `CONCURRENTLY` also waits for transactions that hold no lock on its table.
+   */
   async watch(pid: number | undefined, connections: Connections, clock: Clock, signal: AbortSignal): Promise<never> {
     for (;;) {
       await clock.sleep(LOOK_EVERY_MS, signal)

@@ -17,7 +17,8 @@ import type { PlannedStep, SqlStep } from '../planned-version.ts'
 import { tableDigests } from './drift.ts'
 import { SchemaTarget } from './schema-target.ts'
 
-// One database, with plans that are written by hand: the agent must be safe whatever a plan says.
+// Tests how an agent applies schema versions to one real database. The plans bypass the planner, because the agent must be
+// safe whatever a plan says. The gate is the commit that makes a version active, and streams are logical replication.
 
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
@@ -209,7 +210,7 @@ describe('a database', () => {
     await waitFor('it names the wait', () => /runs V2.sql:1, and waits for process \d+/.test(shop.target.note ?? ''))
     stop.abort()
     expect(await stopped).toBe('stopped')
-    // Its process has not noticed, and would finish the index.
+    // The backend has not noticed that its client is gone, and would finish the index.
     const superuser = await shop.database.connect('postgres')
     await superuser.query(`select pg_terminate_backend(pid, 60000) from pg_stat_progress_create_index`)
     await holder.query('rollback')

@@ -21,6 +21,16 @@ import { preflight } from './preflight.ts'
 import { Progress } from './progress.ts'
 import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVersions } from './stages.ts'
 
+// The agent's side of `meridian schema apply`. The agent is the process that manages one database. A rollout brings a schema
+// version to all regions by giving each agent orders, which name a version and the stage to reach:
+// 1. Check the version without changing anything.
+// 2. Expand: run the steps that can be undone.
+// 3. Activate the version after the gate, the cluster-wide commit from which it is never undone.
+// 4. Contract: run the remaining steps.
+//
+// An order states a goal, so it can be repeated: a database that was down applies the versions that it missed, and one that
+// has an abandoned version undoes it. Streams are logical replication between the databases.
+
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = BASE_LOCKS + 5
 const PEER_ANSWER_MS_MAX = 3_000
@@ -31,18 +41,18 @@ export interface SchemaTargetOptions {
   readonly config: PoolMember
   readonly limits: AgentLimits
   readonly session: Session
-  /** The database has changed. */
+  /** Makes the agent read the database's state again, after a change. */
   readonly changed: () => Promise<void>
   readonly stalls?: Pick<Stalls, 'badRows' | 'failure'>
 }
 
-/** Carries out the orders of schema rollouts in one database. All that it must remember is in that database. */
+/** Carries out the orders of schema rollouts in one database. All durable progress is stored in that database. */
 export class SchemaTarget implements SubjectHandler {
-  /** What it does or waits for now. */
+  /** The current activity or wait, for the agent's status. */
   note: string | undefined
   readonly #options: SchemaTargetOptions
   #unchecked: readonly string[] = []
-  /** From the steps before the gate until the gate, a stream that fails takes the version back. */
+  /** True between expand and the gate. If an incoming stream fails in that time, `observe` undoes the version. */
   #isOnTrial = false
   #takenBack: string | undefined
 
@@ -68,6 +78,7 @@ export class SchemaTarget implements SubjectHandler {
     return this.#work(order, signal, (context) => this.#reach(context, order))
   }
 
+  /** Reports the database's version and any changes made by hand. First undoes a version on trial that has broken a stream. */
   async observe(_subject: string, signal: AbortSignal): Promise<Observation> {
     const { session, config, stalls } = this.#options
     const broken = this.#isOnTrial ? stalls?.failure : undefined
@@ -122,19 +133,22 @@ export class SchemaTarget implements SubjectHandler {
       hasNewTables ||= version.plan.steps.some(({ creates, drops }) => creates.length + drops.length > 0)
     }
     if (hasNewTables) await awaitStreams(context)
-    // After a check alone, it stays to be read.
+    // Keep the list of skipped checks after a mere check, so that the user can still read it.
     if ((stage === 'contract' && way.length > 0) || stage === 'revert') this.#unchecked = []
-    // An earlier agent may have left a pause behind, and committed its change.
+    // An earlier agent process may have committed its change, and died before it ended the pause of writes.
     await db.query(END_PAUSE)
     await context.changed()
-    // The last order stands after its rollout. A stream that stops then is no failure of the version.
+    // The last order remains in force after its rollout has ended. A stream that stops then is not the version's fault.
     if (stage !== 'contract' || !order.running || active.number === 0) return
     const last = await planned(order, await versions.version(active.digest, signal), signal)
     await assertSound(context, last)
     if (last.plan.steps.length > 0) await this.#awaitTenants(context)
   }
 
-  /** A stream goes on without a tenant whose row the version refuses. The rollout must not pass over that. */
+  /**
+   * Waits until no tenant is set aside. Replication skips a tenant whose row the new schema rejects, so the stream looks
+   * healthy, but the rollout must not count that as success.
+   */
   async #awaitTenants({ clock, limits, signal, changed, note }: SchemaContext): Promise<void> {
     await changed()
     for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
@@ -145,7 +159,7 @@ export class SchemaTarget implements SubjectHandler {
     }
   }
 
-  /** Gives `work` a connection of its own. Statements of work that was stopped are ended first. */
+  /** Runs `work` on a connection of its own, after terminating any backend that still runs an earlier order. */
   async #work(
     order: Order | undefined,
     given: AbortSignal,

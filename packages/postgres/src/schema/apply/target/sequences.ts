@@ -8,9 +8,13 @@ import { blockSizeOf, furthest, interleavedStep, interleaveSql, valuesLeft } fro
 import { SEQUENCE_STEP, WATCHED_SEQUENCES } from '../../../stored/sql/sequence-sql.ts'
 import type { SchemaContext } from './context.ts'
 
-// A sequence gets its offset once, in the transaction that creates it or first gives it to a sharded table. Whether it
-// has been used must not count: that differs from one database to the next.
+// Keeps the sequences that a migration brings into use from generating the same id in two regions. Sequences are interleaved:
+// each database generates every 16th value from its own offset, such as 16, 32, ... in one and 17, 33, ... in the next.
+//
+// A sequence gets its offset once, in the transaction that creates it or first gives it to a replicated table. Whether the
+// sequence has been used must not matter, because that differs from one database to the next.
 
+/** This database's offset: its index among the sorted names of all databases. */
 export const offsetOf = ({ self, peers }: SchemaContext): number => [self, ...peers].toSorted().indexOf(self)
 
 export async function sequenceOids(db: Database): Promise<number[]> {
@@ -38,7 +42,7 @@ from pg_sequence where seqrelid <> all($1) and seqrelid in (table locked)
 
 type Due = Record<'oid' | 'name' | 'step' | 'min' | 'max' | 'last', string> & { cycles: boolean }
 
-/** Interleaving skips up to two rounds, and must leave a value after them. */
+/** The fewest values that a sequence must have left: interleaving skips up to two increments, and one value must remain. */
 const ROUNDS_MIN = 3n
 
 /**
@@ -71,7 +75,7 @@ export async function interleave(
   }
 }
 
-/** The offset of each sequence of these tables, for people. */
+/** Describes the offset of each sequence of these tables. If two databases return the same sentence, their ids can collide. */
 export async function readOffsets(db: Database, tables: readonly QualifiedName[]): Promise<Set<string>> {
   const offsets = new Set<string>()
   const columns = (await readRelations(db, tables)).flatMap((table) => table.columns)

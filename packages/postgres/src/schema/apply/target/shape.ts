@@ -4,31 +4,41 @@ import { formatTable } from '../../../db/quoting.ts'
 import type { QualifiedName } from '../../../db/quoting.ts'
 import { TRUNCATE_TRIGGER } from '../../../stored/fence/fence-sql.ts'
 
+// The last safety check of `meridian schema apply`, inside the transaction of a migration step. It compares the catalog
+// before and after the DDL, and rejects a change that would stop logical replication (the streams) or make regions differ.
+// For example, a DROP ... CASCADE may remove a replicated column that the plan never mentioned.
+//
+// The gate is the commit that makes the new schema version active. Until then, new columns are hidden: left out of
+// publications. A freeze is a pause of all writes, in which replication has caught up.
+
 export interface ColumnShape {
   readonly number: number
   readonly name: string
   readonly type: string
-  /** What a row gets that does not name the column. */
+  /** The SQL expression that a row gets if it omits the column: the column's default, the type's default, or `null`. */
   readonly fallback: string
   readonly isConstant: boolean
-  /** Of its own, not of its type. */
+  /** The column has a default of its own, rather than one from its type. */
   readonly hasDefault: boolean
   readonly isGenerated: boolean
   readonly isHidden: boolean
 }
 
-/** What the streams depend on in a sharded table. */
+/** The properties of a replicated table on which replication depends. */
 export interface TableShape extends QualifiedName {
   readonly oid: number
   readonly isDropped: boolean
   readonly columns: readonly ColumnShape[]
-  /** Of the table and all its partitions. */
+  /** The table and all its partitions have a replica identity, which includes the tenant column if there is one. */
   readonly hasTenantIdentity: boolean
   readonly hasFullIdentity: boolean
+  /** The partitions that do not have Meridian's TRUNCATE trigger yet. */
   readonly newPartitions: readonly QualifiedName[]
 }
 
-/** When a change runs. Inside a freeze no row is on its way, so the tables may change in any way. */
+/**
+ * When DDL runs: before the gate, after it, in a freeze, or as an undo. Only a freeze allows drops, renames and type changes.
+ */
 export type Moment = 'expand' | 'contract' | 'frozen' | 'revert'
 
 const SHAPES = `
@@ -62,8 +72,8 @@ from meridian.listed_table t left join pg_class c on c.oid = t.relation left joi
 where t.tenant_column is not null and (pg_current_xact_id_if_assigned() is null or t.relation in (select oid from locked))`
 
 /**
- * After a change, only the tables that this transaction has touched. Others wait meanwhile, so the statement has no
- * parameter: it is planned once, when it is read before the change.
+ * Reads the shapes of all replicated tables or, once the transaction has written, of those that it has locked. Other sessions
+ * wait for those locks, so the query is prepared and has no parameters: it is planned once, in the call before the DDL.
  */
 export async function readShapes(db: Database): Promise<TableShape[]> {
   return (await db.query<TableShape>({ name: 'meridian shapes', text: SHAPES })).rows
@@ -75,9 +85,9 @@ export const addedColumns = (before: readonly TableShape[], table: TableShape): 
 }
 
 /**
- * Judges what statements have really done, whatever their plan says.
+ * Checks what the statements have really done, whatever their plan says.
  *
- * @throws MeridianError INVALID_ARGUMENT if it would stop a stream, or let the regions differ
+ * @throws MeridianError INVALID_ARGUMENT if the change would stop replication, or make the regions differ
  */
 export function assertHarmless(before: readonly TableShape[], after: readonly TableShape[], moment: Moment): void {
   for (const table of after) {

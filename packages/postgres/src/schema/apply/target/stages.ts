@@ -18,7 +18,11 @@ import { readOffsets } from './sequences.ts'
 
 const LOOK_EVERY_MS = 100
 
-// Each function here can be stopped anywhere and called again.
+// The stages through which an agent takes its database for each version of `meridian schema apply`: expand, activate,
+// contract. Progress is stored in the database, so each function can be interrupted anywhere and called again.
+//
+// The gate is the cluster-wide commit that makes a version active. Until then, new columns and tables are hidden: neither
+// replicated nor writable. A freeze is a pause of all writes, and streams are logical replication between the databases.
 
 /** Runs the steps before the gate. What they add stays hidden. */
 export async function expand(context: SchemaContext, version: Version): Promise<void> {
@@ -33,14 +37,16 @@ export async function expand(context: SchemaContext, version: Version): Promise<
   await context.changed()
 }
 
-/** The version has passed the gate. From here on it is never taken back. */
+/**
+ * Records that the version has passed the gate, and makes its new columns and tables writable. It is never undone after this.
+ */
 export async function activate(context: SchemaContext, version: Version): Promise<void> {
   const { db } = context
   await durably(db, () => db.query('update meridian.schema set active = $1 where active < $1', [version.number]))
   await reveal(context)
 }
 
-/** Runs the steps after the gate: all from the first to the last that needs a freeze in one. */
+/** Runs the steps after the gate. All steps from the first to the last that needs a freeze share one freeze. */
 export async function contract(context: SchemaContext, version: Version): Promise<void> {
   const { db } = context
   const steps = stepsLeft(await readJournal(db), version, 'contract')
@@ -61,7 +67,11 @@ export async function contract(context: SchemaContext, version: Version): Promis
   await context.changed()
 }
 
-/** @throws MeridianError if the completed version has left a stream standing still, or two databases with the same ids */
+/**
+ * Checks the result of a completed version.
+ *
+ * @throws MeridianError if a stream has stalled, or two databases would generate the same ids
+ */
 export async function assertSound(context: SchemaContext, { number, plan }: Version): Promise<void> {
   const { db } = context
   if (plan.steps.length === 0) return
@@ -96,9 +106,10 @@ export async function awaitStreams({ db, clock, signal, limits, note }: SchemaCo
 }
 
 /**
- * A database that was installed after a version, with the tables of that version, takes it from another one without its steps.
+ * Gives a newly added database its schema version without running any steps. It copies the version's record from a peer that
+ * has identical tables, and that began the version before this database was installed. Does nothing if no peer matches.
  *
- * @throws MeridianError UNAVAILABLE if no other database answers
+ * @throws MeridianError UNAVAILABLE if no other database responds
  */
 export async function adopt(context: SchemaContext, history: readonly Pick<Version, 'digest'>[]): Promise<void> {
   const { db, peers } = context
@@ -131,7 +142,7 @@ export async function adopt(context: SchemaContext, history: readonly Pick<Versi
   await context.changed()
 }
 
-/** The keyspace begins a new history, from the tables as they are. */
+/** Erases the database's version history, so that a new history can begin from the tables as they are. */
 export async function forgetVersions({ db, changed }: SchemaContext): Promise<void> {
   const sql = `update meridian.schema set expanded = 0, active = 0, completed = 0, tables = null;
     delete from meridian.schema_version`

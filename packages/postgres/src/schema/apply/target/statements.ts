@@ -12,10 +12,16 @@ import { interleave, offsetOf, sequenceOids } from './sequences.ts'
 import { addedColumns, assertHarmless, readShapes } from './shape.ts'
 import type { Moment, TableShape } from './shape.ts'
 
+// The parts of running a step of `meridian schema apply` in one database: `readBefore` reads the catalog, `runAs` runs the
+// user's SQL, and `settle` checks the result and adapts Meridian's own objects in the same transaction.
+//
+// A sharded table is distributed over regions by tenant. Its fence is the triggers that let only a tenant's owner write its
+// rows.
+
 /** The notices of `IF NOT EXISTS`: a table, column, schema or other object was there before. */
 const SKIPPED = new Set(['42P07', '42701', '42P06', '42710'])
 
-/** Statements run as the role that owns most of the sharded tables, so that its default privileges apply. */
+/** Returns the role that owns most replicated tables. Migrations run as that role, so that its default privileges apply. */
 export async function tableOwner(db: Database): Promise<string> {
   const owner = await value<string>(
     db,
@@ -26,9 +32,10 @@ export async function tableOwner(db: Database): Promise<string> {
 }
 
 /**
- * Runs statements of a migration. No shard has their token, so the fence refuses them any row of a sharded table.
+ * Runs statements of a migration as `role`. They carry a fencing token that is valid for no tenant, so the fence refuses any
+ * write to a sharded table, even by a trigger.
  *
- * @returns whether PostgreSQL skipped something because it exists
+ * @returns whether `IF NOT EXISTS` skipped something
  */
 export async function runAs(db: Database, role: string, statements: readonly string[]): Promise<boolean> {
   let isSkipped = false
@@ -40,7 +47,7 @@ export async function runAs(db: Database, role: string, statements: readonly str
   try {
     for (const statement of statements) await db.query(statement)
   } catch (error) {
-    // In a transaction this fails, and the rollback does the same.
+    // In an aborted transaction the reset fails, but the rollback then restores the settings.
     await leave().catch(() => {})
     throw error
   } finally {
@@ -50,13 +57,14 @@ export async function runAs(db: Database, role: string, statements: readonly str
   return isSkipped
 }
 
-/** What is read before the first lock is taken. */
+/** The state before a step, which is read before the step takes its first lock. */
 export interface Before {
   readonly role: string
   readonly shapes: readonly TableShape[]
   readonly sequences: readonly number[]
+  /** This database's offset for interleaved sequences. */
   readonly offset: number
-  /** Those that do not exist yet. */
+  /** The tables that the steps really create: those that do not exist yet, or that the steps also drop. */
   readonly creates: readonly NewTable[]
 }
 
@@ -65,7 +73,7 @@ export async function readBefore(context: SchemaContext, steps: readonly SqlStep
   const creates = steps.flatMap((step) => step.creates)
   const drops = new Set(steps.flatMap((step) => step.drops.map(quoteTable)))
   const missing = await missingOf(db, creates)
-  // This changes nothing. A new connection loads PL/pgSQL and the catalogs now, and not while it holds a lock.
+  // A warm-up that changes nothing: a new connection loads PL/pgSQL and the catalogs now, and not while it holds a lock.
   await db.query(republishSql(0))
   return {
     role: await tableOwner(db),
@@ -82,7 +90,10 @@ async function missingOf(db: Database, tables: readonly NewTable[]): Promise<Set
   return new Set((await rows<{ name: string }>(db, sql, [tables.map(quoteTable)])).map(({ name }) => name))
 }
 
-/** Judges what the statements of this transaction have done, and hides, fences or interleaves what is new. */
+/**
+ * Rejects DDL of this transaction that would harm replication. Then hides new columns and tables from replication and writers
+ * until the version is active, fences new partitions, and interleaves new sequences so that regions generate different ids.
+ */
 export async function settle(db: Database, before: Before, moment: Moment): Promise<void> {
   const after = await readShapes(db)
   assertHarmless(before.shapes, after, moment)
@@ -100,7 +111,10 @@ export async function settle(db: Database, before: Before, moment: Moment): Prom
   await db.query(ACCEPT_CHANGES)
 }
 
-/** Names the place in the migration. Only the message is kept: the details of an error may hold the application's rows. */
+/**
+ * Runs `work`, and prefixes its error with `source`, the migration's file and line. Lock failures pass unchanged, for a
+ * retry. The details of a PostgreSQL error are dropped, because they may hold the application's rows.
+ */
 export async function at<T>(source: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
