@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs'
+import { switchChecks } from '@meridian/postgres'
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
@@ -521,5 +523,66 @@ describe('a long session', () => {
   ])('still moves after many %s', async (_, steps) => {
     const move = ['set a.b = 7', 'set meridian.key = 100', `select current_setting('a.b') || here()`]
     expect(await session('shop/1', ...steps, ...move)).toBe('D 7west, Z I')
+  })
+})
+
+describe('with the checks on', () => {
+  const manual = readFileSync(new URL('../../../docs/postgres/deletes-and-jobs.md', import.meta.url), 'utf8')
+  const [refused = '', worker = '', regional = ''] = Array.from(
+    manual.slice(manual.indexOf('## Job queues')).matchAll(/```sql\n([^`]+)/g),
+    ([, sql = '']) => sql.replace('42', '100').replaceAll('outbox', 'notes').replaceAll('tenant_id', 'tenant'),
+  )
+  const JOB = 'insert into jobs values (7)'
+  const takeJobs = () =>
+    inBoth('with taken as (delete from public.jobs where id = 7 returning 1) select count(*)::int from taken')
+  beforeAll(async () => {
+    for (const { agent } of [regions.east, regions.west]) await switchChecks(agent, true)
+    running = started.use(await regions.startProxy())
+    await session('shop', 'select 1')
+  })
+
+  it.each<[string, Step[]]>([
+    ['shop', [...refused.trim().split('\n'), 'commit']],
+    ['shop', ['begin', 'set app.tenant_id = 100', batch(JOB), 'commit']],
+    ['shop', ['set meridian.key = 100', JOB]],
+    ['shop', [`${JOB} /* meridian.key=100 */`]],
+    ['shop/100', [JOB]],
+    ['shop/100', ['select take_job()']],
+    ['shop/100', [`do $$ begin ${JOB}; end $$`]],
+    ['shop/100', ['table jobs']],
+  ])('no job goes to the local table of another region: %s, case %#', async (database, steps) => {
+    expect([await session(database, ...steps), await takeJobs()]).toEqual(['E 0A000, Z I', [0, 0]])
+  })
+
+  it('a job without a tenant, or of a tenant of this region, goes to the local queue', async () => {
+    const steps = ['insert into notes values (100) /* meridian.key=100 */', JOB, 'set meridian.key = 1', JOB]
+    expect([await session('shop', ...steps), await takeJobs()]).toEqual(['Z I', [2, 0]])
+  })
+
+  it("the manual's setting lets a job go to the queue of its tenant's region", async () => {
+    for (const { database } of [regions.east, regions.west]) {
+      const admin = await database.connect('postgres')
+      await admin.query(regional)
+      onTestFinished(async () => void (await admin.query('alter role app reset meridian.regional')))
+    }
+    const heard = await session('shop', ...refused.trim().split('\n'), 'notify jobs', 'commit')
+    expect([heard, await takeJobs()]).toEqual(['Z I', [0, 1]])
+  })
+
+  it("the manual's worker takes the jobs of its own tenants, and leaves copies alone", async () => {
+    const admin = await regions.west.database.connect('postgres')
+    await admin.query(
+      'set session_replication_role = replica; delete from public.notes; insert into public.notes values (1, -1)',
+    )
+    await session('shop', 'begin', 'set local meridian.key = 100', 'insert into notes values (100)', 'commit')
+    const direct = await rawSession(regions.west.server.port, 'store')
+    expect(await play(direct, worker, worker).finally(() => direct.end())).toBe('D 100, Z I')
+  })
+
+  it('any text may set the tenant while one database owns all', async () => {
+    const texts = [`select set_tenant(100); ${WHERE}`, 'do $$ begin set app.tenant_id = 2; end $$', WHERE]
+    expect(await session('shop/1', ...texts)).toBe('E 0A000, E 0A000, D 1east, Z I')
+    await regions.moveTo('west')
+    expect(await session('shop/1', ...texts)).toBe('D 100, D 100west, D 2west, Z I')
   })
 })

@@ -1,8 +1,8 @@
-import { DRAINED_LOCKS, keyOfTenant, openShards, value } from '@meridian/postgres'
+import { DRAINED_LOCKS, keyOfTenant, openShards, switchChecks, value } from '@meridian/postgres'
 import { startTcpCutter, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { sendCancel } from './dial.ts'
 import type { Routes } from './routes.ts'
 import { Session } from './session/session.ts'
@@ -249,6 +249,20 @@ describe('a cancel request', () => {
     await client.query('rollback')
     await regions.moveTo('east')
     expect(await one(client, WHERE)).toBe('1east')
+  })
+
+  it('stops a statement that waits for a check, and leaves its savepoints', async () => {
+    await switchChecks(regions.west.agent, true)
+    onTestFinished(async () => void (await switchChecks(regions.west.agent, false)))
+    await using proxy = await regions.startProxy()
+    const client = await proxy.connect({ database: 'shop/100' })
+    await client.query('begin; savepoint a')
+    regions.announce({ ok: false, reason: 'vacant' })
+    const answer = failure(client, 'select pg_advisory_xact_lock(1)')
+    await cancel(client)
+    expect(await answer).toBe(CANCELED)
+    await client.query('rollback to a')
+    expect(await one(client, WHERE)).toBe('100west')
   })
 
   it('does nothing to an idle session', async () => {
