@@ -19,10 +19,10 @@ const GOLANG_MIGRATE = /^(\d+)(?:_(.*))?\.(up|down)\.sql$/is
 const PLAIN = /^(\d+(?:[._-]\d+)*)(?:[._ -]+(.*))?\.sql$/is
 const LIKE_A_VERSION = /^[VU]?_?\d/i
 const PROGRAM = /\.(java|kt|class|go|py|rb|[cm]?[jt]s|sh|ps1|psql|pgsql|ddl)$/i
-const WAY_BACK = /[._-](down|undo|rollback|revert)\.sql$/i
+const DOWN_FILE = /[._-](down|undo|rollback|revert)\.sql$/i
 
 /** Whether the name of a plain file suggests a down migration, as `1_users_rollback.sql` does. */
-export const soundsLikeWayBack = (path: string): boolean => WAY_BACK.test(path)
+export const soundsLikeDownFile = (path: string): boolean => DOWN_FILE.test(path)
 
 const words = (text = ''): string => text.replaceAll('_', ' ').trim()
 

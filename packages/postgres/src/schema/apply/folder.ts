@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { compareLabels, MeridianError, messageOf } from '@meridian/topology'
-import { readName, soundsLikeWayBack } from './file-names.ts'
+import { readName, soundsLikeDownFile } from './file-names.ts'
 import type { Form, NamedFile } from './file-names.ts'
 import { checksumOf, readText } from './file-text.ts'
 import type { AppliedFile } from './planned-version.ts'
@@ -62,7 +62,7 @@ export function readFolder(folder: string): Folder {
     if (named === undefined) return []
     // A dbmate file has both an up and a down section, so its name may sound like a down migration.
     const hasSections = (): boolean => isDbmate(readScript(folder, file, false, [])?.text ?? '')
-    if ('form' in named && named.form === 'plain' && soundsLikeWayBack(file) && !hasSections()) {
+    if ('form' in named && named.form === 'plain' && soundsLikeDownFile(file) && !hasSections()) {
       const message = 'By its name this takes a migration back. Name such pairs 1_name.up.sql and 1_name.down.sql.'
       refuse(file, 'file-name', message)
       return []

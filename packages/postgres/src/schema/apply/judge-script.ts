@@ -5,7 +5,7 @@ import { noting, Refusal } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { commandsOf } from './rules/alter-table.ts'
 import { judge } from './rules/judge.ts'
-import type { Context, Verdict } from './rules/verdict.ts'
+import type { Context, StatementAssessment } from './rules/assessment.ts'
 import { identityOf, isCopied } from './schema.ts'
 import type { Change, Schema, Table } from './schema.ts'
 import { all, as, statementsIn } from './statement.ts'
@@ -23,7 +23,7 @@ import { sqlOf } from './tool-syntax.ts'
 export interface Judged {
   readonly statement: Statement
   readonly line: number
-  readonly verdict: Verdict
+  readonly assessment: StatementAssessment
   readonly changes: readonly Change[]
   /** The line of the `BEGIN` of the statement's transaction block. Undefined outside a block. */
   readonly block: number | undefined
@@ -73,13 +73,13 @@ export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
         old && after && isCopied(after) && running(after) && identityOf(old).join() !== identityOf(after).join(),
     )
     const why = freeze ? 'a comment asks for a freeze' : movesIdentity ? 'it changes the replica identity' : undefined
-    const verdict = why === undefined ? given : { ...given, contract: given.contract ?? why, freeze: true }
-    if (verdict.concurrent?.isRequired === true && (block !== undefined || verdict.freeze === true)) {
+    const assessment = why === undefined ? given : { ...given, contract: given.contract ?? why, freeze: true }
+    if (assessment.concurrent?.isRequired === true && (block !== undefined || assessment.freeze === true)) {
       const where =
         block === undefined ? 'a freeze. Leave it out' : `the transaction of line ${block}. Move it behind COMMIT`
       throw new Refusal('transaction', `CONCURRENTLY cannot run in ${where}.`)
     }
-    judged.push({ statement, line, verdict, changes, block })
+    judged.push({ statement, line, assessment, changes, block })
   }
 
   for (const located of found) {

@@ -8,7 +8,7 @@ import type { PlannedStep, PlannedVersion, SqlStep } from './planned-version.ts'
 import { isRefused } from './problem.ts'
 import type { Problem } from './problem.ts'
 import { keyTypeOfTable, replicationFindings } from './rules/replication.ts'
-import type { Lock } from './rules/verdict.ts'
+import type { Lock } from './rules/assessment.ts'
 import { definitionOf, isCopied, isSharded, Schema } from './schema.ts'
 import type { Table } from './schema.ts'
 import { staged, withFreezes } from './stages.ts'
@@ -69,7 +69,7 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
       ? withFreezes(staged(judged))
       : judged.map((each) => ({ ...each, contract: undefined, isHeldBack: false }))
   const runs = inStages.map((each): Run => {
-    const { concurrent, sql = [each.statement.text] } = each.verdict
+    const { concurrent, sql = [each.statement.text] } = each.assessment
     const isFree = each.block === undefined && each.contract === undefined
     const isConcurrent = concurrent !== undefined && (concurrent.isRequired || isFree)
     return { ...each, isConcurrent, sql: isConcurrent ? [concurrent.sql] : sql }
@@ -78,7 +78,7 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
   const contract = runs.filter((each) => each.contract !== undefined)
   const groups = [
     ...grouped(expand, (a, b) => down !== undefined || (a.block !== undefined && a.block === b.block)),
-    ...grouped(contract, (a, b) => [a, b].every((each) => !each.isConcurrent && each.verdict.isAlone !== true)),
+    ...grouped(contract, (a, b) => [a, b].every((each) => !each.isConcurrent && each.assessment.isAlone !== true)),
   ]
   const steps = groups.map((group): PlannedStep => {
     const isExpand = group[0]?.contract === undefined
@@ -117,15 +117,15 @@ function grouped(runs: readonly Run[], isTogether: (a: Run, b: Run) => boolean):
 }
 
 function tablesOf(group: readonly Judged[]): QualifiedName[] {
-  const tables = group.flatMap(({ verdict, changes }) => [
-    ...(verdict.tables ?? []),
+  const tables = group.flatMap(({ assessment, changes }) => [
+    ...(assessment.tables ?? []),
     ...changes.flatMap(({ before, after }) => after ?? before ?? []),
   ])
   return [...new Map(tables.map((table) => [formatTable(table), bare(table)])).values()]
 }
 
 /** The tables that a group of statements creates and drops, not counting those that it creates and drops again. */
-function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> {
+function createdAndDropped(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> {
   const creates = new Map<string, Table>()
   const drops: QualifiedName[] = []
   for (const { changes } of group) {
@@ -147,13 +147,13 @@ function turnover(group: readonly Judged[]): Pick<SqlStep, 'creates' | 'drops'> 
 }
 
 function stepOf(group: readonly Run[]): SqlStep {
-  const index = group.find(({ isConcurrent }) => isConcurrent)?.verdict.concurrent?.index
+  const index = group.find(({ isConcurrent }) => isConcurrent)?.assessment.concurrent?.index
   return {
     sql: group.flatMap(({ sql }) => sql),
     transactional: index === undefined,
-    freeze: group.some(({ verdict }) => verdict.freeze === true),
+    freeze: group.some(({ assessment }) => assessment.freeze === true),
     tables: tablesOf(group),
-    ...turnover(group),
+    ...createdAndDropped(group),
     ...(index === undefined ? {} : { index }),
   }
 }
@@ -162,7 +162,7 @@ function undoOf(group: readonly Run[]): SqlStep[] {
   const { index, creates, tables } = stepOf(group)
   const sql = group
     .toReversed()
-    .flatMap(({ verdict, isConcurrent }) => (isConcurrent ? verdict.concurrent?.undo : verdict.undo) ?? [])
+    .flatMap(({ assessment, isConcurrent }) => (isConcurrent ? assessment.concurrent?.undo : assessment.undo) ?? [])
   const step = { sql, transactional: index === undefined, freeze: false, tables, creates: [], drops: creates.map(bare) }
   return sql.length === 0 ? [] : [index === undefined ? step : { ...step, index: { ...index, action: 'drop' } }]
 }
@@ -180,8 +180,8 @@ function downStep(
   placeholders: ReadonlyMap<string, string>,
   problems: Problem[],
 ): SqlStep | undefined {
-  if (down === undefined || judged.every(({ verdict }) => verdict.undo !== undefined)) return undefined
-  if (judged.some(({ verdict }) => verdict.contract !== undefined)) return undefined
+  if (down === undefined || judged.every(({ assessment }) => assessment.undo !== undefined)) return undefined
+  if (judged.some(({ assessment }) => assessment.contract !== undefined)) return undefined
   const unused = (why: string, file = down.file, line: number | null = null): undefined =>
     void problems.push({
       severity: 'warning',
@@ -196,19 +196,19 @@ function downStep(
   const [first] = own
   if (first !== undefined) return unused(first.message, first.file, first.line)
   if (back.length === 0) return undefined
-  const alone = judged.find(({ verdict }) => verdict.concurrent !== undefined || verdict.isAlone === true)
+  const alone = judged.find(({ assessment }) => assessment.concurrent !== undefined || assessment.isAlone === true)
   if (alone !== undefined)
     return unused('This statement needs a step of its own. Move it to another file.', name, alone.line)
-  if (back.some(({ verdict }) => verdict.concurrent?.isRequired)) return unused('Leave out CONCURRENTLY.')
+  if (back.some(({ assessment }) => assessment.concurrent?.isRequired)) return unused('Leave out CONCURRENTLY.')
   const sqlOf = (table: Table | undefined): string | undefined => table && definitionOf(table).sql
   const left = tablesOf([...judged, ...back]).find((table) => sqlOf(schema.find(table)) !== sqlOf(before.find(table)))
   if (left !== undefined) return unused(`It does not make ${formatTable(left)} what it was.`)
-  const sql = back.flatMap(({ verdict, statement }) => verdict.sql ?? [statement.text])
-  return { sql, transactional: true, freeze: false, tables: tablesOf(back), ...turnover(back) }
+  const sql = back.flatMap(({ assessment, statement }) => assessment.sql ?? [statement.text])
+  return { sql, transactional: true, freeze: false, tables: tablesOf(back), ...createdAndDropped(back) }
 }
 
 function described(run: Run, before: Schema, freeze: boolean): PlannedStatement {
-  const { verdict, line, contract, isConcurrent, changes } = run
+  const { assessment, line, contract, isConcurrent, changes } = run
   const tables = tablesOf([run])
   const isUsed = (table: QualifiedName): boolean => before.find(table) !== undefined
   const keys = (table: Table | undefined): QualifiedName[] =>
@@ -218,7 +218,7 @@ function described(run: Run, before: Schema, freeze: boolean): PlannedStatement 
     ({ before: old, after }) => keys(after).length > keys(old).length && keys(after).some(isUsed),
   )
   const isRunning = tables.length === 0 || tables.some(isUsed)
-  const lock = isConcurrent ? 'SHARE UPDATE EXCLUSIVE' : verdict.lock
+  const lock = isConcurrent ? 'SHARE UPDATE EXCLUSIVE' : assessment.lock
   return {
     line,
     sql: run.sql.join(';\n'),
@@ -226,13 +226,13 @@ function described(run: Run, before: Schema, freeze: boolean): PlannedStatement 
     why: contract ?? null,
     freeze,
     lock: (isRunning ? lock : undefined) ?? (pointsToUsed ? 'SHARE ROW EXCLUSIVE' : null),
-    work: (isRunning ? verdict.work : undefined) ?? null,
+    work: (isRunning ? assessment.work : undefined) ?? null,
     tables: tables.map(formatTable),
   }
 }
 
 function problemsOf(run: Run, planned: PlannedStatement | undefined): Omit<Problem, 'file' | 'line'>[] {
-  const warnings = [...(run.verdict.warnings ?? [])]
+  const warnings = [...(run.assessment.warnings ?? [])]
   if (run.isHeldBack) {
     const message = `It waits for the gate, because ${run.contract}. If it fails there, it cannot be taken back. Consider a version of its own.`
     warnings.push({ code: 'after-gate', message })

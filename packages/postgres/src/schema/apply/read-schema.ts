@@ -69,7 +69,7 @@ const OBJECTS = `
 export async function readSchema(db: Database): Promise<{ keyspace: string; schema: Schema }> {
   const { keyspace } = await readInstallation(db)
   const [path] = await rows<{ search_path: string }>(db, 'show search_path')
-  // `pg_get_indexdef` and its relatives omit schemas that are on the search path, so the path must be the same everywhere.
+  // `pg_get_constraintdef` and its relatives omit schemas that are on the search path, so the path must be the same everywhere.
   await db.query('set search_path = public')
   const found = await rows<Found>(db, TABLES)
   const objects = await rows<QualifiedName & { kind: ObjectKind }>(db, OBJECTS)

@@ -25,19 +25,19 @@ export interface Staged extends Judged {
 export function staged(judged: readonly Judged[]): Staged[] {
   const waiting: { readonly by: Judged; readonly names: readonly string[] }[] = []
   return judged.map((each) => {
-    const { verdict, block } = each
+    const { assessment, block } = each
     const mentions = waiting.length === 0 ? new Set<string>() : mentionsOf(each)
     const isSibling = (other: Judged): boolean => block !== undefined && other.block === block
     const needed = waiting.find(
-      ({ by, names }) => !(isSibling(by) && by.verdict.trails) && names.every((name) => mentions.has(name)),
+      ({ by, names }) => !(isSibling(by) && by.assessment.trails) && names.every((name) => mentions.has(name)),
     )?.by
-    const sibling = judged.find((other) => isSibling(other) && !other.verdict.trails && reasonOf(other))
+    const sibling = judged.find((other) => isSibling(other) && !other.assessment.trails && reasonOf(other))
     const held =
       (needed && `it depends on line ${needed.line}`) ??
       (sibling && `it is in one transaction with line ${sibling.line}`)
     const contract = reasonOf(each) ?? held
     if (contract !== undefined) {
-      const names = [...(verdict.names ?? []).map((name) => [name]), ...each.changes.flatMap(namesOf)]
+      const names = [...(assessment.names ?? []).map((name) => [name]), ...each.changes.flatMap(namesOf)]
       waiting.push(...names.map((group) => ({ by: each, names: group })))
     }
     return { ...each, contract, isHeldBack: reasonOf(each) === undefined && held !== undefined }
@@ -53,7 +53,7 @@ export function withFreezes(statements: readonly Staged[]): Staged[] {
   /** For each table that this version creates: true if its replication begins at the gate, false if after the last step. */
   const joinsAtGate = new Map<string, boolean>()
   return statements.map((each) => {
-    const { verdict, changes, contract, statement } = each
+    const { assessment, changes, contract, statement } = each
     if (as(statement.node, 'CreateStmt') !== undefined)
       for (const { before, after } of changes)
         if (after && !before) joinsAtGate.set(tableKey(after), contract === undefined)
@@ -61,21 +61,21 @@ export function withFreezes(statements: readonly Staged[]): Staged[] {
       if (!before || !after || !isCopied(after)) return false
       const joins = joinsAtGate.get(tableKey(after))
       const isReshaped = JSON.stringify(before.columns) !== JSON.stringify(after.columns)
-      return joins !== false && (verdict.tightens === true || (joins === true && isReshaped))
+      return joins !== false && (assessment.tightens === true || (joins === true && isReshaped))
     }
-    const freeze = contract !== undefined && verdict.concurrent?.isRequired !== true && changes.some(isHarmful)
-    return freeze ? { ...each, verdict: { ...verdict, freeze } } : each
+    const freeze = contract !== undefined && assessment.concurrent?.isRequired !== true && changes.some(isHarmful)
+    return freeze ? { ...each, assessment: { ...assessment, freeze } } : each
   })
 }
 
-const reasonOf = ({ verdict }: Judged): string | undefined =>
-  verdict.contract ?? (verdict.undo === undefined ? 'it could not be taken back' : undefined)
+const reasonOf = ({ assessment }: Judged): string | undefined =>
+  assessment.contract ?? (assessment.undo === undefined ? 'it could not be taken back' : undefined)
 
 /** A pseudo-name for a statement that may use any column of its tables. It cannot collide, because no identifier has a NUL. */
 const ALL_COLUMNS = '\0'
 
-function mentionsOf({ statement, verdict }: Judged): Set<string> {
-  const mentions = new Set((verdict.sql ?? [statement.text]).flatMap((sql) => [...new Statement(sql).mentions()]))
+function mentionsOf({ statement, assessment }: Judged): Set<string> {
+  const mentions = new Set((assessment.sql ?? [statement.text]).flatMap((sql) => [...new Statement(sql).mentions()]))
   const { node } = statement
   // These statements depend on columns or keys that they need not name. A function's body, for example, is opaque text.
   const isWide =

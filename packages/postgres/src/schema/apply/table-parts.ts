@@ -104,14 +104,14 @@ export function readColumn(
   const of = (type: string): Clause | undefined => clauses.find(({ constraint }) => constraint.contype === type)
   const [given, identity, computed] = [of('CONSTR_DEFAULT'), of('CONSTR_IDENTITY'), of('CONSTR_GENERATED')]
   const sequence = tableIdent({ schema: table.schema, name: defaultName(table, [name], 'seq') })
-  const drawn = isSerial(typeName) ? `nextval('${sequence.replaceAll("'", "''")}'::regclass)` : ''
+  const serialDefault = isSerial(typeName) ? `nextval('${sequence.replaceAll("'", "''")}'::regclass)` : ''
   const when = identity?.constraint.generated_when === 'a' ? 'ALWAYS' : 'BY DEFAULT'
   const formula = computed === undefined ? '' : statement.slice(computed.from, computed.to)
-  const initial = given === undefined ? drawn : statement.slice(given.from + 1, given.to)
+  const initial = given === undefined ? serialDefault : statement.slice(given.from + 1, given.to)
   const column = {
     name,
     type: typeText(typeName, textAt(typeName?.location)),
-    notNull: drawn !== '' || identity !== undefined || of('CONSTR_NOTNULL') !== undefined,
+    notNull: serialDefault !== '' || identity !== undefined || of('CONSTR_NOTNULL') !== undefined,
     default: /^null$/i.test(initial) ? '' : initial,
     generated: identity === undefined ? formula : `GENERATED ${when} AS IDENTITY`,
     collation: collClause === undefined ? '' : textAt(collClause.location),

@@ -7,11 +7,11 @@ import { holdersSql, isUndecided, LOGIN_LOCKS, readRecord } from './record.ts'
 // directly in all databases. The agent that manages a database calls these functions before it checks or records a schema
 // version.
 
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 
 /** Waits until no migration login changes this database, and its last transaction has ended here. */
 export async function awaitLogin({ db, clock, signal, note }: SchemaContext): Promise<void> {
-  for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+  for (; ; await clock.sleep(POLL_EVERY_MS, signal)) {
     if ((await value(db, holdersSql(LOGIN_LOCKS.changes))) !== undefined) note('is being changed by `schema run`')
     else if (isUndecided(await readRecord(db))) note('waits for the outcome of a migration of `schema run`')
     else return
@@ -40,6 +40,6 @@ export async function assertHasRun(context: SchemaContext, { plan }: Version): P
         `it lacks the migrations of ${plan.label}, which no agent can repeat. Restore a later backup, or make it anew from the schema of another database`,
       )
     note('repeats a migration of `schema run`')
-    await clock.sleep(LOOK_EVERY_MS, signal)
+    await clock.sleep(POLL_EVERY_MS, signal)
   }
 }

@@ -64,7 +64,7 @@ export class MigrationRecovery {
       try {
         const record = await this.#session.connections.use(readRecord)
         if (record !== undefined && isUndecided(record)) {
-          await this.#tend(record, signal)
+          await this.#resolve(record, signal)
           waitMs = UNDECIDED_MS
         } else {
           this.note = undefined
@@ -81,7 +81,7 @@ export class MigrationRecovery {
     }
   }
 
-  async #tend(record: MigrationRecord, given: AbortSignal): Promise<void> {
+  async #resolve(record: MigrationRecord, given: AbortSignal): Promise<void> {
     const { peers, log } = this.#config
     const { id, state } = record
     if (!record.isLeft) {

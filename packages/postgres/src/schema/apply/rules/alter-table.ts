@@ -11,8 +11,8 @@ import { clauseOf, columnOf, readColumn, withChanged, withConstraint } from '../
 import { isSerial, isTime, keepsRows, typeText } from '../type-names.ts'
 import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
-import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
-import type { Context, Verdict, Warning } from './verdict.ts'
+import { CHANGES, NO_EFFECT, REMOVES } from './assessment.ts'
+import type { Context, StatementAssessment, Warning } from './assessment.ts'
 
 // The rules of `meridian schema plan` for ALTER TABLE. Regions apply a migration one after another while logical replication
 // (the streams) runs between them, so careless DDL could stop a subscription or make rows differ. For example,
@@ -57,7 +57,7 @@ export function commandsOf(statement: Statement): Statement[] {
   return parts.toSorted((a, b) => rank(a) - rank(b))
 }
 
-export function alterTable(context: Context, body: AlterTableStmt): Verdict {
+export function alterTable(context: Context, body: AlterTableStmt): StatementAssessment {
   const { schema, statement } = context
   const name = nameOf(body.relation)
   if (
@@ -76,11 +76,11 @@ export function alterTable(context: Context, body: AlterTableStmt): Verdict {
   return { lock: 'ACCESS EXCLUSIVE', tables: [name], ...judge({ ...context, table, command, alter, start, isOld }) }
 }
 
-function judge(altering: Altering): Verdict {
+function judge(altering: Altering): StatementAssessment {
   const { schema, table, command, alter, isOld } = altering
   const { name = '', def, subtype = '' } = command
   const column = `${alter} ALTER COLUMN ${ident(name)}`
-  const afterGate = (why: string): Verdict => (isOld ? { contract: why } : NO_EFFECT)
+  const afterGate = (why: string): StatementAssessment => (isOld ? { contract: why } : NO_EFFECT)
   switch (subtype) {
     case 'AT_AddColumn':
       return addColumn(altering, as(def, 'ColumnDef') ?? {})
@@ -202,7 +202,7 @@ export function keepTenantColumn(table: Table, column: string): void {
     )
 }
 
-function addColumn(altering: Altering, definition: ColumnDef): Verdict {
+function addColumn(altering: Altering, definition: ColumnDef): StatementAssessment {
   const { schema, statement, table, command, alter, isOld } = altering
   if (table.columns.some(({ name }) => name === definition.colname)) {
     if (command.missing_ok === true) return NO_EFFECT
@@ -212,9 +212,9 @@ function addColumn(altering: Altering, definition: ColumnDef): Verdict {
   let next: Table = { ...table, columns: [...table.columns, column] }
   for (const clause of clauses) next = withConstraint(schema, statement, next, clause)
   const undo = [`${alter} DROP COLUMN ${ident(column.name)}`]
-  const isDrawn = isSerial(definition.typeName) || column.generated.endsWith('AS IDENTITY')
+  const usesSequence = isSerial(definition.typeName) || column.generated.endsWith('AS IDENTITY')
   const initial = all(definition, 'Constraint').find(({ contype }) => contype === 'CONSTR_DEFAULT')?.raw_expr
-  const varying = isDrawn ? 'A sequence' : varyingIn(initial, isTime(column.type))
+  const varying = usesSequence ? 'A sequence' : varyingIn(initial, isTime(column.type))
   if (isOld && varying !== undefined) {
     const message = `${varying} may give the old rows other values in each region. Add the column with a constant default or none. Then write ALTER COLUMN ${ident(column.name)} SET DEFAULT for new rows.`
     throw new Refusal('varying-default', message)
@@ -236,7 +236,7 @@ function addColumn(altering: Altering, definition: ColumnDef): Verdict {
   return { undo, tightens, work: 'scan', warnings: [{ code: 'blocking-constraint', message }] }
 }
 
-function changeDefault(altering: Altering, name: string, alterColumn: string): Verdict {
+function changeDefault(altering: Altering, name: string, alterColumn: string): StatementAssessment {
   const { schema, statement, table, command, start, running } = altering
   const given = command.def === undefined ? '' : statement.slice(statement.find(start, 'default') + 1)
   const [old, next] = [columnOf(table, name).default, /^null$/i.test(given) ? '' : given]
@@ -251,12 +251,15 @@ function changeDefault(altering: Altering, name: string, alterColumn: string): V
   return { contract, freeze: true, trails: isNew && old !== '', warnings }
 }
 
-function addConstraint({ schema, statement, table, alter, isOld, running }: Altering, constraint: Constraint): Verdict {
+function addConstraint(
+  { schema, statement, table, alter, isOld, running }: Altering,
+  constraint: Constraint,
+): StatementAssessment {
   const clause = clauseOf(statement, constraint)
   const next = withConstraint(schema, statement, table, clause)
   schema.put(next)
   const { name = '', kind, columns = [] } = next.constraints.at(-1) ?? {}
-  const verdict: Verdict = {
+  const assessment: StatementAssessment = {
     sql: [constraint.conname ? statement.text : statement.inserted(clause.from, `CONSTRAINT ${ident(name)}`)],
     lock: kind === 'foreign' ? 'SHARE ROW EXCLUSIVE' : 'ACCESS EXCLUSIVE',
     names: kind === 'primary' ? [table.name] : [],
@@ -264,13 +267,13 @@ function addConstraint({ schema, statement, table, alter, isOld, running }: Alte
     tightens: kind === 'primary' || (kind !== 'foreign' && constraint.indexname === undefined),
   }
   const undo = [`${alter} DROP CONSTRAINT ${ident(name)}`]
-  if (!isOld) return { ...verdict, undo }
+  if (!isOld) return { ...assessment, undo }
   // DROP CONSTRAINT is no exact undo after USING INDEX, whose index it would drop, or of a primary key, which leaves NOT
   // NULL.
   const isUndoable = constraint.indexname === undefined && kind !== 'primary'
   const isUsed = running(table)?.columns.some((each) => columns.includes(each.name)) === true
   const warnings = isUsed && constraint.indexname === undefined ? [TIGHTENS] : []
-  const safe = { ...verdict, ...(isUndoable ? { undo } : {}), warnings }
+  const safe = { ...assessment, ...(isUndoable ? { undo } : {}), warnings }
   if (constraint.skip_validation === true || constraint.indexname !== undefined) return safe
   const instead =
     kind === 'check' || kind === 'foreign'
@@ -282,7 +285,11 @@ function addConstraint({ schema, statement, table, alter, isOld, running }: Alte
   return { ...safe, work: 'scan', warnings: [...warnings, blocking] }
 }
 
-function setNotNull({ schema, table, running, isOld }: Altering, name: string, alterColumn: string): Verdict {
+function setNotNull(
+  { schema, table, running, isOld }: Altering,
+  name: string,
+  alterColumn: string,
+): StatementAssessment {
   const column = columnOf(table, name)
   if (column.notNull) return NO_EFFECT
   const isAdded = running(table)?.columns.every((each) => each.name !== name) === true
@@ -298,7 +305,7 @@ function setNotNull({ schema, table, running, isOld }: Altering, name: string, a
   return { undo, tightens: true, work: 'scan', warnings: [TIGHTENS, { code: 'blocking-constraint', message }] }
 }
 
-function changeType({ schema, statement, table, command }: Altering, definition: ColumnDef): Verdict {
+function changeType({ schema, statement, table, command }: Altering, definition: ColumnDef): StatementAssessment {
   const { typeName, raw_default: using, collClause } = definition
   const column = columnOf(table, command.name)
   keepTenantColumn(table, column.name)
@@ -317,8 +324,8 @@ function changeType({ schema, statement, table, command }: Altering, definition:
     throw new Refusal('varying-value', message)
   }
   schema.put(withChanged(table, column.name, { type, collation: collClause ? statement.slice(typeEnd, end) : '' }))
-  const verdict = { contract: CHANGES, freeze: isCopied(table) }
-  if (using === undefined && keepsRows(column.type, type)) return verdict
+  const assessment = { contract: CHANGES, freeze: isCopied(table) }
+  if (using === undefined && keepsRows(column.type, type)) return assessment
   const message = `It rewrites ${formatTable(table)}, and writes wait for that. For a large table, add a column, fill it, and drop the old one.`
-  return { ...verdict, work: 'rewrite', warnings: [{ code: 'rewrite', message }] }
+  return { ...assessment, work: 'rewrite', warnings: [{ code: 'rewrite', message }] }
 }

@@ -5,7 +5,7 @@ import { Refusal } from '../problem.ts'
 import type { Schema } from '../schema.ts'
 import { all, as, nameOf, qualified, strings } from '../statement.ts'
 import { columnOf } from '../table-parts.ts'
-import type { Context } from './verdict.ts'
+import type { Context } from './assessment.ts'
 
 // Lets `meridian schema plan` catch a misspelled column before any database runs the migration. Column names are checked
 // against the planner's in-memory schema, and statements that cannot be resolved there pass.

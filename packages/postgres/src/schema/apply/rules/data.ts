@@ -8,7 +8,7 @@ import { isTime } from '../type-names.ts'
 import { checkReferencedRows } from './referenced-rows.ts'
 import { sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
-import type { Context, Verdict } from './verdict.ts'
+import type { Context, StatementAssessment } from './assessment.ts'
 
 /**
  * The rule of `meridian schema plan` for INSERT, UPDATE, DELETE, MERGE and TRUNCATE in a migration.
@@ -19,7 +19,7 @@ import type { Context, Verdict } from './verdict.ts'
  *
  * The statement counts as undoable only if this migration creates its tables, because dropping them removes the rows.
  */
-export function changeRows(context: Context): Verdict {
+export function changeRows(context: Context): StatementAssessment {
   const { schema, statement, running } = context
   const { node } = statement
   const writes = (['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt'] as const).flatMap((kind) => all(node, kind))

@@ -8,11 +8,11 @@ import type { Body, Kind } from '../statement.ts'
 import { alterTable, BY_HAND, keepFence } from './alter-table.ts'
 import { checkColumns } from './columns.ts'
 import { changeRows } from './data.ts'
-import { doubtsOf, unknownName } from './doubts.ts'
+import { warningsOf, unknownName } from './warnings.ts'
 import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { createIndex, createTable, dropIndexes, dropTables, rename } from './tables.ts'
-import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
-import type { Context, Verdict } from './verdict.ts'
+import { CHANGES, NO_EFFECT, REMOVES } from './assessment.ts'
+import type { Context, StatementAssessment } from './assessment.ts'
 
 // Dispatches each statement of a migration to its rule for `meridian schema plan`, and has the rules for objects other than
 // tables. Every region runs the migration by itself, so only statements with a predictable effect pass. A DO block, for
@@ -39,14 +39,14 @@ const DROPPED: Partial<Record<string, ObjectKind>> = {
 const refusing = (code: string, message: string) => (): never => {
   throw new Refusal(code, message)
 }
-const opaque = refusing('opaque', 'What this does cannot be told before it runs. Write its statements out.')
+const opaque = refusing('opaque', 'The planner cannot predict what this statement does. Write its statements out.')
 const plain = (name: string): QualifiedName => ({ schema: 'public', name })
 const wordsIn = (tree: unknown): string[] => [
   ...all(tree, 'String').flatMap(({ sval }) => sval ?? []),
   ...all(tree, 'RangeVar').flatMap(({ relname }) => relname ?? []),
 ]
 
-const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdict } = {
+const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => StatementAssessment } = {
   CreateStmt: createTable,
   AlterTableStmt: alterTable,
   IndexStmt: createIndex,
@@ -59,8 +59,8 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
   RenameStmt(context, body) {
     const { schema } = context
     const { renameType = '', relation, object, newname = '', subname = '' } = body
-    const verdict = rename(context, body)
-    if (verdict !== undefined) return verdict
+    const assessment = rename(context, body)
+    if (assessment !== undefined) return assessment
     if (renameType === 'OBJECT_TRIGGER') keepFence(subname)
     const kind = DROPPED[renameType]
     if (kind === 'schema' || (kind === undefined && relation === undefined)) return unsupported()
@@ -150,18 +150,19 @@ const RULES: { readonly [K in Kind]?: (context: Context, body: Body<K>) => Verdi
 
 const unsupported = refusing('unsupported', `This kind of statement is not supported. ${BY_HAND}`)
 
-export function judge(context: Context): Verdict {
+export function judge(context: Context): StatementAssessment {
   const [[kind, body] = []] = Object.entries(context.statement.node ?? {})
   if (context.kind !== undefined && kind !== 'CreateStmt')
     throw new Refusal('directive', 'The comment that says sharded or shared must stand before a CREATE TABLE.')
   if (/"schemaname":"meridian"/.test(JSON.stringify(body)))
     throw new Refusal('fence', 'The schema meridian belongs to the agent.')
-  const rule = RULES[kind as Kind] as ((context: Context, body: unknown) => Verdict) | undefined
-  const verdict = (rule ?? unsupported)(context, body)
+  const rule = RULES[kind as Kind] as ((context: Context, body: unknown) => StatementAssessment) | undefined
+  const assessment = (rule ?? unsupported)(context, body)
   // PostgreSQL does not read the rest of a statement that it skips.
-  if (verdict.undo === NO_EFFECT.undo && /"(if_not_exists|missing_ok)":true/.test(JSON.stringify(body))) return verdict
+  if (assessment.undo === NO_EFFECT.undo && /"(if_not_exists|missing_ok)":true/.test(JSON.stringify(body)))
+    return assessment
   checkColumns(context)
-  return { ...verdict, warnings: [...(verdict.warnings ?? []), ...doubtsOf(context)] }
+  return { ...assessment, warnings: [...(assessment.warnings ?? []), ...warningsOf(context)] }
 }
 
 /** The rule for creating an object. DROP undoes that only if the object is new, so replacing one waits for the gate. */
@@ -171,7 +172,7 @@ function creates(
   word: string,
   name: QualifiedName,
   mayExist = false,
-): Verdict {
+): StatementAssessment {
   const [key, names] = [objectKey(kind, name), [name.name]]
   if (!mayExist && (kind === 'relation' || kind === 'type') && schema.find(name) !== undefined)
     throw new Refusal('exists', `A table has the name ${tableIdent(name)} already.`)
@@ -185,12 +186,17 @@ function creates(
 }
 
 /** The rule for creating a trigger or a policy. It waits for the gate, unless this migration creates the table. */
-function onTable({ schema, running }: Context, word: string, name: string, relation: RangeVar | undefined): Verdict {
+function onTable(
+  { schema, running }: Context,
+  word: string,
+  name: string,
+  relation: RangeVar | undefined,
+): StatementAssessment {
   const target = nameOf(relation)
   const isView = schema.objects.has(objectKey('relation', target))
-  const verdict: Verdict = { lock: 'ACCESS EXCLUSIVE', tables: isView ? [] : [target], names: [name] }
-  if (isView || running(schema.table(target)) !== undefined) return { ...verdict, contract: CHANGES }
-  return { ...verdict, undo: [`DROP ${word} ${ident(name)} ON ${tableIdent(target)}`] }
+  const assessment: StatementAssessment = { lock: 'ACCESS EXCLUSIVE', tables: isView ? [] : [target], names: [name] }
+  if (isView || running(schema.table(target)) !== undefined) return { ...assessment, contract: CHANGES }
+  return { ...assessment, undo: [`DROP ${word} ${ident(name)} ON ${tableIdent(target)}`] }
 }
 
 /** Renames a type in all columns that use it, and returns whether a replicated table has such a column. */
@@ -210,7 +216,7 @@ function renameTypeOfColumns({ schema }: Context, old: QualifiedName, name: stri
   return users.some(isCopied)
 }
 
-function drop(context: Context, body: DropStmt): Verdict {
+function drop(context: Context, body: DropStmt): StatementAssessment {
   const { removeType = '', objects = [] } = body
   if (removeType === 'OBJECT_TABLE') return dropTables(context, body)
   if (removeType === 'OBJECT_INDEX') return dropIndexes(context, body)

@@ -5,7 +5,7 @@ import { Refusal } from '../problem.ts'
 import { isCopied } from '../schema.ts'
 import type { Schema, Table } from '../schema.ts'
 import { all, as } from '../statement.ts'
-import type { Context } from './verdict.ts'
+import type { Context } from './assessment.ts'
 
 /** The columns that a write sets in existing rows, or `rows` if it removes some. */
 type Touched = readonly (string | undefined)[] | 'rows'

@@ -43,11 +43,12 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
   const distinct = table.columns.filter(
     (each) => each === tenant || each.default.startsWith('nextval(') || each.generated.endsWith('IDENTITY'),
   )
-  const drawn = table.columns.filter((each) => each.type === 'uuid' && each.default.includes('('))
+  const generatedUuids = table.columns.filter((each) => each.type === 'uuid' && each.default.includes('('))
   const regional = unique
     .filter(({ columns }) => !distinct.some((each) => columns.includes(each.name)))
     .filter(
-      (key) => !('kind' in key && key.kind === 'primary' && drawn.some(({ name: id }) => key.columns.includes(id))),
+      (key) =>
+        !('kind' in key && key.kind === 'primary' && generatedUuids.some(({ name: id }) => key.columns.includes(id))),
     )
     .map((key) =>
       warning(

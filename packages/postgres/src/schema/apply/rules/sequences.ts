@@ -5,7 +5,7 @@ import { all, as } from '../statement.ts'
 // offset. The planner of `schema apply` uses these helpers to refuse migrations that would break that.
 
 export const sameValues = (advice: string): Refusal =>
-  new Refusal('sequence', `Regions could draw the same values. ${advice}`)
+  new Refusal('sequence', `Regions could generate the same values. ${advice}`)
 
 /** Refuses the options with which a new sequence or identity column could lose its database's offset. */
 export function checkSequenceOptions(options: unknown): void {

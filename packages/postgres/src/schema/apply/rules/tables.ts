@@ -10,8 +10,8 @@ import { dropPart, dropTable, renameColumn, renamePart, renameTable } from '../t
 import { readIndex, readTable } from '../table-parts.ts'
 import { BY_HAND, checkConstraint, keepTenantColumn, losesData } from './alter-table.ts'
 import { checkSequenceOptions } from './sequences.ts'
-import { CHANGES, NO_EFFECT, REMOVES } from './verdict.ts'
-import type { Context, Verdict } from './verdict.ts'
+import { CHANGES, NO_EFFECT, REMOVES } from './assessment.ts'
+import type { Context, StatementAssessment } from './assessment.ts'
 
 // The rules of `meridian schema plan` for creating, renaming and dropping tables and indexes. Regions apply a migration one
 // after another while logical replication runs, so renaming a replicated ("copied") table in one region would stop its
@@ -29,7 +29,7 @@ const exists = (what: string): Refusal =>
 const namesIn = ({ objects = [] }: DropStmt): QualifiedName[] =>
   objects.map((each) => qualified(strings(as(each, 'List')?.items)))
 
-export function createTable(context: Context, create: CreateStmt): Verdict {
+export function createTable(context: Context, create: CreateStmt): StatementAssessment {
   const { schema, statement } = context
   const name = nameOf(create.relation)
   if (isTaken(schema, name)) {
@@ -64,7 +64,7 @@ function usualTenantColumn(schema: Schema, table: Table): string {
   throw new Refusal('sharded-or-shared', message)
 }
 
-function createPartition({ schema, statement, running }: Context, create: CreateStmt): Verdict {
+function createPartition({ schema, statement, running }: Context, create: CreateStmt): StatementAssessment {
   const [name, parent] = [nameOf(create.relation), nameOf(as(create.inhRelations?.[0], 'RangeVar'))]
   const root = schema.rootOf(parent) ?? schema.table(parent)
   if (root.partitionBy === '') throw new Refusal('partition', `${formatTable(root)} is not partitioned.`)
@@ -73,15 +73,19 @@ function createPartition({ schema, statement, running }: Context, create: Create
   schema.put({ ...root, partitions: [...root.partitions, name] })
   // A partition does not inherit its parent's replica identity.
   const full = root.replicaIdentity === 'full' ? [`ALTER TABLE ${tableIdent(name)} REPLICA IDENTITY FULL`] : []
-  const verdict: Verdict = { sql: [statement.text, ...full], lock: 'ACCESS EXCLUSIVE', names: [name.name] }
+  const assessment: StatementAssessment = {
+    sql: [statement.text, ...full],
+    lock: 'ACCESS EXCLUSIVE',
+    names: [name.name],
+  }
   // Without a freeze, a subscriber that lacks the partition would put its rows into a default partition, and could then never
   // create it.
   return running(root) === undefined
-    ? { ...verdict, undo: [`DROP TABLE ${tableIdent(name)}`] }
-    : { ...verdict, contract: 'it takes rows at once, so it could not be taken back', freeze: isCopied(root) }
+    ? { ...assessment, undo: [`DROP TABLE ${tableIdent(name)}`] }
+    : { ...assessment, contract: 'it takes rows at once, so it could not be taken back', freeze: isCopied(root) }
 }
 
-export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
+export function dropTables({ schema }: Context, drop: DropStmt): StatementAssessment {
   const names = namesIn(drop).filter((name) => drop.missing_ok !== true || isTaken(schema, name))
   if (names.length === 0) return NO_EFFECT
   let freeze = false
@@ -98,7 +102,7 @@ export function dropTables({ schema }: Context, drop: DropStmt): Verdict {
   return { contract: REMOVES, freeze, lock: 'ACCESS EXCLUSIVE', warnings, names: names.map(({ name }) => name) }
 }
 
-export function createIndex({ schema, statement, running }: Context, create: IndexStmt): Verdict {
+export function createIndex({ schema, statement, running }: Context, create: IndexStmt): StatementAssessment {
   const table = schema.table(nameOf(create.relation))
   const index = readIndex(schema, statement, table, create)
   const name = { schema: table.schema, name: index.name }
@@ -111,24 +115,24 @@ export function createIndex({ schema, statement, running }: Context, create: Ind
   schema.put({ ...table, indexes: [...table.indexes, index] })
   const sql = (how: string): string =>
     `CREATE ${index.unique ? 'UNIQUE ' : ''}INDEX ${how}${ident(index.name)} ${statement.slice(statement.find(0, 'on'))}`
-  const verdict: Verdict = {
+  const assessment: StatementAssessment = {
     sql: [sql('')],
     undo: [`DROP INDEX ${tableIdent(name)}`],
     lock: 'SHARE',
     work: 'scan',
     tightens: index.unique,
   }
-  if (running(table) === undefined || table.partitionBy !== '') return verdict
+  if (running(table) === undefined || table.partitionBy !== '') return assessment
   const concurrent = {
     sql: sql('CONCURRENTLY '),
     undo: `DROP INDEX CONCURRENTLY IF EXISTS ${tableIdent(name)}`,
     index: { ...name, action: 'create' as const },
     isRequired: create.concurrent === true,
   }
-  return { ...verdict, concurrent }
+  return { ...assessment, concurrent }
 }
 
-export function dropIndexes({ schema, statement }: Context, drop: DropStmt): Verdict {
+export function dropIndexes({ schema, statement }: Context, drop: DropStmt): StatementAssessment {
   const names = namesIn(drop).filter((name) => drop.missing_ok !== true || schema.withIndex(name) !== undefined)
   for (const name of names) {
     const table = schema.withIndex(name)
@@ -137,13 +141,13 @@ export function dropIndexes({ schema, statement }: Context, drop: DropStmt): Ver
   }
   const [first] = names
   if (first === undefined) return NO_EFFECT
-  const verdict: Verdict = { contract: REMOVES, lock: 'ACCESS EXCLUSIVE' }
-  if (drop.concurrent !== true) return verdict
-  return { ...verdict, concurrent: { sql: statement.text, index: { ...first, action: 'drop' }, isRequired: true } }
+  const assessment: StatementAssessment = { contract: REMOVES, lock: 'ACCESS EXCLUSIVE' }
+  if (drop.concurrent !== true) return assessment
+  return { ...assessment, concurrent: { sql: statement.text, index: { ...first, action: 'drop' }, isRequired: true } }
 }
 
 /** The rule for renaming a table, column, constraint or index. Returns undefined for any other object. */
-export function rename({ schema }: Context, body: RenameStmt): Verdict | undefined {
+export function rename({ schema }: Context, body: RenameStmt): StatementAssessment | undefined {
   const { renameType, subname = '', newname = '' } = body
   const name = nameOf(body.relation)
   const isOfTable = ['OBJECT_TABLE', 'OBJECT_COLUMN', 'OBJECT_TABCONSTRAINT'].includes(renameType ?? '')
@@ -160,12 +164,12 @@ export function rename({ schema }: Context, body: RenameStmt): Verdict | undefin
   if (schema.objects.has(objectKey('relation', name)))
     throw new Refusal('unsupported', `${formatTable(name)} is no table of the keyspace. ${BY_HAND}`)
   const table = schema.table(name)
-  const verdict: Verdict = { contract: CHANGES, lock: 'ACCESS EXCLUSIVE' }
+  const assessment: StatementAssessment = { contract: CHANGES, lock: 'ACCESS EXCLUSIVE' }
   if (renameType === 'OBJECT_TABCONSTRAINT') {
     // From PostgreSQL 18 on, NOT NULL is a constraint with a name.
     if (!subname.endsWith('_not_null')) checkConstraint(table, subname)
     renamePart(schema, table, subname, newname)
-    return verdict
+    return assessment
   }
   if (renameType === 'OBJECT_COLUMN') {
     keepTenantColumn(table, subname)
@@ -175,5 +179,5 @@ export function rename({ schema }: Context, body: RenameStmt): Verdict | undefin
   else renameTable(schema, table, newname)
   const message =
     'No application works both before and after it, unless it knows both names. Consider adding the new one, and dropping the old one later.'
-  return { ...verdict, freeze: isCopied(table), warnings: [{ code: 'rename', message }] }
+  return { ...assessment, freeze: isCopied(table), warnings: [{ code: 'rename', message }] }
 }

@@ -1,8 +1,8 @@
 import { formatMs, MeridianError } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { SchemaContext } from './context.ts'
-import { Party, readStand } from './party.ts'
-import type { Stand } from './party.ts'
+import { PeerPoller, readSchemaStatus } from './peer-poller.ts'
+import type { SchemaStatus } from './peer-poller.ts'
 
 // Keeps `meridian schema apply` from reporting success for a migration that has stopped replication. For example, a new CHECK
 // at a standby may reject a row that the row's owner has already committed.
@@ -11,7 +11,7 @@ import type { Stand } from './party.ts'
 // Each database that owns tenants (`leads`) sends marks, numbered heartbeat rows. Once a newer mark has arrived, so have all
 // earlier rows.
 
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 
 interface Late {
   readonly from: NodeId
@@ -29,11 +29,11 @@ interface Late {
  */
 export async function awaitRows(context: SchemaContext, completed?: number): Promise<void> {
   const { db, self, clock, signal, limits, note } = context
-  await using party = new Party(context)
+  await using poller = new PeerPoller(context)
   const goals = new Map<NodeId, number>()
   const followed = new Set<string>()
   /** Returns the stream if it has not yet passed the mark that its source had at the first poll. */
-  const lateOf = (from: NodeId, owner: Stand, to: NodeId, standby: Stand): Late[] => {
+  const lateOf = (from: NodeId, owner: SchemaStatus, to: NodeId, standby: SchemaStatus): Late[] => {
     if (!owner.hasAgent || !owner.leads || owner.mark === null) return []
     const [goal, pair] = [goals.get(from) ?? owner.mark.n, `${from} ${to}`]
     goals.set(from, goal)
@@ -47,16 +47,16 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
     return steady.n <= goal ? [{ from, to, n: steady.n }] : []
   }
   let last = { progress: '', sinceMs: clock.nowMs() }
-  for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
-    const own = await readStand(db)
-    const behind = [...party.stands]
-      .filter(([, stand]) => stand.completed >= (completed ?? 0))
-      .flatMap(([node, stand]) => [
-        ...lateOf(self, own, node, stand),
-        ...(completed === undefined ? [] : lateOf(node, stand, self, own)),
+  for (; ; await clock.sleep(POLL_EVERY_MS, signal)) {
+    const own = await readSchemaStatus(db)
+    const behind = [...poller.statuses]
+      .filter(([, status]) => status.completed >= (completed ?? 0))
+      .flatMap(([node, status]) => [
+        ...lateOf(self, own, node, status),
+        ...(completed === undefined ? [] : lateOf(node, status, self, own)),
       ])
     const [first] = behind
-    if (first === undefined && (party.isKnown || (completed === undefined && !own.leads))) return
+    if (first === undefined && (poller.isKnown || (completed === undefined && !own.leads))) return
     const progress = JSON.stringify(behind)
     if (progress !== last.progress) last = { progress, sinceMs: clock.nowMs() }
     if (first === undefined) continue

@@ -8,7 +8,7 @@ import type { AgentLimits } from '../../../streams/plan/step.ts'
 import type { PlannedVersion } from '../planned-version.ts'
 import type { TableDigests } from './drift.ts'
 
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 
 /** A schema version, with the planned steps of its migration. */
 export interface Version {
@@ -66,7 +66,7 @@ export async function patiently<T>(
     const holders = new Holders(tables)
     let who = await holders.look(db)
     do {
-      await clock.sleep(LOOK_EVERY_MS, signal)
+      await clock.sleep(POLL_EVERY_MS, signal)
       who = await holders.look(db)
       if (clock.nowMs() >= endMs) throw stillLocked(who ?? 'another transaction holds a lock', limits.lockWaitMs)
       if (who !== undefined) note(`waits: ${who}`)

@@ -2,7 +2,7 @@ import type { NodeId } from '@meridian/topology'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
 import type { DatabaseState, Stream } from '../../../stored/state.ts'
 import { copiesOn, ownOwnerships } from '../../../streams/plan/copy-index.ts'
-import type { Stand } from './party.ts'
+import type { SchemaStatus } from './peer-poller.ts'
 
 // The conditions for each phase of a freeze: a pause of all writes, in which all databases run the same DDL. Without it, one
 // database could drop a column while rows with that column are still being replicated to it, and its apply worker would fail.
@@ -22,23 +22,23 @@ const MARGIN_MS = 500
 export interface FreezeFacts {
   readonly local: DatabaseState
   /** The status of each other database that responds. */
-  readonly stands: ReadonlyMap<NodeId, Stand>
+  readonly statuses: ReadonlyMap<NodeId, SchemaStatus>
 }
 
-const isAhead = ({ local }: FreezeFacts, stand: Stand | undefined): boolean =>
-  stand !== undefined && stand.freezes > local.schema.freezes
+const isAhead = ({ local }: FreezeFacts, status: SchemaStatus | undefined): boolean =>
+  status !== undefined && status.freezes > local.schema.freezes
 
 /** Whether some database has committed the change, so that all others must follow. */
-const isDecided = (facts: FreezeFacts): boolean => facts.stands.values().some((stand) => isAhead(facts, stand))
+const isDecided = (facts: FreezeFacts): boolean => facts.statuses.values().some((status) => isAhead(facts, status))
 
 /**
  * The incoming streams that began before the change, and so may carry rows of the old definition. A stream without copies
  * counts only while its source's agent runs.
  */
-const oldStreams = ({ local, stands }: FreezeFacts): Stream[] =>
+const oldStreams = ({ local, statuses }: FreezeFacts): Stream[] =>
   local.streams.filter(
     ({ name, source, freezes }) =>
-      freezes <= local.schema.freezes && (copiesOn(local, name).length > 0 || stands.get(source)?.hasAgent),
+      freezes <= local.schema.freezes && (copiesOn(local, name).length > 0 || statuses.get(source)?.hasAgent),
   )
 
 const first = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined): string | undefined =>
@@ -50,24 +50,24 @@ const first = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined
  * The databases to wait for: the source of each old stream, and, until one has committed, every database whose agent runs.
  * Databases that are ahead are left out.
  */
-function partners(facts: FreezeFacts): [NodeId, Stand | undefined][] {
+function partners(facts: FreezeFacts): [NodeId, SchemaStatus | undefined][] {
   const sources = oldStreams(facts).map(({ source }) => source)
-  const others = isDecided(facts) ? [] : [...facts.stands].flatMap(([node, { hasAgent }]) => (hasAgent ? [node] : []))
+  const others = isDecided(facts) ? [] : [...facts.statuses].flatMap(([node, { hasAgent }]) => (hasAgent ? [node] : []))
   return [...new Set([...sources, ...others])]
-    .map((node): [NodeId, Stand | undefined] => [node, facts.stands.get(node)])
-    .filter(([, stand]) => !isAhead(facts, stand))
+    .map((node): [NodeId, SchemaStatus | undefined] => [node, facts.statuses.get(node)])
+    .filter(([, status]) => !isAhead(facts, status))
 }
 
 /** Whether the stream has delivered all that its source wrote before the freeze. */
 function isAtBarrier(facts: FreezeFacts, { name, source }: Stream): boolean {
   const own = markOf(facts.local, name)?.barrier
-  const stand = facts.stands.get(source)
+  const status = facts.statuses.get(source)
   if (own === undefined || own === null) return false
-  if (stand === undefined) return isDecided(facts)
+  if (status === undefined) return isDecided(facts)
   // The source remembers only the barrier of its last freeze. If this barrier is the wrong one, the planner of streams
   // notices.
-  if (stand.freezes > facts.local.schema.freezes + 1) return true
-  return own === (isAhead(facts, stand) ? stand.mark?.frozenAt : stand.mark?.barrier)
+  if (status.freezes > facts.local.schema.freezes + 1) return true
+  return own === (isAhead(facts, status) ? status.mark?.frozenAt : status.mark?.barrier)
 }
 
 /**
@@ -77,11 +77,11 @@ function isAtBarrier(facts: FreezeFacts, { name, source }: Stream): boolean {
 export const lateStreams = (facts: FreezeFacts): Stream[] =>
   oldStreams(facts).filter(
     (stream) =>
-      isAhead(facts, facts.stands.get(stream.source)) && stream.kind === 'steady' && !isAtBarrier(facts, stream),
+      isAhead(facts, facts.statuses.get(stream.source)) && stream.kind === 'steady' && !isAtBarrier(facts, stream),
   )
 
 const liveStreams = (facts: FreezeFacts): Stream[] =>
-  oldStreams(facts).filter(({ source }) => !isAhead(facts, facts.stands.get(source)))
+  oldStreams(facts).filter(({ source }) => !isAhead(facts, facts.statuses.get(source)))
 
 /** What the database waits for before it declares itself willing: its incoming streams must be complete and current. */
 export function beforeWilling(facts: FreezeFacts): string | undefined {
@@ -91,18 +91,19 @@ export function beforeWilling(facts: FreezeFacts): string | undefined {
       return `rows are being copied from ${source}`
     const mark = markOf(local, name)
     if (typeof mark?.barrier === 'string') return undefined
-    if (!facts.stands.has(source)) return `${source} owns shard ${copiesOn(local, name)[0]?.shard}, and does not answer`
+    if (!facts.statuses.has(source))
+      return `${source} owns shard ${copiesOn(local, name)[0]?.shard}, and does not answer`
     return local.nowMs - (mark?.wallMs ?? 0) > LAG_MS_MAX && `the stream from ${source} is behind`
   })
 }
 
 /** What the database waits for before it pauses writes: all partners must be willing. That must also hold until the commit. */
 export function beforePause(facts: FreezeFacts): string | undefined {
-  return first(partners(facts), ([node, stand]) => {
-    if (stand === undefined) return !isDecided(facts) && `${node} does not answer`
-    if (!stand.hasAgent && !isDecided(facts)) return `the agent ${node} does not run`
-    const isWilling = stand.isWilling && stand.freezes === facts.local.schema.freezes
-    return !isWilling && stand.hasAgent && `${node} is not ready for the freeze`
+  return first(partners(facts), ([node, status]) => {
+    if (status === undefined) return !isDecided(facts) && `${node} does not answer`
+    if (!status.hasAgent && !isDecided(facts)) return `the agent ${node} does not run`
+    const isWilling = status.isWilling && status.freezes === facts.local.schema.freezes
+    return !isWilling && status.hasAgent && `${node} is not ready for the freeze`
   })
 }
 
@@ -122,8 +123,8 @@ export function beforeCommit(facts: FreezeFacts): string | undefined {
   if (isDecided(facts)) return beforeChange(facts)
   return (
     beforeChange(facts) ??
-    first(partners(facts), ([node, stand]) => {
-      const isReady = stand?.isReady === true && stand.pauseLeftMs > MARGIN_MS
+    first(partners(facts), ([node, status]) => {
+      const isReady = status?.isReady === true && status.pauseLeftMs > MARGIN_MS
       return !isReady && `${node} has not made the change`
     })
   )

@@ -9,7 +9,7 @@ import { beforeChange, beforeCommit, beforePause, beforeWilling, lateStreams } f
 import type { FreezeFacts } from './freeze-rules.ts'
 import { recordStep } from './journal.ts'
 import type { NumberedStep } from './journal.ts'
-import { Party, READY_LOCK } from './party.ts'
+import { PeerPoller, READY_LOCK } from './peer-poller.ts'
 import { at, readBefore, runAs, settle } from './statements.ts'
 import type { Before } from './statements.ts'
 
@@ -62,14 +62,14 @@ const willingSql = (ms: number): string => `select setval('meridian.willing_unti
  */
 export async function applyFrozen(context: SchemaContext, steps: readonly NumberedStep[]): Promise<void> {
   const { db, clock, log, signal } = context
-  await using party = new Party(context)
+  await using poller = new PeerPoller(context)
   const before = await readBefore(context, steps)
   for (let attempts = 0; ; await clock.sleep(REST_MS, signal)) {
     let pausedMs = Infinity
     try {
-      await agree(context, party, steps)
+      await agree(context, poller, steps)
       pausedMs = clock.nowMs()
-      await changeInPause(context, party, steps, before)
+      await changeInPause(context, poller, steps, before)
       const tookMs = Math.round(clock.nowMs() - pausedMs)
       return log.info({ step: 'schema freeze', version: steps[0]?.version, tookMs }, 'step done')
     } catch (error) {
@@ -86,16 +86,16 @@ export async function applyFrozen(context: SchemaContext, steps: readonly Number
 }
 
 /** Waits, without pausing writes, until this database and its peers are all willing to freeze. */
-async function agree(context: SchemaContext, party: Party, steps: readonly NumberedStep[]): Promise<void> {
+async function agree(context: SchemaContext, poller: PeerPoller, steps: readonly NumberedStep[]): Promise<void> {
   const { db, clock, signal, limits, note } = context
   const holders = new Holders(steps.flatMap(({ tables }) => tables))
-  party.everyMs = WAITING_MS
+  poller.everyMs = WAITING_MS
   await holders.look(db)
   let freeMs = clock.nowMs()
   let late = { progress: '', sinceMs: clock.nowMs() }
   for (;;) {
     await clock.sleep(WAITING_MS, signal)
-    const facts = { local: await observe(db), stands: party.stands }
+    const facts = { local: await observe(db), statuses: poller.statuses }
     const nowMs = clock.nowMs()
     const holder = await holders.look(db)
     if (holder === undefined) freeMs = nowMs
@@ -106,7 +106,7 @@ async function agree(context: SchemaContext, party: Party, steps: readonly Numbe
     if (progress !== late.progress) late = { progress, sinceMs: nowMs }
     const isLate = awaited.length > 0 && nowMs - late.sinceMs < 2 * limits.idleMs
     const own = holder ?? (isLate ? 'its streams catch up' : beforeWilling(facts))
-    const isWilling = own === undefined && party.isKnown
+    const isWilling = own === undefined && poller.isKnown
     await db.query(willingSql(isWilling ? WILLING_MS : 0))
     const why = own ?? beforePause(facts)
     if (isWilling && why === undefined) return
@@ -116,14 +116,14 @@ async function agree(context: SchemaContext, party: Party, steps: readonly Numbe
 
 async function changeInPause(
   context: SchemaContext,
-  party: Party,
+  poller: PeerPoller,
   steps: readonly NumberedStep[],
   before: Before,
 ): Promise<void> {
   const { db, clock, signal, limits, log } = context
   const endMs = clock.nowMs() + limits.pauseMs
   log.debug({ step: 'schema freeze' }, 'step begun')
-  party.everyMs = PAUSED_MS
+  poller.everyMs = PAUSED_MS
   await db.query(`${willingSql(limits.pauseMs)}; ${pauseSql(limits.pauseMs)}`)
   context.note('has paused the writes')
   await context.changed()
@@ -137,7 +137,7 @@ async function changeInPause(
       if (clock.nowMs() >= endMs) throw new CalledOff(`after ${formatMs(limits.pauseMs)}, ${why}`)
     }
   }
-  const read = async (): Promise<FreezeFacts> => ({ local: await observe(db), stands: party.stands })
+  const read = async (): Promise<FreezeFacts> => ({ local: await observe(db), statuses: poller.statuses })
 
   const change = async (): Promise<void> => {
     // These row locks keep the database from taking over tenants or resuming writes until this transaction ends.
@@ -159,7 +159,7 @@ async function changeInPause(
     await db.query('set local statement_timeout = 0')
     await at(steps[0]?.source ?? '', () => settle(db, before, 'frozen'))
     await db.query(`select pg_advisory_xact_lock(${READY_LOCK}, 0)`)
-    await until(() => Promise.resolve({ ...facts, stands: party.stands }), beforeCommit)
+    await until(() => Promise.resolve({ ...facts, statuses: poller.statuses }), beforeCommit)
   }
 
   await until(read, beforeChange)

@@ -3,7 +3,7 @@ import { value } from '../../../db/connection.ts'
 import type { Connections } from '../../../db/connections.ts'
 import { processText } from '../../../stored/table-locks.ts'
 
-const LOOK_EVERY_MS = 250
+const POLL_EVERY_MS = 250
 
 /**
  * Produces the status line that an operator sees while one database applies a migration: the current activity, and the
@@ -12,17 +12,17 @@ const LOOK_EVERY_MS = 250
 export class Progress {
   /** Describes the backend that last blocked the current activity. */
   blocker: string | undefined
-  readonly #tell: (text: string) => void
+  readonly #report: (text: string) => void
   #activity = 'reads the database'
 
-  constructor(tell: (text: string) => void) {
-    this.#tell = tell
+  constructor(report: (text: string) => void) {
+    this.#report = report
   }
 
   note(activity: string): void {
     if (activity !== this.#activity) this.blocker = undefined
     this.#activity = activity
-    this.#tell(activity)
+    this.#report(activity)
   }
 
   /**
@@ -31,14 +31,14 @@ export class Progress {
    */
   async watch(pid: number | undefined, connections: Connections, clock: Clock, signal: AbortSignal): Promise<never> {
     for (;;) {
-      await clock.sleep(LOOK_EVERY_MS, signal)
+      await clock.sleep(POLL_EVERY_MS, signal)
       const other = await connections
         .use((db) => value<number>(db, 'select (pg_blocking_pids($1))[1]', [pid]))
         .catch(() => undefined)
       signal.throwIfAborted()
       const who = other === undefined ? undefined : processText(other)
       this.blocker = who ?? this.blocker
-      this.#tell(who === undefined ? this.#activity : `${this.#activity}, and waits for ${who}`)
+      this.#report(who === undefined ? this.#activity : `${this.#activity}, and waits for ${who}`)
     }
   }
 }

@@ -34,7 +34,7 @@ import { activate, adopt, assertSound, awaitStreams, contract, expand, forgetVer
 /** The advisory lock of the one connection that changes the schema. */
 const WORK_LOCK = BASE_LOCKS + 5
 const PEER_ANSWER_MS_MAX = 3_000
-const LOOK_EVERY_MS = 200
+const POLL_EVERY_MS = 200
 const LOOPBACK = /^(\/|127\.|::1$|localhost$)/
 
 export interface SchemaTargetOptions {
@@ -151,7 +151,7 @@ export class SchemaTarget implements SubjectHandler {
    */
   async #awaitTenants({ clock, limits, signal, changed, note }: SchemaContext): Promise<void> {
     await changed()
-    for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    for (const endMs = clock.nowMs() + 3 * limits.idleMs; ; await clock.sleep(POLL_EVERY_MS, signal)) {
       const badRow = this.#options.stalls?.badRows[0]
       if (badRow === undefined) return
       if (clock.nowMs() > endMs) throw new MeridianError('UNAVAILABLE', badRow)

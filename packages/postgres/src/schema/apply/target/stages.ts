@@ -16,7 +16,7 @@ import { readJournal, recordVersion, stepsLeft } from './journal.ts'
 import { visitPeers } from './preflight.ts'
 import { readOffsets } from './sequences.ts'
 
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 
 // The stages through which an agent takes its database for each version of `meridian schema apply`: expand, activate,
 // contract. Progress is stored in the database, so each function can be interrupted anywhere and called again.
@@ -94,7 +94,7 @@ export async function assertSound(context: SchemaContext, { number, plan }: Vers
 
 /** Waits, for a limited time, until the streams to this database carry its new tables. */
 export async function awaitStreams({ db, clock, signal, limits, note }: SchemaContext): Promise<void> {
-  for (const endMs = clock.nowMs() + limits.idleMs; clock.nowMs() < endMs; await clock.sleep(LOOK_EVERY_MS, signal)) {
+  for (const endMs = clock.nowMs() + limits.idleMs; clock.nowMs() < endMs; await clock.sleep(POLL_EVERY_MS, signal)) {
     const { streams, subscriptions, tables, publications } = await readOverview(db)
     const isJoined = streams.every(
       (stream) =>

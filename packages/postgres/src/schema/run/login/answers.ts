@@ -46,7 +46,7 @@ export function withGreatestCount(answer: Answer, others: readonly Answer[]): Bu
  *
  * @param report shows the removed values to the user instead
  */
-export function withoutValues(answer: Answer, tell: (text: string) => void): Buffer[] {
+export function withoutValues(answer: Answer, report: (text: string) => void): Buffer[] {
   return answer.map((message) => {
     const error = errorIn([message])
     if (error === undefined) return message
@@ -54,7 +54,7 @@ export function withoutValues(answer: Answer, tell: (text: string) => void): Buf
     const detail = ABOUT_ROWS.test(error.code) ? fields.find((field) => field.startsWith('D'))?.slice(1) : undefined
     const text = error.message.replace(/(invalid input [^:]*: |value |out of range: )".*"/s, '$1"..."')
     if (detail === undefined && text === error.message) return message
-    tell(
+    report(
       `The tool is not told these values, which it might store in every region: ${error.message}. ${detail ?? ''}`.trim(),
     )
     const kept = fields.filter((field) => !/^[DW]/.test(field))

@@ -26,18 +26,18 @@ import { quoteRelation } from './rewrite.ts'
 // bookkeeping.
 
 /** A statement that allows no transaction, as protocol messages, with the tool's session settings. */
-export interface Alone {
+export interface StandaloneStatement {
   readonly databases: Databases
   readonly lead: Wire
   readonly settings: TransactionJournal['settings']
   readonly bytes: Buffer
 }
 
-const wireOf = ({ lead }: Alone, { follower }: Member): Wire => follower ?? lead
+const wireOf = ({ lead }: StandaloneStatement, { follower }: Member): Wire => follower ?? lead
 
 /** Runs the statement in all databases. Returns the response of one in which it failed, or otherwise the lead's. */
 export async function runEverywhere(
-  alone: Alone,
+  alone: StandaloneStatement,
   before: (member: Member) => Promise<void> = async () => {},
 ): Promise<Buffer[]> {
   const { members } = alone.databases
@@ -56,7 +56,7 @@ export async function runEverywhere(
  * a record of the table's existing indexes, so that its agent (the process that manages it) can clean up if this command
  * dies.
  */
-export async function buildIndex(alone: Alone, { node }: Classified): Promise<Buffer[]> {
+export async function buildIndex(alone: StandaloneStatement, { node }: Classified): Promise<Buffer[]> {
   const { members } = alone.databases
   const table = quoteText(quoteRelation(as(node, 'IndexStmt')?.relation))
   const [id, journals] = [newId(), new Map<Member, IndexJournal>()]

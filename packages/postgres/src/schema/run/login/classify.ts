@@ -52,7 +52,7 @@ export interface Classified extends Parsed {
   /** The statement may write rows, whose values may differ from one database to the next. */
   readonly fills: boolean
   /** The statement may take values from a sequence. */
-  readonly draws: boolean
+  readonly usesSequences: boolean
   /** The triggers may miss rows that this statement or later ones write, so its tables are compared in full before it runs. */
   readonly isBlind: boolean
   /** The statement is an UPDATE or DELETE without `WHERE`. Noting each row would take longer than reading the table. */
@@ -128,7 +128,8 @@ export function classify({ sql, node }: Parsed, harmless: ReadonlySet<string>): 
     code: as(body?.arg, 'String')?.sval ?? '',
     isSeen: (isQuery && !changes && !('ExplainStmt' in node)) || has('returningList', 'returningClause'),
     fills: (changes && !('CreateFunctionStmt' in node)) || (isQuery && calls) || isBlind,
-    draws: has('InsertStmt', 'MergeStmt', 'DoStmt', 'CallStmt', 'SetToDefault') || (isQuery && changes) || calls,
+    usesSequences:
+      has('InsertStmt', 'MergeStmt', 'DoStmt', 'CallStmt', 'SetToDefault') || (isQuery && changes) || calls,
   }
 }
 

@@ -14,7 +14,7 @@ import { observe, observeOwn } from '../../../stored/observe.ts'
 import { markOf, ownMark, subscriptionOf } from '../../../stored/state-queries.ts'
 import type { DatabaseState } from '../../../stored/state.ts'
 import { AGENT_LIMITS } from '../../../streams/plan/step.ts'
-import { readStand } from '../../apply/target/party.ts'
+import { readSchemaStatus } from '../../apply/target/peer-poller.ts'
 import { tableOwner } from '../../apply/target/statements.ts'
 import { connectWork } from '../journal.ts'
 import { isUndecided, LOGIN_LOCKS, readRecord } from '../record.ts'
@@ -30,7 +30,7 @@ import { Wire } from '../wire.ts'
 
 const APPLICATION = 'meridian schema run'
 const ANSWER_MS_MAX = 30_000
-const LOOK_EVERY_MS = 20
+const POLL_EVERY_MS = 20
 /** The most replication lag with which a pause begins. More would make the pause long. */
 const LAG_MS_MAX = 1_000
 /** Round-trip times that differ by no more than this count as equal. */
@@ -186,13 +186,13 @@ export class Databases implements Disposable {
   async awaitCalm(): Promise<void> {
     const { clock } = this
     const begunMs = clock.nowMs()
-    for (let told: string | undefined; ; await clock.sleep(LOOK_EVERY_MS, this.#over.signal)) {
+    for (let reported: string | undefined; ; await clock.sleep(POLL_EVERY_MS, this.#over.signal)) {
       const reasons = await this.each(async (db, member) => {
         member.state = await observeOwn(db)
-        if (!(await readStand(db)).hasAgent) return `the agent ${member.node} does not run`
+        if (!(await readSchemaStatus(db)).hasAgent) return `the agent ${member.node} does not run`
         const why = isUndecided(await readRecord(db))
           ? 'has not ended an earlier migration'
-          : unrestOf(member.state, this.members[0].state)
+          : whyNotReady(member.state, this.members[0].state)
         return why && `${member.node} ${why}`
       })
       const led = this.members.flatMap(({ state }) => state.copies.filter((copy) => copy.state === 'leading'))
@@ -202,8 +202,8 @@ export class Databases implements Disposable {
       const waitedMs = clock.nowMs() - begunMs
       if (waitedMs > this.lockWaitMs)
         throw new MeridianError('UNAVAILABLE', `after ${formatMs(this.lockWaitMs)}, ${why}. See: meridian status`)
-      if (waitedMs > 2 * LAG_MS_MAX && why !== told) this.note(`waits: ${(told = why)}`)
-      if (waitedMs > LAG_MS_MAX) await clock.sleep(10 * LOOK_EVERY_MS, this.#over.signal)
+      if (waitedMs > 2 * LAG_MS_MAX && why !== reported) this.note(`waits: ${(reported = why)}`)
+      if (waitedMs > LAG_MS_MAX) await clock.sleep(10 * POLL_EVERY_MS, this.#over.signal)
     }
   }
 
@@ -214,7 +214,7 @@ export class Databases implements Disposable {
       // Keep each wait short, because a rollback would queue behind it on the control connection.
       Math.min(this.pauseMs / 10, ANSWER_MS_MAX / 2),
     )
-    const look = async (db: Database, member: Member): Promise<Record<string, string | null> | undefined> => {
+    const poll = async (db: Database, member: Member): Promise<Record<string, string | null> | undefined> => {
       const [, barriers, state] = await Promise.all([
         db.query(wait),
         value<Record<string, string | null>>(db, `select jsonb_object_agg(source, barrier) from ${BARRIERS}`),
@@ -224,7 +224,7 @@ export class Databases implements Disposable {
       return barriers
     }
     for (; ; await this.clock.sleep(5, signal)) {
-      const seen = await this.each(look, signal)
+      const seen = await this.each(poll, signal)
       const own = new Map<string, unknown>(this.members.map(({ node }, at) => [node, seen[at]?.['']]))
       const [why] = this.members.flatMap(({ node, state }, at) =>
         own.get(node)
@@ -305,7 +305,7 @@ async function readSettings(db: Database): Promise<Found> {
 }
 
 /** Why a database cannot begin a pause now, as a phrase to follow its name. Undefined if it can. */
-function unrestOf(state: DatabaseState, lead: DatabaseState): string | undefined {
+function whyNotReady(state: DatabaseState, lead: DatabaseState): string | undefined {
   if (!state.installed || state.standing !== 'resumed') return 'does not serve yet'
   if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'
   if (state.schema.freezes !== lead.schema.freezes) return `has missed a change of the schema, or ${lead.node} has`

@@ -38,9 +38,9 @@ const DDL_IN_CODE = String.raw`\m(create|alter|truncate|execute|constraints|sess
  * Builds the query that returns {@link Named} as JSON. A partition counts as its root, and a view as its tables. The bodies
  * of functions and triggers are searched one level deep.
  */
-export function namedSql({ tables, functions, code, draws }: Classified): string {
+export function namedSql({ tables, functions, code, usesSequences }: Classified): string {
   const list = (names: readonly string[]): string => `array[${names.map(quoteText).join()}]::name[]`
-  const drawsAny = draws && (functions.length > 0 || code !== '')
+  const mayUseAnySequence = usesSequences && (functions.length > 0 || code !== '')
   return `
 with recursive code as (
   select ${quoteText(code)} as text union all select prosrc from pg_proc where oid > 16383 and (proname = any(${list(functions)})
@@ -73,7 +73,7 @@ select json_build_object(
   'mayDefine', exists (select from code where text ~* ${quoteText(DDL_IN_CODE)}),
   'sequences', array(select json_build_array(seqrelid::regclass, position::text) from (
     select seqrelid, seqmin, seqmax, meridian.next_of(seqrelid) as position from ${OWN_SEQUENCES}
-    where ${draws} and (${drawsAny} or seqrelid in (select sequence from drawn where relation in (select oid from tables)))
+    where ${usesSequences} and (${mayUseAnySequence} or seqrelid in (select sequence from drawn where relation in (select oid from tables)))
       and seqrelid not in (select sequence from drawn join meridian.local_table using (relation))) lent
     where position between seqmin and seqmax))`
 }

@@ -56,7 +56,7 @@ export function withOneTime({ sql, node }: Parsed, time: string): string | undef
 }
 
 /** The objects of Meridian that would make an `ALTER TABLE` fail. */
-export interface Hindrances {
+export interface Obstacles {
   readonly table: string
   /** The statement drops or retypes the tenant column, on which Meridian's triggers (the fence) and row filters depend. */
   readonly isFenced: boolean
@@ -66,8 +66,8 @@ export interface Hindrances {
   readonly taken: string | null
 }
 
-/** SQL for the {@link Hindrances} of a statement, if it can have any. It runs with the tool's search path. */
-export function hindrancesSql({ node }: Parsed): string | undefined {
+/** SQL for the {@link Obstacles} of a statement, if it can have any. It runs with the tool's search path. */
+export function obstaclesSql({ node }: Parsed): string | undefined {
   const columns = (...types: string[]): string[] =>
     commandsOf(node).flatMap(({ subtype = '', name, def }) =>
       types.includes(subtype) ? (name ?? as(def, 'ColumnDef')?.colname ?? []) : [],
@@ -89,7 +89,7 @@ export function hindrancesSql({ node }: Parsed): string | undefined {
 }
 
 /** SQL that removes the obstacles, or an empty string if there are none. Meridian sets the table up again before the commit. */
-export const makeWaySql = ({ table, isFenced, isIdentity, taken }: Hindrances): string =>
+export const removeObstaclesSql = ({ table, isFenced, isIdentity, taken }: Obstacles): string =>
   [
     ...(isFenced || taken !== null ? [unfenceSql(quoteText(table))] : []),
     ...(isIdentity ? [`alter table ${table} replica identity full`] : []),

@@ -59,7 +59,7 @@ const refusal = (message: string): MeridianError => new MeridianError('INVALID_A
  * The error for returning a split table's rows. The tool would take them for all rows, and could send them to a region that
  * must not have them.
  */
-export const unseen = (name: string): MeridianError =>
+export const splitRowsError = (name: string): MeridianError =>
   refusal(
     `the regions have different rows in ${name}. ${SPLIT}, so the tool would see only the rows of one. ` +
       'Give the backfill a migration of its own, and run it with --rows. Or change them with SQL that returns no rows, such as one UPDATE, or tenant by tenant through the proxy',
@@ -107,7 +107,7 @@ export class Sources {
         throw refusal(`the temporary table ${table.name} is of an earlier transaction. Use it in the one that makes it`)
       const isStreamed = table.column !== null && (isWhole || table.column === '')
       if (isSeen && this.#split !== undefined && !(isOld && isStreamed) && (await this.#compare(table)) !== 'equal')
-        throw unseen(table.isTemporary ? table.name : name)
+        throw splitRowsError(table.isTemporary ? table.name : name)
       if (!isOld || table.isTemporary) continue
       const isRewritten = Object.entries(table.files).some(([oid, file]) => (before.tables[oid]?.[0] ?? file) !== file)
       const isUnnoted = table.column === null || isBlind || (fills && isRewritten) || (retypes && table.hasNotes)
@@ -118,7 +118,7 @@ export class Sources {
         const rows = table.hasNotes && !isRewritten ? 'former' : 'all'
         likeness = this.#compare(table, table.column === null && !table.isEverywhere && !isSeen ? 'few' : rows)
       }
-      likeness ??= this.#lookForSplit(table)
+      likeness ??= this.#probeForSplit(table)
       this.#noted.set(table.oid, { name, likeness })
       likeness.catch(() => {})
       if (isWhole && !isSeen) continue
@@ -126,7 +126,7 @@ export class Sources {
       if (table.column && !isWhole) split ??= name
       if (!isSeen) continue
       const advice = 'The tool would see only the rows of one. Change such a table with SQL that returns no rows'
-      throw split === name ? unseen(name) : refusal(`the regions have different rows in ${name}. ${advice}`)
+      throw split === name ? splitRowsError(name) : refusal(`the regions have different rows in ${name}. ${advice}`)
     }
     this.#split ??= split
     // Equal results prove nothing: each of two databases may count half of the rows.
@@ -177,7 +177,7 @@ export class Sources {
    * Finds out whether a table has rows that some database does not hold. This is cheap if an index begins with the tenant
    * column: each test reads at most one row.
    */
-  async #lookForSplit(table: NamedTable): Promise<Likeness> {
+  async #probeForSplit(table: NamedTable): Promise<Likeness> {
     if (columnOf(table) === null) return this.#compare(table)
     const { members } = this.#databases
     const partial = partsOf(this.#databases, columnOf(table)).filter(({ holders }) => holders.length < members.length)

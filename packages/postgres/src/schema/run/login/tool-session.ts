@@ -11,8 +11,8 @@ import type { Backfill } from './backfill.ts'
 import { buildIndex, runEverywhere } from './build-index.ts'
 import type { Classified, Parsed } from './classify.ts'
 import type { MigrationLogin, Names } from './login.ts'
-import { hindrancesSql, makeWaySql, withOneTime, withoutConcurrently } from './rewrite.ts'
-import type { Hindrances } from './rewrite.ts'
+import { obstaclesSql, removeObstaclesSql, withOneTime, withoutConcurrently } from './rewrite.ts'
+import type { Obstacles } from './rewrite.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 import { Transaction } from './transaction.ts'
 
@@ -217,8 +217,8 @@ export class ToolSession {
     const { way, sql, node } = statement
     const lead = this.#lead
     const { backfill } = this.#login
-    const unheard = backfill && this.#followRollbacks(backfill, statement)
-    if (unheard !== undefined) return this.refuse(unheard)
+    const rollbackError = backfill && this.#followRollbacks(backfill, statement)
+    if (rollbackError !== undefined) return this.refuse(rollbackError)
     if (way === 'commit' || way === 'rollback') {
       if (this.#transaction !== undefined) return this.#end(way === 'commit')
       this.#reset()
@@ -255,9 +255,9 @@ export class ToolSession {
     if (way === 'read') return lead.send(encode(sql))
     transaction.hasWritten ||= way === 'write' && !('LockStmt' in node)
     if (isBack || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node) transaction.forget(isBack)
-    const question = hindrancesSql(statement)
-    const hindrances = question === undefined ? null : await lead.ask<Hindrances | null>(question)
-    if (hindrances !== null && makeWaySql(hindrances) !== '') await transaction.run(makeWaySql(hindrances))
+    const question = obstaclesSql(statement)
+    const obstacles = question === undefined ? null : await lead.ask<Obstacles | null>(question)
+    if (obstacles !== null && removeObstaclesSql(obstacles) !== '') await transaction.run(removeObstaclesSql(obstacles))
     return transaction.answer(encode(text), statement)
   }
 

@@ -18,14 +18,14 @@ import { haveSameRows, withGreatestCount } from './answers.ts'
 import type { Classified } from './classify.ts'
 import { inAll, waitSql } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
-import { assertOwnIds, readDrawn } from './drawn-ids.ts'
+import { assertOwnIds, readUsedSequences } from './generated-ids.ts'
 import { areAllEqual, equalize } from './equalize.ts'
 import type { Compared, Comparing } from './equalize.ts'
 import { namedSql } from './named.ts'
 import type { Named } from './named.ts'
 import { FORGET_NOTES, noteSql } from './noted.ts'
 import type { Noting } from './noted.ts'
-import { Sources, SPLIT, unseen, USED } from './sources.ts'
+import { Sources, SPLIT, splitRowsError, USED } from './sources.ts'
 import type { Used } from './sources.ts'
 import { readWritten } from './written.ts'
 import type { Written } from './written.ts'
@@ -160,7 +160,7 @@ export class Transaction {
     const theirs = await Promise.all(others)
     if (calls && !haveSameRows([answer, ...theirs])) {
       const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
-      if (used !== undefined) throw unseen(used.name)
+      if (used !== undefined) throw splitRowsError(used.name)
     }
     return withGreatestCount(answer, theirs)
   }
@@ -280,7 +280,9 @@ export class Transaction {
     })
     const [lead] = members
     const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
-    const drawn = databases.isLeadWhole ? [] : await this.#inEach(members, (db, each) => readDrawn(db, beforeOf(each)))
+    const usedSequences = databases.isLeadWhole
+      ? []
+      : await this.#inEach(members, (db, each) => readUsedSequences(db, beforeOf(each)))
     const { decisions, settled } = await this.#inEach([lead], async (db) => {
       await db.query(OWN_SETTINGS)
       const decided = await decide(db, beforeOf(lead))
@@ -292,7 +294,7 @@ export class Transaction {
       const [written, tables] = await (member === lead
         ? read()
         : settleLike(db, beforeOf(member), decisions, member.offset, settled, read))
-      assertOwnIds(drawn[members.indexOf(member)] ?? [], written)
+      assertOwnIds(usedSequences[members.indexOf(member)] ?? [], written)
       return { written, tables }
     })
     return { decisions, compared: await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used)) }
@@ -444,8 +446,8 @@ export class Transaction {
   }
 }
 
-const keyOf = ({ tables, targets, functions, code, isSeen, fills, draws, isBlind }: Classified): string =>
-  JSON.stringify([tables, targets, functions, code, isSeen, fills, draws, isBlind])
+const keyOf = ({ tables, targets, functions, code, isSeen, fills, usesSequences, isBlind }: Classified): string =>
+  JSON.stringify([tables, targets, functions, code, isSeen, fills, usesSequences, isBlind])
 
 function assertNever(): never {
   throw new Error('assertion: a database has no part in the transaction')

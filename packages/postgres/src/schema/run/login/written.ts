@@ -7,25 +7,33 @@ import type { Before } from '../enter.ts'
 import { lockedSql } from '../settle.ts'
 import { ALL_NOTES, relationSql } from './noted.ts'
 
-/** A listed table that a transaction may have changed. */
+// `meridian schema run` runs a migration in every region's database, where `now()` or random ids can give different rows.
+// This file has the SQL to find the tables that the transaction has changed, to hash their rows for comparison, and to build
+// a patch that overwrites differing rows with one database's. Meridian's triggers note each written row in
+// `meridian.written`.
+
+/** A table managed by Meridian that the transaction may have changed, judged by the transaction's locks. */
 export interface Written extends QualifiedName {
   readonly oid: string
-  /** The tenant column: empty for a global table, and null for a shared one. */
+  /**
+   * The tenant column: empty for a global table, which is replicated whole, and null for a shared one, which is not
+   * replicated.
+   */
   readonly column: string | null
-  /** By name. */
+  /** The columns, sorted by name, because their order may differ between databases. */
   readonly columns: readonly { readonly name: string; readonly type: string; readonly isGenerated: boolean }[]
   readonly key: readonly string[]
-  /** Rows were written, or it has joined the streams. */
+  /** The rows need comparing: the table was written or rewritten, is new, or has just become replicated. */
   readonly hasRows: boolean
-  /** Rows were copied to other places, or came or went without a write. */
+  /** The table has a new file, as after a rewrite or TRUNCATE, or a partition was attached. Row triggers see neither. */
   readonly isRewritten: boolean
-  /** How many writes the fence has noted. Null unless PostgreSQL has counted as many, so that these are all. */
+  /** How many writes the triggers have noted. Null if the notes may be incomplete, as when PostgreSQL's own count differs. */
   readonly notes: number | null
-  /** What old rows got for new columns, if that needed no write. */
+  /** The values that existing rows got for new columns without a rewrite (`attmissingval`). */
   readonly fallbacks: string | null
 }
 
-/** The first file of a table is named after its OID. */
+/** The query for {@link Written}. A new table's `relfilenode` equals its OID until the table is rewritten. */
 const WRITTEN = `
 select c.oid::text, nspname as schema, relname as name, tenant_column as column,
   array(select json_build_object('name', attname, 'type', format_type(atttypid, atttypmod), 'isGenerated', attgenerated <> '')
@@ -53,7 +61,7 @@ export const readWritten = (db: Database, { tables }: Before): Promise<Written[]
 const hashSql = (columns: readonly string[]): string =>
   `hashtextextended(row(${columns.map(quoteName).join(', ')})::text collate "C", 0)`
 
-/** An aggregate that is equal for equal sets of rows. @param columns in an order that is the same everywhere */
+/** An SQL aggregate that is equal for equal sets of rows. `columns` must be in the same order in every database. */
 export const digestOf = (columns: readonly string[], condition = 'true'): string =>
   `concat(count(*) filter (where ${condition}), ' ', sum(${hashSql(columns)}) filter (where ${condition}))`
 
@@ -62,7 +70,10 @@ const namesOf = ({ columns }: Written): string[] => columns.map(({ name }) => na
 export const digestSql = (table: Written, condition = 'true'): string =>
   `select ${digestOf(namesOf(table))} from ${quoteTable(table)} where ${condition}`
 
-/** Rows are replaced by buckets of their keys. That also mends a later replay, which draws other values again. */
+/**
+ * SQL for a row's bucket, a hash of its primary key. A patch replaces whole buckets, so it also repairs a replay of the
+ * transaction after a crash, which generates different values again.
+ */
 const bucketOf = ({ key }: Written): string => (key.length === 0 ? '0::int8' : `(${hashSql(key)} & 4095)`)
 
 export const inBucketsSql = (table: Written, buckets: readonly string[]): string =>
@@ -76,10 +87,11 @@ export const bucketsSql = (
         from ${quoteTable(table)} where ${condition} group by 1) buckets`
 
 /**
- * The statements that replace the rows with this condition by those of `db`. Like a stream, they fire no triggers.
- * No stream may carry them: the lead has these rows already.
+ * Reads the rows of `db` that meet `where`, and returns SQL that replaces those rows in another database. Like an apply
+ * worker, the SQL fires no ordinary triggers. Publications are off meanwhile, because `db` already has the rows.
  *
- * @param guard they do nothing unless it holds
+ * @param guard an SQL condition without which the patch does nothing
+ * @returns undefined if the rows exceed `bytesMax`
  */
 export async function readPatch(
   db: Database,

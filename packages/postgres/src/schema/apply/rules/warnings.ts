@@ -6,7 +6,7 @@ import type { ObjectKind } from '../schema.ts'
 import { all, as, nameOf, qualified, strings } from '../statement.ts'
 import { isBuiltIn } from '../type-names.ts'
 import { subjectOf } from './columns.ts'
-import type { Context, Warning } from './verdict.ts'
+import type { Context, Warning } from './assessment.ts'
 
 // Warnings of `meridian schema plan`, which checks a migration against an in-memory schema and asks no database: names that
 // the planner does not know, and time literals that may not mean what their author intended.
@@ -22,7 +22,7 @@ export const unknownName = (kind: ObjectKind, name: QualifiedName): Warning => (
 })
 
 /** Returns the warnings about a statement. Call it after the statement's rule has updated the schema. */
-export const doubtsOf = (context: Context): Warning[] => [...unknownNames(context), ...timeWarnings(context)]
+export const warningsOf = (context: Context): Warning[] => [...unknownNames(context), ...timeWarnings(context)]
 
 function unknownNames({ schema, statement: { node } }: Context): Warning[] {
   const isKnown = ([kind, name]: [ObjectKind, QualifiedName]): boolean =>

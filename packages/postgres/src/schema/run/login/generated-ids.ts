@@ -14,7 +14,7 @@ import type { Written } from './written.ts'
 // in us. In such a cluster, this check runs before the commit, and refuses the transaction.
 
 /** A sequence from which the transaction has generated values. */
-export interface Drawn {
+export interface UsedSequence {
   /** The OIDs of the tables that own the sequence, or use it in a default. */
   readonly tables: readonly string[]
 }
@@ -34,24 +34,24 @@ from locked where pg_sequence_last_value(seqrelid) is not null
   and meridian.next_of(seqrelid)::text is distinct from $1::jsonb -> seqrelid::text ->> 0`
 
 /** Finds the sequences that the transaction has used. Call it before they are restarted at each database's own next value. */
-export async function readDrawn(db: Database, { sequences }: Before): Promise<Drawn[]> {
+export async function readUsedSequences(db: Database, { sequences }: Before): Promise<UsedSequence[]> {
   await db.query(OWN_SETTINGS)
-  const drawn: Drawn[] = []
-  for (const { oid, tables } of await rows<Drawn & { oid: string }>(db, MOVED, [JSON.stringify(sequences)])) {
+  const used: UsedSequence[] = []
+  for (const { oid, tables } of await rows<UsedSequence & { oid: string }>(db, MOVED, [JSON.stringify(sequences)])) {
     // Another session's insert can move a sequence even while writes are refused. `currval` succeeds only if this session
     // did.
     const isOurs = await db.query(`savepoint meridian_drawn; select currval(${oid})`).then(Boolean, () => false)
     await db.query('rollback to meridian_drawn; release meridian_drawn')
-    if (isOurs) drawn.push({ tables })
+    if (isOurs) used.push({ tables })
   }
-  return drawn
+  return used
 }
 
 /** @throws MeridianError INVALID_ARGUMENT if a written table with a tenant column may have got ids from these sequences */
-export function assertOwnIds(drawn: readonly Drawn[], written: readonly Written[]): void {
+export function assertOwnIds(used: readonly UsedSequence[], written: readonly Written[]): void {
   const table = written.find(
     ({ oid, column, hasRows }) =>
-      column && hasRows && drawn.some(({ tables }) => tables.length === 0 || tables.includes(oid)),
+      column && hasRows && used.some(({ tables }) => tables.length === 0 || tables.includes(oid)),
   )
   if (table !== undefined)
     throw new MeridianError(

@@ -16,7 +16,7 @@ export interface Warning {
 }
 
 /** How a statement can run safely, according to its rule. A rule that rejects the statement throws a `Refusal` instead. */
-export interface Verdict {
+export interface StatementAssessment {
   /** Why the statement must run after the gate, in the contract stage. */
   readonly contract?: string
   /** The statement needs a pause of all writes, in which replication catches up and all databases change together. */
@@ -63,6 +63,6 @@ export interface Context {
 }
 
 /** The result for a statement that needs no undo, such as one that `IF EXISTS` or `IF NOT EXISTS` skips. */
-export const NO_EFFECT: Verdict = { undo: [] }
+export const NO_EFFECT: StatementAssessment = { undo: [] }
 export const REMOVES = 'it removes what the running version may use'
 export const CHANGES = 'it changes what the running version may use'

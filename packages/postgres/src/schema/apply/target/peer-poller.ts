@@ -18,7 +18,7 @@ import type { SchemaContext } from './context.ts'
 export const READY_LOCK = BASE_LOCKS + 4
 
 /** One database's progress in a schema change. */
-export interface Stand {
+export interface SchemaStatus {
   readonly hasAgent: boolean
   /** How many freezes the database has committed. */
   readonly freezes: number
@@ -37,7 +37,7 @@ export interface Stand {
   readonly leads: boolean
 }
 
-const STAND = `
+const SCHEMA_STATUS = `
 with held as (
   select classid::int8 from pg_locks where locktype = 'advisory' and granted and objsubid = 2
     and database = (select oid from pg_database where datname = current_database())
@@ -53,20 +53,20 @@ select ${AGENT_LOCK} in (table held) as "hasAgent", ${READY_LOCK} in (table held
   exists (select from meridian.shard where id is not null) as leads
 from meridian.schema`
 
-export async function readStand(db: Database): Promise<Stand> {
-  const [stand] = (await db.query<Stand>({ name: 'meridian stand', text: STAND })).rows
-  if (stand === undefined) throw new Error('assertion: meridian.schema has no row')
-  return stand
+export async function readSchemaStatus(db: Database): Promise<SchemaStatus> {
+  const [status] = (await db.query<SchemaStatus>({ name: 'meridian stand', text: SCHEMA_STATUS })).rows
+  if (status === undefined) throw new Error('assertion: meridian.schema has no row')
+  return status
 }
 
 const AGAIN_MS = 500
 
 /** Polls the status of every other database in the background until it is disposed, and reconnects after errors. */
-export class Party implements AsyncDisposable {
+export class PeerPoller implements AsyncDisposable {
   /** The interval between two polls of one database. */
   everyMs = 50
   /** The last status of each peer. Null if the peer does not respond, and absent until its first poll has ended. */
-  readonly #stands = new Map<NodeId, Stand | null>()
+  readonly #statuses = new Map<NodeId, SchemaStatus | null>()
   readonly #over: LinkedAbort
   readonly #loops: Promise<unknown>
   readonly #context: SchemaContext
@@ -79,12 +79,12 @@ export class Party implements AsyncDisposable {
 
   /** Whether each database has answered or failed once. */
   get isKnown(): boolean {
-    return this.#stands.size === this.#context.peers.length
+    return this.#statuses.size === this.#context.peers.length
   }
 
   /** The last status of each peer that responds. */
-  get stands(): Map<NodeId, Stand> {
-    return new Map([...this.#stands].flatMap(([node, stand]) => (stand === null ? [] : [[node, stand]])))
+  get statuses(): Map<NodeId, SchemaStatus> {
+    return new Map([...this.#statuses].flatMap(([node, status]) => (status === null ? [] : [[node, status]])))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -99,10 +99,10 @@ export class Party implements AsyncDisposable {
       let client: Client | undefined
       try {
         client = await connectTo(peer, signal)
-        for (; ; await clock.sleep(this.everyMs, signal)) this.#stands.set(peer, await readStand(client))
+        for (; ; await clock.sleep(this.everyMs, signal)) this.#statuses.set(peer, await readSchemaStatus(client))
       } catch {
         client?.connection.stream.destroy()
-        this.#stands.set(peer, null)
+        this.#statuses.set(peer, null)
       }
     }
   }
