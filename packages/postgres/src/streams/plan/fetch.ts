@@ -3,7 +3,7 @@ import { clip, holds, within } from '../../db/key-sets.ts'
 import { isAtRest, isBefore, isSamePosition, standsStill } from '../../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../../stored/state.ts'
 import { streamsFor } from '../home/home-copy.ts'
-import { isHeldElsewhere } from './last-copy.ts'
+import { includes, isHeldElsewhere } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
@@ -47,8 +47,13 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
   }
   const copy = { ...clip(own, best.copy), shard: assignment.shard }
   const { doubted: _doubted, differs: _differs, ...peerAt } = best.copy.position
-  if (own.was && !isDeepStrictEqual(own.was, peerAt) && isHeldElsewhere(facts, own.was, copy) === undefined)
-    return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, peerAt, at: own.was }]
+  if (own.was && !isDeepStrictEqual(own.was, peerAt)) {
+    // No other database vouches for rows that differ from their position, or for this database's own writes.
+    const mayBeLast = own.was.differs === true || (own.was.node === facts.self && !includes(best.copy, own.was))
+    const at = mayBeLast ? undefined : own.was
+    if (mayBeLast || isHeldElsewhere(facts, own.was, copy) === undefined)
+      return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, peerAt, at }]
+  }
   if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))
     return [{ kind: 'wait', on: own }]
   const from = { ...best.copy, shard: assignment.shard }

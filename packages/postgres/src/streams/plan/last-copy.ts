@@ -80,8 +80,8 @@ export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange
 export const fallsShort = (a: Position, b: Position): boolean =>
   isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
 
-/** Whether the owner is proven to have had every write up to `position` when it began to own the range. */
-function includes({ history }: Ownership, position: Position): boolean {
+/** Whether a copy's history proves that it has every write of an earlier owner up to `position`. */
+export function includes({ history }: Pick<Ownership, 'history'>, position: Position): boolean {
   const taken = history[position.node]
   if (taken === undefined || taken.doubted) return false
   return !fallsShort(taken, position) || isSamePosition(taken, { ...position, doubted: false })

@@ -36,9 +36,12 @@ export function sealed({ stream: _stream, source: _source, ...copy }: StreamCopy
   return { ...copy, state: 'sealed', position }
 }
 
-/** Even unfinished rows may be the last copy, if their source is restored. Fetched ones have the position at which that stood. */
+/**
+ * Gives up a copy that has a stream. Even unfinished rows may be the last copy, if their source is restored. The source of
+ * an unfinished fetch may have taken writes again, so those rows are compared before they are deleted.
+ */
 export const givenUp = (copy: StreamCopy, at: Position): Copy =>
-  voided(copy, copy.state === 'fetching' ? copy.position : at)
+  voided(copy, copy.state === 'fetching' ? { ...copy.position, differs: true } : at)
 
 /** What a copy is without its stream. */
 export const detached = (copy: StreamCopy, at: Position): Copy =>
