@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import type { Scan, ScanContext, ScanRequest } from './scan.ts'
@@ -42,6 +43,8 @@ export class ScanPool {
     this.#startJobs()
     try {
       await started.promise
+      // The text has just been copied, and sending it copies it again. Other sessions get a whole turn of the event loop between.
+      if (job.isLarge) await setImmediate().then(() => setImmediate())
       const run = (mayParse: boolean): Promise<Scan> => this.#run({ ...context, sql, mayParse }, signal)
       return await run(true).catch(() => run(false))
     } finally {

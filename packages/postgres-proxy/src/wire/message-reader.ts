@@ -23,6 +23,8 @@ export class MessageReader {
   #isDropping = false
   /** What has not arrived of a message that was replaced, bytes. */
   #discarding = 0
+  /** The size that `peek` waits for. Reserving it at once avoids copying a long message again and again. */
+  #awaited = 0
 
   get unread(): number {
     return this.#end - this.#at
@@ -41,7 +43,7 @@ export class MessageReader {
     if (unread === 0) return this.#use(chunk, chunk.length)
     // A chunk is full. So only a buffer that was made here has room.
     if (this.#end + chunk.length > this.#buffer.length) {
-      const larger = Buffer.allocUnsafeSlow(2 * unread + chunk.length)
+      const larger = Buffer.allocUnsafeSlow(Math.max(2 * unread, this.#awaited) + chunk.length)
       this.#use(larger, this.#buffer.copy(larger, 0, this.#at, this.#end))
     }
     this.#end += chunk.copy(this.#buffer, this.#end)
@@ -79,7 +81,8 @@ export class MessageReader {
 
   /** The next `count` bytes, or undefined until they are here. */
   peek(count: number): Buffer | undefined {
-    if (this.unread < count) return undefined
+    this.#awaited = this.unread < count ? count : 0
+    if (this.#awaited > 0) return undefined
     // Most often a message arrives alone, and a new view would cost more than reading it.
     return this.#at === 0 && count === this.#buffer.length
       ? this.#buffer
@@ -107,6 +110,7 @@ export class MessageReader {
 
   /** Drops bytes that are here. */
   take(count: number): void {
+    this.#awaited = 0
     this.#at += count
     if (this.#at === this.#end) this.#use(NOTHING, 0)
   }

@@ -6,6 +6,8 @@ import { violation } from './sql-error.ts'
 
 /** What is read ahead from a peer whose messages have to wait, bytes. */
 export const READ_AHEAD_BYTES = 64 * 1024
+/** After this many bytes, a socket pauses for one turn of the event loop. Node would otherwise read megabytes without a break. */
+const BURST_BYTES_MAX = 256 * 1024
 const KEEPALIVE_AFTER_MS = 15_000
 /** How long a peer may take to read the last bytes, ms. */
 const GOODBYE_MS_MAX = 5000
@@ -25,6 +27,7 @@ export class Peer {
   listener: PeerListener | undefined
   #socket: Socket
   #isFlowing = true
+  #burstBytes = 0
   #hasEnded = false
   #closedBy: Error | undefined
   #wake: (() => void) | undefined
@@ -121,6 +124,15 @@ export class Peer {
     if (this.listener !== undefined) this.listener.onInput()
     else if (this.#wake === undefined && this.reader.unread > READ_AHEAD_BYTES) this.flow(false)
     this.#wake?.()
+    if ((this.#burstBytes += chunk.length) > BURST_BYTES_MAX) this.#endBurst()
+  }
+
+  #endBurst(): void {
+    this.#burstBytes = 0
+    this.#socket.pause()
+    setImmediate(() => {
+      if (this.#isFlowing || this.#hasEnded) this.#socket.resume()
+    })
   }
 
   #onClose(error?: Error): void {
