@@ -111,10 +111,10 @@ export class SharedCatalog {
   /** Counts a statement, as soon as there is a catalog. */
   count(prepared: Statement, server: ServerConnection): void {
     const { sql = '' } = prepared
+    if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analysis === undefined) return
     const analysis = this.analyze(prepared, server)
     if (analysis !== undefined) this.seen.note(analysis.verdict)
-    else if (sql.length <= INLINE_BYTES_MAX && (this.#waitingChars += sql.length + 1) <= WAITING_MAX)
-      this.#waiting.push(sql)
+    else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
   }
 
   close(): void {

@@ -153,6 +153,7 @@ export class ReadCheck {
   /** See `verdictOn`. */
   judge(given: Statement): Verdict {
     const statement = this.#prepared.expand(given)
+    if (!this.#line.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
     const { upstream, permit, tenancy, destinations } = this.#line
     if (tenancy.current === undefined) destinations.unused.usedAll()
     const isPlaced = permit !== undefined || upstream.isSettled

@@ -53,6 +53,22 @@ describe('what each database has for itself', () => {
     await app.end()
   })
 
+  it('is found in long statements, however they are run', async () => {
+    const app = await away()
+    const lock = `select pg_try_advisory_xact_lock(7) where 1 in (${'1, '.repeat(10_000)}1)`
+    const refused = { code: '0A000', message: expect.stringContaining('advisory lock') }
+    await expect(app.query(lock)).rejects.toMatchObject(refused)
+    await expect(app.query(`${lock} and $1`, [true])).rejects.toMatchObject(refused)
+    // A statement that is not parsed may read any tenant, so the check of its rows refuses it first.
+    expect(await failure(app, `${lock} and 1 < 1${'+1'.repeat(3_000)}`)).toMatch(/^0A000 .* nested too deeply/)
+    await app.query(`set meridian.regional = 'locks'`)
+    await app.query(`prepare long as ${lock}`)
+    expect(await one(app, 'execute long')).toBe(true)
+    await app.query('reset meridian.regional')
+    await expect(app.query('execute long')).rejects.toMatchObject(refused)
+    await app.end()
+  })
+
   it('is shared by all sessions at the home', async () => {
     const [app, lowest, pooled] = [await connect(), await running.connect({ database: 'shop/0' }), await connect()]
     await app.query('listen news; select pg_advisory_lock(8)')

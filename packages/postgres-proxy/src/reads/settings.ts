@@ -33,6 +33,17 @@ export function maxAgeOf(text: string): number | SqlError {
   return Number.isNaN(ms) ? new SqlError(SQLSTATE.invalidValue, `meridian: ${COPY_LEASE.maxAge} is no time`, hint) : ms
 }
 
+/** How a text may make the settings stricter for its own later statements. */
+export interface SettingChanges {
+  readonly becomesSerializable: boolean
+  readonly leavesOwned: boolean
+}
+
+export const settingChangesIn = (sql: string): SettingChanges => ({
+  becomesSerializable: BECOMES_SERIALIZABLE.test(sql),
+  leavesOwned: LEAVES_OWNED.test(sql),
+})
+
 /** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
 function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], changesSettings: boolean): boolean {
   if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
@@ -80,11 +91,12 @@ export class ReadSettings {
   }
 
   /** Returns the strictest settings under which a part of this text may run, as in `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`. */
-  during({ sql = '', shape }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
-    const text = shape.isAtomic ? '' : sql
+  during({ sql = '', shape, scanned }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
+    const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
     return {
-      isSerializable: this.isSerializable || BECOMES_SERIALIZABLE.test(text),
-      keepsToOwned: this.keepsToOwned && !LEAVES_OWNED.test(text) && !(this.#isPassing && shape.afterEnd === 'work'),
+      isSerializable: this.isSerializable || changes?.becomesSerializable === true,
+      keepsToOwned:
+        this.keepsToOwned && changes?.leavesOwned !== true && !(this.#isPassing && shape.afterEnd === 'work'),
     }
   }
 

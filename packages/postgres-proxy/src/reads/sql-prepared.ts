@@ -1,8 +1,10 @@
 import { WORD_OF_HOME } from '@meridian/postgres/statements'
 import { sqlTokens } from '../session/sql-tokens.ts'
+import { NAME_BYTES } from '../session/statements.ts'
 import type { Statement } from '../session/statements.ts'
 import { SERVER } from '../wire/messages.ts'
 
+const COMMANDS: Readonly<Record<'prepare' | 'execute', RegExp>> = { prepare: /prepare/i, execute: /execute/i }
 const NAMES_MAX = 1_000
 /** The limit for all texts of one name, which are analyzed again at each EXECUTE. */
 const CHARS_MAX = 16 * 1024
@@ -16,14 +18,18 @@ export class SqlPrepared {
   /** A text that had no room, and may lock or notify. It stands for every name whose text is not known. */
   #surplus: string | undefined
   #isDroppingSurplus = false
+  /** The last result of `expand`, which keeps the scan of a long expansion. */
+  #expanded: Statement | undefined
 
   /** The statement goes to the database. */
-  sent({ sql = '', shape: { isAtomic, deallocates } }: Statement): void {
+  sent({ sql = '', scanned, shape: { isAtomic, deallocates } }: Statement): void {
     if (isAtomic) return
     this.#isDroppingSurplus ||= deallocates === true
     for (const name of deallocates === true ? this.#texts.keys() : deallocates === undefined ? [] : [deallocates])
       if (this.#texts.has(name)) this.#dropping.set(name, this.#texts.get(name)?.length ?? 0)
-    for (const name of /prepare/i.test(sql) ? namesAfter('prepare', sql) : []) this.#add(name, sql)
+    const names = scanned?.prepares ?? namesAfter('prepare', sql)
+    const mayNeedHome = names.length > 0 && (scanned?.hasWordOfHome ?? WORD_OF_HOME.test(sql))
+    for (const name of names) this.#add(name, sql, mayNeedHome)
   }
 
   /** A message of the database. @param isAnswered it was the last one that is due */
@@ -43,36 +49,45 @@ export class SqlPrepared {
 
   /** The statement as it is to be judged: behind the texts that have prepared what it executes. */
   expand(statement: Statement): Statement {
-    const { sql, shape } = statement
-    if (this.#texts.size === 0 || shape.isAtomic || sql === undefined || !/execute/i.test(sql)) return statement
+    const { sql, shape, scanned } = statement
+    if (this.#texts.size === 0 || shape.isAtomic || sql === undefined) return statement
     const textsOf = (name: string): string[] | string => {
       const known = this.#texts.get(name)
       return known?.every((text) => text !== undefined) ? known : (this.#surplus ?? [])
     }
-    const texts = new Set(namesAfter('execute', sql).flatMap(textsOf))
-    return texts.size === 0 ? statement : { ...statement, sql: [...texts, sql].join('\n;') }
+    const names = scanned?.executes ?? namesAfter('execute', sql)
+    // A list that was cut off may lack any name.
+    const texts = new Set((names.length > NAMES_MAX ? [...names, ...this.#texts.keys()] : names).flatMap(textsOf))
+    if (texts.size === 0) return statement
+    const text = [...texts, sql].join('\n;')
+    const last = this.#expanded
+    return (this.#expanded = { ...statement, sql: text, scanned: last?.sql === text ? last.scanned : undefined })
   }
 
-  #add(name: string, sql: string): void {
+  #add(name: string, sql: string, mayNeedHome: boolean): void {
     const texts = this.#texts.get(name) ?? []
     const kept = texts.slice(this.#dropping.get(name))
     if (kept.includes(sql)) return
     if (this.#texts.size < NAMES_MAX) this.#texts.set(name, texts)
     const hasRoom = this.#texts.has(name) && texts.join('').length + sql.length <= CHARS_MAX
     if (hasRoom || !kept.includes(undefined)) texts.push(hasRoom ? sql : undefined)
-    if (hasRoom || !WORD_OF_HOME.test(sql)) return
+    if (hasRoom || !mayNeedHome) return
     this.#surplus = sql
     this.#isDroppingSurplus = false
   }
 }
 
-function namesAfter(word: string, sql: string): string[] {
-  const names: string[] = []
+/** Returns the different names that follow a command in a text. The list ends as soon as it exceeds `NAMES_MAX`. */
+export function namesAfter(word: keyof typeof COMMANDS, sql: string): string[] {
+  if (!COMMANDS[word].test(sql)) return []
+  const names = new Set<string>()
   let [last, beforeLast] = ['', '']
   for (const { kind, text } of sqlTokens(sql, false)) {
-    if (kind === 'name' && last === word && beforeLast !== 'deallocate') names.push(text)
+    if (kind === 'name' && last === word && beforeLast !== 'deallocate')
+      names.add(structuredClone(text.slice(0, NAME_BYTES)))
+    if (names.size > NAMES_MAX) break
     beforeLast = last
     last = text
   }
-  return names
+  return [...names]
 }

@@ -1,5 +1,6 @@
 import type { Analysis } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
+import type { SettingChanges } from '../reads/settings.ts'
 import type { Ending, KeyFunctions, SqlEffects } from '../session/sql-effects.ts'
 import type { SqlShape } from '../session/sql-shape.ts'
 
@@ -26,6 +27,11 @@ export interface Scan {
   readonly isAboutTypes: boolean
   readonly makesObstacle: boolean
   readonly hasWordOfHome: boolean
+  /** The names in its PREPARE statements. */
+  readonly prepares: readonly string[]
+  /** The names in its EXECUTE statements. */
+  readonly executes: readonly string[]
+  readonly settingChanges: SettingChanges
   /** Undefined while no catalog is loaded. */
   readonly analysis: Analysis | undefined
 }

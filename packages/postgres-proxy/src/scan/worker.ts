@@ -2,6 +2,8 @@
 
 import { parentPort } from 'node:worker_threads'
 import { Analyzer, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
+import { settingChangesIn } from '../reads/settings.ts'
+import { namesAfter } from '../reads/sql-prepared.ts'
 import { endingOf, sqlEffects } from '../session/sql-effects.ts'
 import { shapeOf } from '../session/sql-shape.ts'
 import { MAKES_OBSTACLE } from '../session/statement-watch.ts'
@@ -25,6 +27,9 @@ function scan(request: ScanRequest): Scan {
     isAboutTypes: isAboutTypes(sql),
     makesObstacle: MAKES_OBSTACLE.test(sql),
     hasWordOfHome: WORD_OF_HOME.test(sql),
+    prepares: namesAfter('prepare', sql),
+    executes: namesAfter('execute', sql),
+    settingChanges: settingChangesIn(sql),
     analysis: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.mayParse ? undefined : 0),
   }
 }

@@ -63,10 +63,16 @@ function findRepetitions(shape: string, starts: readonly number[], origins: Int3
     else removed.push([item.at, end])
   }
 
-  const tokens = new RegExp(SHAPE_TOKEN)
-  for (let match = tokens.exec(shape); match !== null; match = tokens.exec(shape)) {
-    const at = match.index
-    const token = match[0].length === 1 ? match[0] : match[0].toLowerCase()
+  const tokens = new RegExp(SHAPE_TOKEN, 'y')
+  for (let at = 0, end = 0; at < shape.length; at = end) {
+    let token = shape.charAt(at)
+    end = at + 1
+    // The most frequent tokens of bulk statements need no search.
+    if (token <= ' ') continue
+    if (token !== ',' && token !== '1' && token !== '(' && token !== ')') {
+      tokens.lastIndex = at
+      if (tokens.test(shape)) token = shape.slice(at, (end = tokens.lastIndex)).toLowerCase()
+    }
     const list = lists[depth]
     while ((starts[literal] ?? Infinity) < at) literal++
     command ||= token
