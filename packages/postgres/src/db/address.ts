@@ -1,13 +1,15 @@
 import { userInfo } from 'node:os'
 import { MeridianError } from '@meridian/topology'
 
+// Parses and prints the database URLs that users give to Meridian's commands and processes.
+
 const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const
 const TLS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey']
 const PARAMETERS = ['password_file', ...TLS, ...TLS.map((name) => `stream_${name}`)]
 const URL_CHARS_MAX = 4_096
 const DEFAULT_PORT = 5432
 
-/** As in libpq. */
+/** TLS parameters, with the names and meanings that libpq gives them. */
 interface Tls {
   readonly sslmode: (typeof SSL_MODES)[number]
   readonly sslrootcert?: string | undefined
@@ -21,7 +23,10 @@ export interface DatabaseAddress extends Tls {
   readonly hosts: readonly { readonly host: string; readonly port: number }[]
   readonly user: string
   readonly database: string
-  /** For the servers that subscribe to it, if they have other files than the agents. */
+  /**
+   * The TLS parameters of subscriptions to this database, if the subscribing servers have other files than Meridian's
+   * agents.
+   */
   readonly stream?: Tls
   /** A file that holds only the password. */
   readonly passwordFile?: string | undefined
@@ -71,7 +76,7 @@ export function parseAddress(url: string): DatabaseAddress {
   }
 }
 
-/** As libpq does, it gives a URL without a user that of `PGUSER`, or else the name of the account. */
+/** Adds a user to a URL that has none: `PGUSER`, or else the name of the operating system account, as libpq does. */
 export const withUser = (url: string): string =>
   url.replace(
     /^postgres(?:ql)?:\/\/(?=[^@]*$)/,

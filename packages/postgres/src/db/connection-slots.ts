@@ -1,5 +1,6 @@
-// The agent renews the fence's lease over ordinary connections. If an application's pool takes every slot of `max_connections`
-// while the agent reconnects, the lease ends, and a healthy database refuses all writes. Reserved slots prevent that.
+// The agent, Meridian's process beside each database, renews the database's right to accept writes (its lease) over
+// ordinary connections. If an application's pool takes every slot of `max_connections` while the agent reconnects, the
+// lease ends, and a healthy database refuses all writes. Reserved slots prevent that.
 import { value } from './connection.ts'
 import type { Database } from './connection.ts'
 
@@ -13,7 +14,7 @@ export const RESERVED_ROLE = 'pg_use_reserved_connections'
 export const reserveSettingOf = (major: number): string =>
   major < 16 ? 'superuser_reserved_connections' : 'reserved_connections'
 
-/** `backend_type` is NULL for the sessions of roles that the agent is no member of. */
+/** Whether only reserved slots are free. `backend_type` is NULL for the sessions of roles that the agent is no member of. */
 const IS_FULL = `
 select count(*) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
   - coalesce(current_setting('reserved_connections', true)::int, 0)

@@ -11,13 +11,16 @@ import { quoteText } from './quoting.ts'
 import { RESULT_SETTINGS } from './result-settings.ts'
 import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
 
+// Opens Meridian's own connections to PostgreSQL with fixed session settings, and wraps the driver's queries and
+// transactions.
+
 /** One connection. Functions that take one may run transactions on it: do not share it between concurrent calls. */
 export type Database = ClientBase
 
 export interface ConnectOptions {
   /** Shown in `pg_stat_activity`. Default `meridian`. */
   readonly applicationName?: string
-  /** For each host. Default 10 s. */
+  /** The time limit for connecting to each host. Default 10 s. */
   readonly connectTimeoutMs?: number
   /** The server ends a statement after this time, and the client stops waiting a little later. Default: no limit. */
   readonly statementTimeoutMs?: number
@@ -120,7 +123,7 @@ export async function withDatabase<T>(
   }
 }
 
-/** The first line of the file of the address, or else from `PGPASSWORD`. It is read at each call, so it can be rotated. */
+/** The first line of the address's password file, or else `PGPASSWORD`. Each call reads it anew, so it can be rotated. */
 export async function passwordOf({ passwordFile }: DatabaseAddress): Promise<string | undefined> {
   if (passwordFile === undefined) return process.env['PGPASSWORD']
   return (await read('password file', passwordFile)).replace(/\n.*/s, '')

@@ -3,10 +3,12 @@ import type { DatabaseAddress } from './address.ts'
 import { connect } from './connection.ts'
 import type { ConnectOptions, Database } from './connection.ts'
 
-/** Connections that wait for work. More are closed. */
+// A small connection pool with cancellation, for long-running processes such as the agent that manages a database.
+
+/** The most idle connections that a pool keeps open. */
 const IDLE_MAX = 8
 
-/** A connection that is cut when `signal` aborts, whatever it does then. Its commits wait for no standby. */
+/** Opens a connection whose socket is destroyed when `signal` aborts, even during a query. Its commits wait for no standby. */
 export async function connectUntil(
   address: DatabaseAddress,
   options: ConnectOptions,
@@ -19,13 +21,13 @@ export async function connectUntil(
   signal.throwIfAborted()
   signal.addEventListener('abort', cut, { once: true })
   client.once('end', () => signal.removeEventListener('abort', cut))
-  // A login cannot name the second one: some services allow it only as a statement.
+  // Some managed services allow session_replication_role only in a SET statement, and not as a startup option.
   await client.query(`set synchronous_commit = local; do $$ begin
     if current_setting('session_replication_role') = 'replica' then set session_replication_role = origin; end if; end $$`)
   return client
 }
 
-/** Lends connections to one database. Those who borrow limit how many there are. */
+/** A pool of connections to one database. It has no size limit, so callers must limit their own concurrency. */
 export class Connections {
   readonly #open: () => Promise<Client>
   readonly #idle: Client[] = []
@@ -34,12 +36,15 @@ export class Connections {
     this.#open = open
   }
 
-  /** More connections to the same database, which are lent apart from these. */
+  /** Creates a separate pool for the same database. */
   apart(): Connections {
     return new Connections(this.#open)
   }
 
-  /** After a failure the connection is closed, because its state is not known. @param signal cuts it */
+  /**
+   * Runs `work` on a pooled connection. After a failure the connection is closed, because its state is unknown.
+   * @param signal destroys the connection when it aborts
+   */
   async use<T>(work: (db: Database) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const client = this.#idle.pop() ?? (await this.#open())
     const cut = (): void => void client.connection.stream.destroy()
@@ -59,7 +64,7 @@ export class Connections {
   }
 }
 
-/** Callers that come while `read` runs share the next reading. So each gets one that began after its call. */
+/** Coalesces calls of `read`. Callers that arrive during one run share the next, so no result is older than its call. */
 export function shared<T>(read: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve()
   let next: Promise<T> | undefined

@@ -1,4 +1,4 @@
-/** OpenSSL's words for a certificate whose CA is not among the trusted. */
+/** OpenSSL's error codes for a certificate whose CA is not trusted. */
 const UNKNOWN_CA = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
   'UNABLE_TO_GET_ISSUER_CERT',
@@ -12,8 +12,8 @@ const UNKNOWN_CA = new Set([
  * Why the certificate of a database is refused, with what to change in its URL. Node's own message advises an option of Node,
  * which would help neither streams nor `pg_dump`.
  *
- * @param code of the error of TLS
- * @param hasCa the URL has `sslrootcert`
+ * @param code the code of the TLS error
+ * @param hasCa whether the URL has `sslrootcert`
  * @returns undefined for any other failure
  */
 export function distrustText(code: string, hasCa: boolean): string | undefined {

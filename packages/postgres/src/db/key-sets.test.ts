@@ -5,7 +5,7 @@ import type { Key, KeyRange } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { common, covers, holds, minus, overlapping, union, within } from './key-sets.ts'
 
-/** Each stands for the keys up to the next. */
+/** Sample keys. Each represents all keys up to the next sample. */
 const KEYS = ['', '\0', 'a', 'a\0', 'aa', 'b', 'z', 'é'].map((text) => keyOfText(text))
 
 type Named = KeyRange & { readonly name: number }
@@ -20,7 +20,7 @@ function listOf(random: SeededRandom): Named[] {
 const keysIn = (range: KeyRange): Key[] => KEYS.filter((key) => rangeContains(range, key))
 const has = (list: readonly KeyRange[], key: Key): boolean => list.some((range) => rangeContains(range, key))
 
-/** It shows order, overlaps and empty ranges too. */
+/** Spells a list of ranges out key by key, so that a comparison also detects wrong order, overlaps and empty ranges. */
 const spelled = (list: readonly Named[]) =>
   list.flatMap((range) =>
     (keysIn(range).length > 0 ? keysIn(range) : expect.unreachable()).map((key) => ({ key, name: range.name })),

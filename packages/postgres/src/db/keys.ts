@@ -3,10 +3,17 @@ import type { KeyRange, KeyType } from '@meridian/topology'
 import { union } from './key-sets.ts'
 import { quoteName, quoteText } from './quoting.ts'
 
+// Translates key ranges into SQL conditions on a table's tenant column, for queries and for the row filters of
+// publications.
+//
+// Meridian assigns tenants to regions by ranges of keys. A key is the tenant's id as bytes that sort like the id: a bigint
+// is padded to 19 digits. Global rows have no tenant, because their table has no tenant column or that column is NULL. They
+// count as rows of the home tenant, which is the lowest value of the type.
+
 export { homeTenant, keyOfTenant, tenantAtOrAbove } from '@meridian/topology'
 export type { KeyType } from '@meridian/topology'
 
-/** In place of the tenant column of a global table, also in `meridian.listed_table`. */
+/** Stands for the name of the tenant column in a global table, which has none. `meridian.listed_table` stores it too. */
 export const NO_TENANT = ''
 
 /** SQL for the tenant of a row, which is never NULL. @param row an alias, or `new` or `old` */
@@ -42,9 +49,12 @@ export function rangeCondition(type: KeyType, column: string, range: KeyRange): 
   return isHome ? `(${within} or ${quoteName(column)} is null)` : `(${within})`
 }
 
-/** Up to so many ranges are tested one by one, which an index can serve. */
+/** Up to this many ranges are joined with OR, which an index can serve. */
 const LISTED_MAX = 8
-/** PostgreSQL finds an element of an array of texts by walking it. */
+/**
+ * The most bounds in one text array. PostgreSQL reaches an element of such an array by scanning it, so longer ones are
+ * split.
+ */
 const TEXT_BOUNDS_MAX = 64
 
 /** As {@link rangeCondition}, for any number of ranges. Its cost for a row grows with the logarithm of that number. */
@@ -54,7 +64,7 @@ export function rangesCondition(type: KeyType, column: string, ranges: readonly 
   if (first === undefined || last === undefined) return '(false)'
   if (column === NO_TENANT) return rangeCondition(type, column, first)
   if (joined.length <= LISTED_MAX) return `(${joined.map((range) => rangeCondition(type, column, range)).join(' or ')})`
-  // Bounds begin and end ranges in turn.
+  // The bounds begin and end ranges in turn, so a tenant is inside a range if it has reached an odd number of them.
   const bounds = joined
     .flatMap((range) => tenantsIn(type, range) ?? [])
     .flatMap(({ low, high }) => (high === undefined ? [low] : [low, high]))
@@ -86,6 +96,7 @@ function boundsReachedSql(type: KeyType, column: string, bounds: readonly string
 export const keySql = (type: KeyType, tenant: string): string =>
   `convert_to(${type === 'bigint' ? `lpad(${tenant}, 19, '0')` : tenant}, 'UTF8')`
 
+/** Converts a range with bounds in bytes to a key range. */
 export const keysOfSpan = ({ start, end }: Readonly<Record<'start' | 'end', Uint8Array>>): KeyRange => ({
   start: keyOfBytes(start),
   end: keyOfBytes(end),

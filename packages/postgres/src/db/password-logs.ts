@@ -1,20 +1,24 @@
 import { rows } from './connection.ts'
 import type { Database } from './connection.ts'
 
+// Keeps passwords out of the server's log and statistics. CREATE SUBSCRIPTION needs a password in its connection string, so
+// Meridian sends that statement as a parameter to a function that executes it. Some logging settings record even that.
+
 /** A setting under which PostgreSQL would record a password that is sent as a parameter, and used inside a function. */
 export interface PasswordLog {
+  /** The setting to change. */
   readonly name: string
-  /** The value that prevents it. */
+  /** The value of the setting `name` that keeps the password from being recorded. */
   readonly safe: string
-  /** The setting that records it. */
+  /** The setting that has turned the recording on. */
   readonly cause: string
-  /** Else it takes a slow statement, or bad luck. */
+  /** Whether the password is always recorded. Otherwise that takes a slow, sampled or failed statement. */
   readonly isCertain: boolean
-  /** The connected role may set it. */
+  /** Whether the connected role may change the setting `name`. */
   readonly isSettable: boolean
 }
 
-/** pgaudit still records that the statement ran. */
+/** Lists the settings that would record a password now. With the safe values, pgaudit still records that the statement ran. */
 const PASSWORD_LOGS = `
 select distinct on (s.name) s.name, safe, cause, certain as "isCertain",
        s.context = 'user' or has_parameter_privilege(s.name, 'set') as "isSettable"
@@ -36,7 +40,10 @@ order by s.name, certain desc`
 
 export const readPasswordLogs = (db: Database): Promise<PasswordLog[]> => rows<PasswordLog>(db, PASSWORD_LOGS)
 
-/** Runs statements that hold a password, with those settings changed that the role may change. `check` names the others. */
+/**
+ * Runs statements that hold a password, with safe values for the settings that the role may change.
+ * `meridian postgres check` reports the other settings.
+ */
 export async function withoutPasswordLogs<T>(db: Database, work: () => Promise<T>): Promise<T> {
   const logs = (await readPasswordLogs(db)).filter(({ isSettable }) => isSettable)
   if (logs.length === 0) return work()

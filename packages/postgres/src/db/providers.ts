@@ -2,18 +2,21 @@ import { rows, value } from './connection.ts'
 import type { Database } from './connection.ts'
 import { quoteName } from './quoting.ts'
 
+// Detects who manages a server's configuration (a cloud service, Patroni or CloudNativePG), so that Meridian's advice names
+// the right tool. Also lists the privileges that Meridian's agent needs to set parameters itself with ALTER SYSTEM.
+
 /** A managed service. */
 export interface Provider {
   readonly name: string
-  /** The role that its customers get in the place of a superuser. */
+  /** The role that the service gives its customers instead of a superuser. */
   readonly administrator: string
-  /** The role that it is recognised by, if that is another. */
+  /** The role whose existence identifies the service. Default: `administrator`. */
   readonly sign?: string
-  /** Where its parameters are set. */
+  /** Where customers of the service set server parameters. */
   readonly tool: string
-  /** What it takes in the place of `wal_level = logical`. */
+  /** The setting that the service requires instead of `wal_level = logical`. */
   readonly logical?: string
-  /** The role that it has in the place of the attribute `REPLICATION`. */
+  /** The role that the service grants instead of the attribute `REPLICATION`. */
   readonly replication?: string
 }
 
@@ -82,7 +85,10 @@ export function parameterGrants(role: string, names: readonly string[]): string[
   return [...RIGHTS.map(([, right]) => right), ...alterRight(names)].map((right) => grant(right, role))
 }
 
-/** Those of {@link parameterGrants} that the connected role lacks. @param names parameters that it may not alter */
+/**
+ * The statements of {@link parameterGrants} that the connected role still needs.
+ * @param names the parameters that the role may not alter
+ */
 export async function missingGrants(db: Database, names: readonly string[]): Promise<string[]> {
   const [{ role, held } = { role: '', held: [] }] = await rows<{ role: string; held: boolean[] }>(
     db,

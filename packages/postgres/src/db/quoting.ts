@@ -1,12 +1,14 @@
 import { MeridianError } from '@meridian/topology'
 
+// Quotes identifiers and string constants for generated SQL.
+
 /** A table, index or sequence, with its names as the catalog has them. */
 export interface QualifiedName {
   readonly schema: string
   readonly name: string
 }
 
-/** A name for a statement. */
+/** Quotes an identifier. */
 export function quoteName(name: string): string {
   return `"${withoutNul(name).replaceAll('"', '""')}"`
 }

@@ -1,9 +1,12 @@
-/** Whatever a server, a database or a role sets for applications, our statements mean the same. Any role may set these. */
+/**
+ * The settings of Meridian's own connections. They make its statements mean the same, whatever defaults a server, a
+ * database or a role has for applications. Any role may set them.
+ */
 export const SESSION_SETTINGS = {
   role: 'none',
   search_path: 'pg_catalog',
   row_security: 'off',
-  // Passes the guard against DDL by hand.
+  // Lets the session pass Meridian's event triggers, which refuse unsafe manual DDL.
   'meridian.ddl': 'on',
 
   // How values are read and printed. The driver asks for UTF8.
@@ -43,7 +46,10 @@ export const SESSION_SETTINGS = {
   idle_in_transaction_session_timeout: '0',
 } as const
 
-/** The `options` of a login. They come before every setting of the server, the database and the role. */
+/**
+ * Formats settings as the startup parameter `options`, which overrides the defaults of the server, the database and the
+ * role.
+ */
 export const startupOptions = (settings: Readonly<Record<string, string>>): string =>
   Object.entries(settings)
     .map(([name, text]) => `-c ${name}=${text.replaceAll(' ', '\\ ')}`)

@@ -5,6 +5,12 @@ import { NO_TENANT } from './keys.ts'
 import { formatTable, quoteTable } from './quoting.ts'
 import type { QualifiedName } from './quoting.ts'
 
+// The format of the tables file, in which a user declares how each table is distributed across regions. Commands such as
+// `meridian postgres install` read it.
+//
+// Rows of tenants and global rows, which have no tenant, are streamed (logically replicated) and fenced: triggers refuse
+// writes outside the region that owns the row. The region that owns the global rows is the home.
+
 /** A table whose rows belong to tenants. Of a partitioned table, this is the root. */
 export interface ShardedTable extends QualifiedName {
   /** The tenant column. Rows where it is NULL are global rows. */
@@ -15,6 +21,7 @@ export interface ShardedTable extends QualifiedName {
 
 /** What the tables file says. */
 export interface Tables {
+  /** The name under which the cluster knows the tenants of this database. */
   readonly keyspace: KeyspaceName
   readonly tables: readonly ShardedTable[]
   /** Tables that every region has in full. Meridian compares them, but neither copies nor fences them. */
@@ -23,12 +30,16 @@ export interface Tables {
   readonly global?: readonly QualifiedName[]
   /** Tables that are never copied or compared. */
   readonly local?: readonly QualifiedName[]
-  /** The application's own name for `meridian.key`, such as `app.tenant_id`. */
+  /**
+   * The application's own name for `meridian.key`, the setting in which a session names its tenant. Example:
+   * `app.tenant_id`.
+   */
   readonly setting?: string
   /** Never in the file. Tombstones of deleted global rows are streamed, as one more global table. */
   readonly hasTombstones?: boolean
 }
 
+/** The table with the keys of deleted global rows, from which other regions run their ON DELETE actions. */
 export const TOMBSTONES: QualifiedName = { schema: 'meridian', name: 'tombstone' }
 
 /** The tables that are fenced and streamed. A global one has the column {@link NO_TENANT}. */

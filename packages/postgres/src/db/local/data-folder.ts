@@ -7,6 +7,9 @@ import { RESERVED_CONNECTIONS, reserveSettingOf } from '../connection-slots.ts'
 import { serverAccount } from './programs.ts'
 import type { PostgresPrograms } from './programs.ts'
 
+// Creates the data directory, configuration and command line of a PostgreSQL server on this machine, for tests and for the
+// lab (a local trial cluster). PostgreSQL refuses to run as root, so root runs it under another account.
+
 /** What Meridian needs of a server, and what lets several of them share a small machine. */
 const SETTINGS: Readonly<Record<string, string>> = {
   listen_addresses: '127.0.0.1',
@@ -54,9 +57,10 @@ export function serverCommand(
   }
 }
 
+/** The path by which the server's process reaches its folder. */
 const seenAs = (folder: string): string => (serverAccount() === undefined ? folder : '/proc/self/fd/9')
 
-/** Runs it to its end. */
+/** Runs a server program, such as `initdb`, and waits until it exits. */
 export async function runServerCommand(
   { command, args, cwd, account }: ServerCommand,
   env: Readonly<Record<string, string>> = {},

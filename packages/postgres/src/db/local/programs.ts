@@ -3,6 +3,8 @@ import { existsSync, globSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { MeridianError } from '@meridian/topology'
 
+// Finds the PostgreSQL server programs on this machine, so that tests and local trial clusters can start their own servers.
+
 /** An installed PostgreSQL. */
 export interface PostgresPrograms {
   /** The folder of `postgres`, `initdb` and `psql`. */
@@ -11,7 +13,7 @@ export interface PostgresPrograms {
 }
 
 export const MAJOR_MIN = 15
-/** Where the packages of Debian, Red Hat and Homebrew put it. None of them is on PATH. */
+/** Where the packages of Debian, Red Hat and Homebrew install the programs. None of these folders is on PATH. */
 const USUAL = ['/usr/lib/postgresql/*/bin', '/usr/pgsql-*/bin', '/opt/homebrew/opt/postgresql@*/bin']
 
 /**
@@ -44,7 +46,7 @@ function programsIn(folder: string): PostgresPrograms[] {
     const version = execFileSync(join(bin, 'postgres'), ['--version'], { encoding: 'utf8', stdio: 'pipe' })
     return [{ bin, major: Number(/\d+/.exec(version)?.[0]) }]
   } catch {
-    // It lacks a library, or only the client is installed.
+    // The server program lacks a library, or only the client is installed.
     return []
   }
 }
