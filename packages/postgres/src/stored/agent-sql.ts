@@ -15,15 +15,19 @@ import { REPLAY_SQL } from './sql/replay-sql.ts'
 import { SCHEMA_SQL } from './sql/schema-sql.ts'
 import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 
-/** The agent's tables and functions. It can be applied again. `state.ts` describes the documents. */
+// Assembles the part of the schema `meridian` that the agent needs, the process that manages one database and its logical
+// replication to and from other regions. `meridian postgres install` runs the script, also to upgrade a live database.
+
+/** The agent's tables and functions. The script is idempotent. `state.ts` describes the documents. */
 export const agentSql = (type: KeyType): string => `
--- All at once: agents and streams would else hold the next table while they wait for the first.
+-- Lock these tables first and together. Otherwise an agent or an apply worker could hold one while it waits for another.
 do $$
 declare
   tables text := concat_ws(', ', to_regclass('meridian.signal'), to_regclass('meridian.lost'), to_regclass('meridian.copy'), to_regclass('meridian.mark'));
 begin
   if tables <> '' then execute 'lock table ' || tables; end if;
 end $$;
+-- Identifies the agent that manages this database.
 create table if not exists meridian.agent (
   single boolean primary key default true check (single),
   node text,
@@ -32,6 +36,7 @@ create table if not exists meridian.agent (
   probed_at timestamptz
 );
 insert into meridian.agent default values on conflict do nothing;
+-- The quarantine: committed transactions that a region failover has lost, listed for an operator to review.
 create table if not exists meridian.lost (
   shard text,
   n bigint generated always as identity,
@@ -47,7 +52,7 @@ create table if not exists meridian.lost (
 create or replace function meridian.timeline() returns text language sql volatile
   return left(pg_walfile_name(pg_current_wal_insert_lsn()), 8);
 
--- The commit waits for the disk and for synchronous standbys inside the region, but never for another region.
+-- Makes this commit wait for the disk and for synchronous standbys inside the region, but never for another region.
 create or replace function meridian.durable() returns text language sql volatile
   return set_config('synchronous_commit',
     case when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'local' else 'on' end, true);
@@ -63,8 +68,9 @@ revoke all on function meridian.secretly from public;
 ${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
- * Makes the fence's unlogged sequences again if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was
- * created shortly before a promotion. A new one is empty, as after any promotion, so the fence stays closed.
+ * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was
+ * created shortly before a promotion. A new sequence is empty, as after any promotion, so the fence (the triggers that read
+ * the right to write from these sequences) goes on refusing writes.
  */
 export const REPAIR_SEQUENCES = `
 do $$

@@ -2,15 +2,23 @@ import { quoteText } from '../db/quoting.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 
-// All that Meridian assumes of a database after `install`. `watch.ts` checks it for as long as the agent runs.
+// Everything that Meridian assumes of a database after `install`, as SQL conditions with a message for the operator. The
+// agent that manages the database keeps checking them (`assumptions/watch.ts`). Example: after ALTER TABLE ... SET
+// UNLOGGED, a table's rows would no longer be replicated, and a failover would silently lose them.
+//
+// A stream is a subscription between two regions, and a copy is the rows that it maintains. The fence is the triggers that
+// refuse writes to tenants owned elsewhere. A global table has no tenant column, and is replicated to every region.
 
 /** Something that holds for each tenant table, each global table and each of their partitions. */
 export interface TableAssumption {
-  /** SQL: it does not hold. `t` is the row of `meridian.listed_table`, and `c` that of `pg_class` for the table or partition. */
+  /**
+   * SQL that is true if the assumption is violated. `t` is the row of `meridian.listed_table`, and `c` is the row of
+   * `pg_class` for the table or partition.
+   */
   readonly isBroken: string
-  /** Follows the name of the table. `%s` stands for that name in SQL. */
+  /** The message, which follows the name of the table. `%s` stands for that name as SQL needs it. */
   readonly says: string
-  /** While it is broken, copies can come to differ. So none counts as in sync. */
+  /** Set if a violation can make copies differ. While it lasts, no copy counts as in sync. */
   readonly endangersCopies?: true
 }
 
@@ -22,7 +30,7 @@ export const hasTenantIdentity = (table: string): string => `(${table}.relreplid
   where indrelid = ${table}.oid and tenant_column in (attname, '') and indimmediate and indisvalid
     and case ${table}.relreplident when 'd' then indisprimary when 'i' then indisreplident end))`
 
-/** SQL for a row of `pg_trigger`. */
+/** A condition on `pg_trigger`: the trigger runs one of Meridian's functions. */
 export const IS_OUR_TRIGGER = `tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))`
 
 const TENANT = `select from pg_attribute where attrelid = c.oid and tenant_column in (attname, '')`
@@ -99,9 +107,9 @@ const THIS_DATABASE = '(select oid from pg_database where datname = current_data
 
 /** Something that holds for the whole database. */
 export interface DatabaseAssumption extends Pick<TableAssumption, 'endangersCopies'> {
-  /** SQL for the names of what breaks it. */
+  /** A query for the names of the objects that violate the assumption. */
   readonly breakers: string
-  /** `%s` stands for such a name. */
+  /** The message. `%s` stands for the name of such an object. */
   readonly says: string
 }
 
@@ -130,8 +138,9 @@ export const breachSql = ({ breakers, says }: DatabaseAssumption): string =>
   `(select min(format(${quoteText(says)}, breaker)) from (${breakers}) found (breaker))`
 
 /**
- * What never happens without Meridian. Each leaves a trace in the catalog, even if it is undone at once. No stream carries
- * it, so the copies count as in sync only after a comparison. `changes-sql.ts` looks for the traces with each mark.
+ * Messages for manual changes that replication does not carry, after which copies count as in sync only once they have been
+ * compared. Each change leaves a trace in the catalog, even if it is undone at once. `changes-sql.ts` checks for the traces
+ * with each heartbeat.
  */
 export const CHANGES = {
   triggers: 'the triggers of Meridian on %s were changed',
@@ -142,7 +151,10 @@ export const CHANGES = {
   publication: 'the publication %s was changed',
 } as const
 
-/** Of each sequence that feeds a listed table. `sequences.ts` keeps them true. The texts follow its name. */
+/**
+ * Messages about a sequence that feeds a listed table, and so must generate other values than in any other region. Each
+ * follows the name of the sequence. The agent repairs these violations where it can.
+ */
 export const SEQUENCE_ASSUMPTIONS = {
   interleaved: 'draws the same values as in other regions. `meridian postgres check` prints the fix',
   ownOffset: (peer: string): string =>

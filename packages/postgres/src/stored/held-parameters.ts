@@ -3,7 +3,11 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { durably } from './durably.ts'
 
-/** The first version makes it. Physical standbys get this table, but not what `ALTER SYSTEM` writes. */
+// The record of the server parameters that Meridian has set in this database's server. A rollout brings numbered versions
+// of a parameter set to all regions, and each database's agent applies them with ALTER SYSTEM. With this record, the agent
+// can restore earlier values, and apply the version again after a promotion or a restore.
+
+/** The table is created at the first rollout. Physical standbys get it, but not the file that `ALTER SYSTEM` writes. */
 export const PARAMETERS_SQL = `
 create table if not exists meridian.parameters (
   single boolean primary key default true check (single),
@@ -13,9 +17,9 @@ create table if not exists meridian.parameters (
 /** A parameter that the agent has set at some time. */
 export interface Touched {
   readonly name: string
-  /** The file of `Held.server` may have a value of ours. */
+  /** Whether `postgresql.auto.conf` of `Held.server` may have a value that the agent wrote. */
   readonly isOurs: boolean
-  /** What `ALTER SYSTEM` had set before. It returns when the key is removed. */
+  /** What `ALTER SYSTEM` had set before. The agent restores it when the parameter is removed from the set. */
   readonly before: string | null
   /** Our latest values, as `valueSql` gives them. A standby that was cloned meanwhile has one in its file. */
   readonly written: readonly string[]
@@ -23,18 +27,18 @@ export interface Touched {
 
 /** What the agent remembers of its parameter set. */
 export interface Held {
-  /** The last that it has reached. */
+  /** The last version of the parameter set that the agent has reached. */
   readonly version: Version
-  /** Of that version, in this region. */
+  /** The values that this version gives the parameters in this region. */
   readonly values: readonly (readonly [name: string, value: string])[]
   readonly touched: readonly Touched[]
   /** The server and timeline that `touched` is about. */
   readonly server: string
-  /** False while its file may have other values than `values`. */
+  /** False while `postgresql.auto.conf` may have other values than `values`. */
   readonly isSettled: boolean
 }
 
-/** Another one after a promotion or a restore. */
+/** Identifies the server by its system identifier and timeline, so a promotion or a restore changes the result. */
 export const serverOf = async (db: Database): Promise<string> =>
   (await value<string>(db, `select system_identifier || '/' || meridian.timeline() from pg_control_system()`)) ?? ''
 

@@ -8,9 +8,14 @@ import type { QualifiedName } from '../db/quoting.ts'
 import { TOMBSTONES } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 
+// Reads what `meridian postgres install` has recorded in a database: the version of Meridian's schema, and the kind of each
+// application table. Commands and agents call this before they rely on the fence, the triggers that refuse writes to
+// tenants owned elsewhere. Tenant tables have a tenant column, global tables are replicated whole, shared tables are only
+// compared between regions, and local tables are left alone.
+
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
 export const SCHEMA_VERSION = 5
-/** The first with local tables, the setting of the tenant, and streams that ranges share. */
+/** The first schema version with local tables, a custom tenant setting, and subscriptions that several ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
 
 export const OUTDATED =
@@ -21,13 +26,14 @@ export interface Installation extends Tables {
   readonly keyType: KeyType
   /** False while `install` or `uninstall` runs, or if one was interrupted: a table may lack its fence. */
   readonly complete: boolean
-  /** An earlier release has made it. */
+  /** Whether an earlier release has installed the schema. */
   readonly isOutdated: boolean
-  /** 0.4.0 has made it. */
+  /** Set if release 0.4.0 has installed the schema. */
   readonly isFirstRelease?: true
 }
 
-const isOurs = ({ schema, name }: QualifiedName): boolean => schema === TOMBSTONES.schema && name === TOMBSTONES.name
+const isTombstoneTable = ({ schema, name }: QualifiedName): boolean =>
+  schema === TOMBSTONES.schema && name === TOMBSTONES.name
 
 /** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
 export async function findInstallation(db: Database): Promise<Installation | undefined> {
@@ -69,8 +75,8 @@ export async function findInstallation(db: Database): Promise<Installation | und
       column === null || column === NO_TENANT ? [] : [{ ...table, column }],
     ),
     shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
-    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT && !isOurs(table) ? [table] : [])),
-    ...(listed.some(isOurs) && { hasTombstones: true }),
+    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT && !isTombstoneTable(table) ? [table] : [])),
+    ...(listed.some(isTombstoneTable) && { hasTombstones: true }),
     local: more?.local ?? [],
     ...(more?.setting && { setting: more.setting }),
   }
@@ -85,7 +91,7 @@ export async function readInstallation(db: Database): Promise<Installation> {
   throw new MeridianError('CONFIG_INVALID', `the fence ${what} in this database. Run \`meridian postgres install\``)
 }
 
-/** Slots for standbys, and subscriptions to owners. */
+/** Counts Meridian's replication slots and subscriptions in this database. */
 export async function countStreams(db: Database): Promise<number> {
   return Number(
     await value(

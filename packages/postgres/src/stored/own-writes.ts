@@ -44,7 +44,7 @@ end $$`
 
 /**
  * Runs the transactions of `work` under a replication origin, if the role has the privileges for that.
- * Meridian's streams skip those transactions too, so `work` must not send a mark.
+ * Meridian's subscriptions skip those transactions too, so `work` must not send a mark (a heartbeat row).
  */
 export async function withCopyOrigin<T>(db: Database, work: () => Promise<T>): Promise<T> {
   if (!(await value(db, `select ${MAY_USE_ORIGINS}`))) return work()

@@ -7,8 +7,8 @@ import { Connections, connectUntil } from '../db/connections.ts'
 import { observe } from './observe.ts'
 import type { DatabaseState, Forced } from './state.ts'
 
-const READ_EVERY_MS = 1_000
-const HURRIED_MS = 200
+const POLL_EVERY_MS = 1_000
+const FAST_POLL_MS = 200
 const ANSWER_MS_MAX = 5_000
 
 export interface PeerOptions {
@@ -16,18 +16,24 @@ export interface PeerOptions {
   readonly address: DatabaseAddress
   readonly clock: Clock
   readonly log: Logger
-  /** Whether the plan waits for something to change. */
+  /** Whether the agent is waiting for a change in that database. If so, it is polled more often. */
   readonly isAwaited: () => boolean
   readonly onRead: () => void
 }
 
-/** Keeps reading the state of another region's database. Agents know each other only in this way. */
+/**
+ * Polls the replication state of another region's database. Each database is managed by an agent, which runs one `Peer` for
+ * every other database and plans its work from their states. Agents learn about each other only in this way.
+ */
 export class Peer {
-  /** As in `Facts.peers`. */
+  /**
+   * The result of the last poll. A string says why the database does not answer, and undefined means that a poll is
+   * pending.
+   */
   state: DatabaseState | string | undefined
-  /** The system identifier of its server, when it last answered. */
+  /** The system identifier of the peer's server, when it last answered. */
   system: string | undefined
-  /** Its first reading has ended, with or without an answer. */
+  /** Whether the first poll has ended, with or without a response. */
   wasAsked = false
   readonly #options: PeerOptions
   readonly #sleep: InterruptibleSleep
@@ -42,7 +48,10 @@ export class Peer {
     this.#sleep = new InterruptibleSleep(options.clock)
   }
 
-  /** The member that answered last comes first. libpq tries no other host after one that accepts and then closes. */
+  /**
+   * The peer's address, with the host that answered last first. libpq tries no other host after one that accepts and
+   * closes.
+   */
   get address(): DatabaseAddress {
     const { address } = this.#options
     const isPrimary = ({ host, port }: DatabaseAddress['hosts'][number]): number =>
@@ -50,24 +59,27 @@ export class Peer {
     return { ...address, hosts: address.hosts.toSorted((a, b) => isPrimary(b) - isPrimary(a)) }
   }
 
-  /** Its order of `force-open`. That counts until its end, also if the database has stopped answering. */
+  /**
+   * The peer's emergency right to write, from `force-open`. It counts until its end, even if the peer has stopped
+   * answering.
+   */
   get forced(): Forced | undefined {
     return this.#forced && this.#options.clock.nowMs() < this.#forced.untilMs ? this.#forced.order : undefined
   }
 
-  /** Aborts when the next reading fails. */
+  /** A signal that aborts the next time a poll fails. */
   get silence(): AbortSignal {
     return this.#answers.signal
   }
 
-  /** What was read so far is too old to decide by. */
+  /** Discards the state, and the result of a running poll, as too old to decide by. Then polls again. */
   forget(): void {
     this.#readings += 1
     if (typeof this.state === 'object') this.state = undefined
     this.wake()
   }
 
-  /** Reads again now. */
+  /** Polls again now. */
   wake(): void {
     this.#sleep.interrupt()
   }
@@ -103,12 +115,12 @@ export class Peer {
       }
       this.wasAsked = true
       onRead()
-      await this.#sleep.wait(typeof this.state === 'object' && isAwaited() ? HURRIED_MS : READ_EVERY_MS, signal)
+      await this.#sleep.wait(typeof this.state === 'object' && isAwaited() ? FAST_POLL_MS : POLL_EVERY_MS, signal)
     }
   }
 }
 
-/** One database of a node pool, and how it reaches the others. */
+/** One database of a node pool (the databases that share a set of tenants), and how it reaches the others. */
 export interface PoolMember {
   readonly nodeId: NodeId
   readonly database: DatabaseAddress

@@ -8,6 +8,9 @@ import { signatureOf } from './names.ts'
 import { DROP_COPY_ORIGINS } from './own-writes.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
+// Stops and drops Meridian's streams: the subscriptions and replication slots between the databases of different regions.
+// The agent that manages a database drops single ones, and `removeStreams` drops all when Meridian is removed from it.
+
 const IN_USE = '55006'
 const TRIES_MAX = 500
 export const OWN_SUBSCRIPTION =
@@ -59,7 +62,10 @@ export async function dropSlot(db: Database, name: string): Promise<void> {
   }
 }
 
-/** When it returns, the subscription applies nothing any more. @returns its oid; undefined if there is none. */
+/**
+ * Disables a subscription, and waits until its workers have exited.
+ * @returns its OID, or undefined if it does not exist
+ */
 export async function stopSubscription(db: Database, name: string): Promise<number | undefined> {
   const oid = await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name])
   if (oid === undefined) return undefined
@@ -72,7 +78,7 @@ export async function stopSubscription(db: Database, name: string): Promise<numb
   return oid
 }
 
-/** Drops a stopped subscription. Its slot stays: the owner may need it, or be gone. It may run in a transaction. */
+/** Drops a stopped subscription, also inside a transaction. Its slot stays, because the publisher may need it, or be gone. */
 export async function dropSubscription(db: Database, name: string): Promise<void> {
   await db.query(`alter subscription ${quoteName(name)} set (slot_name = none); drop subscription ${quoteName(name)}`)
 }

@@ -3,8 +3,12 @@ import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { SESSION_SETTINGS, startupOptions } from '../db/session-settings.ts'
 
+// The session settings and the connection string of streams, Meridian's subscriptions between regions. WAL senders and
+// apply workers inherit the defaults of their database. For example, a `statement_timeout` meant for the application would
+// cancel every long initial copy. So Meridian pins safe values on its own role.
+
 /**
- * What can end a stream, hide rows from it, or change a value on its way. PostgreSQL itself sends dates and numbers
+ * The settings that can end a stream, hide rows from it, or change a value on its way. PostgreSQL itself sends dates and numbers
  * exactly. The time zone stays, because the application's constraints may depend on it.
  */
 const NAMES = [
@@ -27,14 +31,18 @@ export const STREAM_SETTINGS: Readonly<Record<string, string>> = Object.fromEntr
 )
 
 /**
- * A sender gives up when its reader takes nothing for so long, and a slow transaction then begins again for ever. They are
- * raised to this many ms, where the server has less. A longer time, or none, stays as its operator has set it.
+ * A WAL sender gives up when its subscriber reads nothing for this long, so a slow transaction would restart for ever.
+ * These timeouts are raised to `ms` where the server has less. A longer or disabled timeout stays as its operator has set
+ * it.
  */
-const PATIENCE = { names: ['wal_sender_timeout', 'tcp_user_timeout'], ms: 60_000 } as const
+const SENDER_TIMEOUTS = { names: ['wal_sender_timeout', 'tcp_user_timeout'], ms: 60_000 } as const
 
 const ENTRIES = Object.entries(STREAM_SETTINGS).map(([name, text]) => `${name}=${text}`)
-const RAISED = PATIENCE.names.map((name) => `${name}=${PATIENCE.ms}`)
-/** With two that depend on the server. A first copy arrives in the database's encoding, but is read in the client's. */
+const RAISED = SENDER_TIMEOUTS.names.map((name) => `${name}=${SENDER_TIMEOUTS.ms}`)
+/**
+ * A FROM item with the wanted settings: $1, $2, and two that depend on the server. `client_encoding` is among them because
+ * an initial copy arrives in the database's encoding, but is read in the client's.
+ */
 const WANTED = `(select entry, split_part(entry, '=', 1) as name, split_part(entry, '=', 2) as setting
   from unnest($1::text[] || $2::text[] || array['transaction_timeout=0', 'client_encoding=' || getdatabaseencoding()]) entry
   where current_setting(split_part(entry, '=', 1), true) is not null) wanted`
@@ -48,7 +56,7 @@ export async function missingStreamSettings(db: Database): Promise<string[]> {
     `select format('alter role %I in database %I set %I = %L', session_user, current_database(), name, setting) as sql
      from ${WANTED} where not exists (select from ${STORED} where role = session_user and entry = any(setconfig))
        and (entry <> all($2) or (select reset_val::int from pg_settings s where s.name = wanted.name) between 1 and $3 - 1)`,
-    [ENTRIES, RAISED, PATIENCE.ms],
+    [ENTRIES, RAISED, SENDER_TIMEOUTS.ms],
   )
   return missing.map(({ sql }) => sql)
 }
@@ -62,7 +70,7 @@ export async function pinStreamSettings(db: Database): Promise<void> {
   if (missing.length > 0) await transaction(db, () => db.query(missing.join(';')), { lock_timeout: '1s' })
 }
 
-/** Removes them from the connected role. A superuser removes them from the role that has them all. */
+/** Removes the pinned settings from the connected role. A superuser removes them from any role that has them all. */
 export async function unpinStreamSettings(db: Database): Promise<void> {
   const resets = await rows<{ sql: string }>(
     db,
@@ -77,7 +85,7 @@ export async function unpinStreamSettings(db: Database): Promise<void> {
 /** PostgreSQL ignores `connect_timeout` in a subscription. This ends a connection whose packets are dropped, ms. */
 const SILENCE_MS_MAX = 10_000
 
-/** The connection string of libpq. Its files are read by the server of the standby. */
+/** The libpq connection string for a subscription. The subscribing server reads the files that it names. */
 export function conninfoOf(address: DatabaseAddress, password: string | undefined, major: number): string {
   const { hosts, user, database } = address
   const { sslmode, sslrootcert, sslcert, sslkey } = address.stream ?? address

@@ -5,6 +5,9 @@ import { formatTable, quoteTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import { LOCK_PUBLICATIONS } from './sql/filter-sql.ts'
 
+// Locks application tables for DDL without stalling the application. A request for a strong lock that waits behind one long
+// transaction blocks every later query on the table. So Meridian waits only a moment, and its callers try again.
+
 /** Transactions queue behind a lock that we wait for, so this is their longest delay. */
 export const LOCK_TIMEOUT = '50ms'
 /** Longer than `deadlock_timeout`, after which autovacuum gives way. */
@@ -13,7 +16,7 @@ const DEADLOCK = '40P01'
 
 export const isLockFailure = (error: unknown): boolean => isLockTimeout(error) || codeOf(error) === DEADLOCK
 
-/** Finds transactions that keep a lock on some tables from one look to the next. */
+/** Finds transactions that keep a lock on some tables from one poll to the next. */
 export class Holders {
   readonly #tables: readonly QualifiedName[]
   #before = new Set<string>()
@@ -22,7 +25,7 @@ export class Holders {
     this.#tables = tables
   }
 
-  /** @returns who they are, for people; undefined if there are none */
+  /** Polls `pg_locks`. Describes a transaction that also held a lock at the previous poll, or returns undefined. */
   async look(db: Database): Promise<string | undefined> {
     const now = await rows<{ id: string; pid: number | null; at: number }>(
       db,
@@ -86,6 +89,7 @@ export function briefly<T>(
 /** @param pid null or 0 if the transaction has no process */
 export const processText = (pid: number | null): string => (pid ? `process ${pid}` : 'a prepared transaction')
 
+/** Takes the advisory lock that serializes changes of Meridian's publications. It must precede any table lock. */
 export async function lockPublications(db: Database): Promise<void> {
   await db.query(`select ${LOCK_PUBLICATIONS}`)
 }

@@ -5,14 +5,30 @@ import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.t
 import { IS_MIGRATING, IS_NOTING, NOTE_ROW } from './migrating.ts'
 import { CHECK_ORIGIN, ORIGIN_SQL } from './origin-sql.ts'
 
+// The PL/pgSQL core of the fence: the triggers that refuse writes to tenants that this database does not own.
+//
+// Example: tenant 42 moves to another region while a transaction here still writes it. If that transaction committed after
+// the move, the new owner would lack its rows. So the first write takes a shared advisory lock, which the move waits for
+// (`admit`, `look_up`), and a deferred trigger checks the ownership again at the commit (`at_commit`, `check_gates`).
+//
+// - A shard is a range of tenants, and a row of `meridian.shard`. It is open, frozen (only running writers go on) or
+//   closed.
+// - Its opening is the unique number of that row, its token the fencing token of its owner, and its lease the number of a
+//   sequence that holds the time until which it may be written.
+// - A gate is a transaction's note that it was admitted to a tenant or a shard.
+// - Each change of the shards raises the fence's version. Sequences, which no snapshot hides, hold the last version that
+//   shut out new writers (`narrowed`) or running ones (`revoked`), replaced an opening (`replaced`), or gave a shard
+//   another lease (`regrouped`).
+
 /** A transaction locks this many tenants, then as many shards, and then the whole fence. */
 const LOCKS_MAX = 20
-/** Less in `meridian.gates` stands for about as many at most, without counting. */
+/** While `meridian.gates` is shorter than this, it has at most about `LOCKS_MAX` entries, so they need not be counted. */
 export const HELD_CHARACTERS_MAX = 200
 
 /**
- * The sequence `calm` holds the earliest end of a lease, less this for each version of the fence. So one comparison tells
- * that no lease has ended, and that no later version exists. It is empty from before a change until the next compilation.
+ * The sequence `meridian.calm` holds the earliest end of a lease, minus this constant times the fence's version. So one
+ * comparison shows that no lease has ended, and that no later version exists. The sequence is empty from before a change
+ * until `meridian.admit` has been compiled again.
  */
 export const CALM_STEP_MS = 100_000_000
 export const CALM = `pg_sequence_last_value('meridian.calm')`
@@ -24,12 +40,13 @@ const IS_CALM = `${CALM} + nullif(split_part(held, '/', 3), '')::bigint * ${CALM
 const REGROUPED = `pg_sequence_last_value('meridian.regrouped')`
 const HAS_OLD_SNAPSHOT = `current_setting('transaction_isolation') in ('repeatable read', 'serializable')`
 
-/** No region owns such a tenant, so its writer must not try again. */
+/** Refuses a negative tenant with an error that clients do not retry, because no region owns such a tenant. */
 const NEGATIVE = `
       if tenant < 0 then
         raise exception using errcode = '23514', message = format('meridian: the tenant %s is negative', tenant);
       end if;`
 
+/** The COLLATE clause that compares text tenants byte by byte. Empty for other types. */
 export const exactly = (type: KeyType): string => (type === 'text' ? ' collate "C"' : '')
 
 /** How the entry of `tenant` ends in `meridian.gates`. */
@@ -40,7 +57,7 @@ export const tagSql = (type: KeyType): string =>
  * The checks that read `meridian.shard`.
  *
  * The setting `meridian.gates` has ` OPENING/LEASE/VERSION/TENANT;` for each lock of the transaction. It is one string,
- * because each row asks it, and `strpos` is fast. It ends with the transaction or its savepoint, as the locks do, and then
+ * because each row searches it, and `strpos` is fast. It ends with the transaction or its savepoint, as the locks do, and then
  * reads as ''. A text tenant is written in hex. With version 12 of the fence, these entries stand for a lock on:
  *
  *     ` 7/3/12/42;`  the tenant 42, in the shard that was opened as number 7 and has the lease 3
@@ -68,7 +85,7 @@ export const tagSql = (type: KeyType): string =>
  *  2. The session has named another token than the shard's: TOKEN_MISMATCH.
  *  3. The shard is open, and the snapshot has its present row: it passes while the lease lasts.
  *  4. The shard is closed, has no lease, or may have been opened anew since the snapshot: NOT_LEADER.
- *  5. What is left is frozen, or may be. Who has an entry with its opening goes on, and others get RANGE_FROZEN.
+ *  5. What is left is frozen, or may be. A transaction with an entry for the opening goes on; others get RANGE_FROZEN.
  *
  * Only the first entry makes it return true, so one trigger at the commit checks them all.
  */
@@ -89,7 +106,7 @@ begin
     return ${IS_NOTING};
   end if;
   ${CHECK_ORIGIN}
-  -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
+  -- Lock first, then read the row again if it may have changed. A freeze changes the row first, and then polls for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
       from (select high, opening, token, layout, state, lease, xmax <> '0' as is_changed from meridian.shard
@@ -131,7 +148,7 @@ begin
     refusal := case meridian.lease_end(s.lease) > ${NOW_MS} when true then null when false then 'NO_REGION_LEASE' else 'NOT_LEADER' end;
   elsif s.state = 'closed' or meridian.lease_end(s.lease) is null or is_stale and pg_sequence_last_value('meridian.replaced') > s.seen then
     refusal := 'NOT_LEADER';
-  -- A freeze waits for those who have written to the shard, so they may go on.
+  -- A freeze waits for the transactions that have already written to the shard, so they may go on.
   elsif strpos(held, concat(' ', s.opening, '/')) = 0 then
     refusal := 'RANGE_FROZEN';
   end if;
@@ -141,6 +158,7 @@ begin
   return set_config('meridian.gates', held || entry, true) = entry;
 end $$;
 
+-- Runs at the commit. Fails unless each shard that the transaction has written is still owned here, under a running lease.
 create or replace function meridian.check_gates() returns void language plpgsql as $$
 declare
   entry text;
@@ -152,10 +170,10 @@ declare
 begin
   foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
     if strpos(entry, ':') > 0 then
-      -- The fence of 0.4.0 has admitted it.
+      -- This entry was made by the fence of 0.4.0.
       doubted := split_part(entry, ':', 2);
     else
-      -- The lease first: it may be renewed for others as soon as the shard has left it.
+      -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
       until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
       seen := split_part(entry, '/', 3);
       is_unsure := ${REGROUPED} > seen;
@@ -181,13 +199,15 @@ begin
   end loop;
 end $$;
 
+-- The commit trigger of tables that can have global rows, which belong to no tenant and are written only in the home
+-- region.
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$
 declare
   held text collate "C" := current_setting('meridian.gates', true);
 begin
   ${NOTE_ROW}
   ${CHECK_ORIGIN}
-  -- One of the gates is that of the home. The check of the lease comes last.
+  -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
@@ -199,7 +219,7 @@ begin
   return null;
 end $$;`
 
-/** The functions that 0.4.0 has too. Its own stay in place while its agent may run. */
+/** The entry points of the fence. Release 0.4.0 has functions with these names, which stay in place while its agent may run. */
 export const entrancesSql = (type: KeyType): string => `
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql stable as $$
 begin
@@ -218,7 +238,8 @@ begin
   return null;
 end $$;
 
--- 'meridian.until_': the end of the lease. 'meridian.open_': the opening, negative while frozen. Both are 0 if it is closed.
+-- Reads one value of a shard. The kind meridian.until_ gives the end of its lease, and meridian.open_ gives its opening,
+-- negated while it is frozen. Both are 0 for a closed shard.
 create or replace function meridian.gauge(kind text, gate integer) returns bigint language plpgsql as $$
 begin
   return coalesce((

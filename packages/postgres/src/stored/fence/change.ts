@@ -8,9 +8,13 @@ import { mirrorFence, VERSIONS_KEPT } from './mirror.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 
+// The steps that all changes of the fence share: lock it, read it, and raise its version. The fence is the table
+// `meridian.shard` with the triggers that refuse writes outside its open shards (ranges of tenants). Each row is identified
+// by a number, its opening, and admits writes only until a time that an unlogged sequence holds, its lease.
+
 const mirrors = new WeakMap<Database, FenceMirror>()
 
-/** It costs as much as has changed since this connection read it last. */
+/** Reads the fence. Only the rows that have changed since this connection's last read are fetched. */
 export async function readFence(db: Database): Promise<FenceMirror> {
   const before = mirrors.get(db)
   const json = await value<string>(db, `select meridian.fence_changes(${before?.version ?? 0})::text`)
@@ -31,29 +35,45 @@ export async function changing<T>(db: Database, work: (fence: FenceMirror) => Pr
   }
 }
 
-/** See `fenceSql`. */
+/**
+ * What a change takes away from writers. Each kind names a sequence with the last version that did so, which even a
+ * transaction with an old snapshot can read.
+ *
+ * - `narrowed`: new writers of a shard are refused.
+ * - `revoked`: running writers may not commit either.
+ * - `replaced`: a shard's row gave way to one with another opening.
+ * - `regrouped`: a shard got another lease sequence.
+ */
 export type Loss = 'narrowed' | 'revoked' | 'replaced' | 'regrouped'
 
+/** Turns off the fast path of the triggers, which skips most checks while the sequence `meridian.calm` has a current value. */
 export const END_CALM = `select setval('meridian.calm', 0, false);`
 
-/** {@link versionSql} that tells no proxy. A commit that has notified, and waits for a standby, blocks all others that notify. */
+/**
+ * {@link versionSql} without notifying proxies. A commit that has notified, and waits for a standby, blocks all other
+ * notifiers.
+ */
 export const silentVersionSql = (version: number, losses: readonly Loss[]): string => `${END_CALM}
   ${losses.map((loss) => `select setval('meridian.${loss}', ${version});`).join('')}
   update meridian.fence set version = ${version}, changed_ms = meridian.now_ms(), is_compiled = false;`
 
-/** Begins a transaction that changes rows. They must get this version. */
+/** The first statements of a transaction that changes `meridian.shard`. The changed rows must get this version. */
 export const versionSql = (version: number, losses: readonly Loss[]): string => `${silentVersionSql(version, losses)}
   notify ${READ_LEASE.channel}, 'changed';`
 
 export const openingsSql = (shards: readonly Pick<ShardRow, 'opening'>[]): string =>
   `'{${shards.map(({ opening }) => opening).join(',')}}'::bigint[]`
 
+/** Deletes shards, and records their openings for the readers that fetch only changes. */
 export const removeSql = (version: number, shards: readonly ShardRow[]): string => `
   delete from meridian.shard where opening = any(${openingsSql(shards)});
   insert into meridian.removed_shards values (${version}, ${openingsSql(shards)});
   delete from meridian.removed_shards where version < ${version - VERSIONS_KEPT};`
 
-/** Converts an old fence, and closes the shards whose leases a crash has emptied. Then those can be used again. */
+/**
+ * Converts a fence of 0.4.0, and closes the shards whose lease sequences a crash has emptied, so that these can be used
+ * again.
+ */
 async function prepare(db: Database, fence: FenceMirror): Promise<FenceMirror> {
   const version = fence.version + 1
   const convert = fence.isOld ? convertFenceSql(fence) + entrancesSql(fence.keyType) : ''

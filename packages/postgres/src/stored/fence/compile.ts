@@ -7,7 +7,15 @@ import { tenantLockSql } from './locks.ts'
 import type { FenceMirror } from './mirror.ts'
 import { CHECK_ORIGIN } from './origin-sql.ts'
 
-/** Bounds in one array. PostgreSQL walks through an array of texts, and parses only the arrays that a session reaches. */
+// Generates the fast path of the fence, the triggers that refuse writes to tenants that this database does not own. The
+// agent calls `compile` when the shards (the owned ranges of tenants) have been unchanged for a few seconds.
+//
+// The generated function finds a tenant's shard by binary search, takes a shared advisory lock on the tenant and the
+// shard's number (its opening), and notes both in the setting `meridian.gates` for the check at the commit. The sequence
+// `meridian.calm` proves that the fence is unchanged and that no write lease has ended. All other cases go to
+// `meridian.look_up`.
+
+/** The most bounds in one array. PostgreSQL scans a text array linearly, and parses only the arrays that a session reaches. */
 const BOUNDS_MAX = { bigint: 2048, uuid: 1024, text: 64 }
 
 /** The tenants from `low` up to the next span. Null where no shard is open. */
@@ -36,7 +44,7 @@ export async function compile(db: Database, { keyType, version }: FenceMirror): 
       db,
       'update meridian.fence set is_compiled = true from meridian.installation where complete returning pg_current_xact_id()',
     )
-    // `uninstall` has opened the fence.
+    // The installation is incomplete, as when `uninstall` has made `meridian.admit` admit everything. That must stay so.
     if (xid === undefined) return
     const body = `
 declare

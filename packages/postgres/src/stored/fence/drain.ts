@@ -9,6 +9,14 @@ import { heldLocks, writersOf } from './writers.ts'
 import type { HeldLock } from './writers.ts'
 import { overdue } from './writing-ms.ts'
 
+// Waits until nobody uses a frozen shard: a range of tenants that admits no new writers, as before a move to another
+// region. Otherwise a running transaction could commit rows that the new owner never gets, or a proxy could return stale
+// rows.
+//
+// Writers hold shared advisory locks. They get a grace period, then their proxies are asked to roll them back, and then
+// their backends are terminated. Proxies hold read leases, short permissions to serve a shard, which are recalled by
+// NOTIFY. Locks and notifications identify a shard by a number, its opening.
+
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
   readonly graceMs?: number
@@ -18,15 +26,15 @@ export interface DrainOptions {
   readonly signal?: AbortSignal
 }
 
-/** Proxies hold new transactions back when the map shows a freeze. Those that have begun get this long for their first write. */
+/** Proxies hold new transactions back once the cluster announces a freeze. Running ones get this long for their first write. */
 const NOTICE_MS = 100
 const GRACE_MS = 2_000
 /** After the grace: how long a proxy gets to roll a transaction back. */
 const ABORT_MS = 1_000
-/** After that: how long ended sessions get to let go of the lock, and how often. */
-const ENDING_MS = 500
-const ENDINGS_MAX = 20
-const LOOK_EVERY_MS_MAX = 25
+/** How long terminated backends get to release their locks, in each of at most `TERMINATIONS_MAX` rounds. */
+const TERMINATION_MS = 500
+const TERMINATIONS_MAX = 20
+const POLL_EVERY_MS_MAX = 25
 
 /** Waits until the proxies have drained the shards, but not for long. */
 export async function giveNotice(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
@@ -42,23 +50,28 @@ export async function drain(
 ): Promise<number> {
   if (shards.length === 0) return 0
   const writers = [...(await writersOf(db, fence, shards)).keys()]
-  // A freeze that can be called off would be, before the grace is over. These have had theirs.
+  // A freeze that can be cancelled would be cancelled before the grace ends. Overdue writers have had their time, so get
+  // none.
   let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
   ended += await endWriters(db, writers, options)
   if (options.keepsReaders !== true) await recall(db, shards, options)
   return ended
 }
 
-type Choice = (locks: readonly HeldLock[]) => HeldLock[]
+type LockFilter = (locks: readonly HeldLock[]) => HeldLock[]
 
-/** Asking for the locks would hold up other tenants, so it looks. @returns those that are still held */
-async function awaitLocks(db: Database, choose: Choice, waitMs: number, signal?: AbortSignal): Promise<HeldLock[]> {
+/**
+ * Polls `pg_locks` until the chosen locks are released or `waitMs` has passed. Requesting the locks would block other
+ * tenants.
+ * @returns the locks that are still held
+ */
+async function awaitLocks(db: Database, choose: LockFilter, waitMs: number, signal?: AbortSignal): Promise<HeldLock[]> {
   for (const startMs = performance.now(); ;) {
     const waitedMs = performance.now() - startMs
     const held = choose(await heldLocks(db))
     signal?.throwIfAborted()
     if (held.length === 0 || waitedMs >= waitMs) return held
-    await delay(Math.min(1 + waitedMs / 10, LOOK_EVERY_MS_MAX))
+    await delay(Math.min(1 + waitedMs / 10, POLL_EVERY_MS_MAX))
   }
 }
 
@@ -68,7 +81,7 @@ async function endWriters(
   { graceMs = GRACE_MS, signal }: DrainOptions,
 ): Promise<number> {
   if (writers.length === 0) return 0
-  // A transaction that is prepared meanwhile keeps its locks, but not its name.
+  // A transaction that is prepared meanwhile keeps its locks, but loses its process ID and virtual transaction ID.
   const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
   const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
   const after = async (waitMs: number): Promise<(number | null)[]> => {
@@ -77,7 +90,7 @@ async function endWriters(
   }
   let pids = await after(graceMs)
   if (pids.length > 0 && (await heldLocks(db)).some(({ kind }) => kind === PROXY_LOCKS)) {
-    // Their clients then get 40001.
+    // If a proxy rolls the transaction back, its client gets the retryable SQLSTATE 40001.
     await notify(
       db,
       'abort',
@@ -96,20 +109,20 @@ async function endWriters(
     )
     for (const holder of holders) if (holder.ended === true) ended.add(holder.pid)
     const isStuck = pids.includes(null) || holders.some((holder) => holder.ended === null)
-    if (round === ENDINGS_MAX || (round > 0 && isStuck)) {
+    if (round === TERMINATIONS_MAX || (round > 0 && isStuck)) {
       const who = pids.map((pid) => (pid === null ? 'a prepared transaction' : `process ${pid}`))
       throw new MeridianError(
         'RANGE_BUSY',
         `the freeze waits for ${who.join(', ')}, which it cannot end. End it by hand`,
       )
     }
-    pids = await after(ENDING_MS)
+    pids = await after(TERMINATION_MS)
   }
   return ended.size
 }
 
 /** The locks of proxies that may have a read lease on one of the shards. */
-function readersOf(shards: readonly ShardRow[]): Choice {
+function readersOf(shards: readonly ShardRow[]): LockFilter {
   const openings = new Set(shards.map(({ opening }) => opening))
   return (locks) => {
     const reports = locks.filter(({ kind, key }) => kind === DRAINED_LOCKS && openings.has(key))
@@ -119,7 +132,10 @@ function readersOf(shards: readonly ShardRow[]): Choice {
   }
 }
 
-/** See {@link READ_LEASE}. */
+/**
+ * Asks the proxies to give up their read leases on the shards, and waits until all have confirmed or the leases have
+ * expired.
+ */
 async function recall(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
   const choose = readersOf(shards)
   const readers = choose(await heldLocks(db))
@@ -129,7 +145,7 @@ async function recall(db: Database, shards: readonly ShardRow[], { signal }: Dra
     'release',
     shards.map(({ opening }) => opening),
   )
-  // Whoever confirms this number or a higher one has heard the above.
+  // Notifications arrive in order, so a proxy that confirms this number or a higher one has received the releases above.
   const number = await value<number>(
     db,
     `select n::integer, pg_notify($1, 'confirm ' || n) from nextval('meridian.recalls') n`,

@@ -1,12 +1,20 @@
-/** The end of an endless lease, as the fence tells it: the year 9999. */
+// A database accepts writes only until the end of a lease, a time in milliseconds that an unlogged sequence holds. An
+// endless lease needs no renewal, but must not survive a restart or a restore. So the sequence holds a tag instead of a
+// time.
+
+/** The end that is reported for an endless lease: the year 9999. */
 export const ENDLESS_MS = Date.UTC(9999, 0)
 
 /**
- * What the sequence of an endless lease holds. It stands for this start of the server and this database, and is a time long
- * past for any other. Unlogged sequences survive a clean restart and a dump, and a backup may be from before its range has left.
+ * SQL for the value that stands for an endless lease: a hash of this database and this start of the server. Anywhere else
+ * it reads as a time long past. That matters because unlogged sequences survive a clean restart and a dump, and a backup
+ * may predate the move of its tenants to another database.
  */
 export const ENDLESS_TAG = `(hashtextextended(pg_relation_filepath('meridian.openings'),
     (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & ${2 ** 39 - 1} | 2)`
 
-/** @param stored an array of what sequences of leases hold */
+/**
+ * SQL for the ends of leases, with {@link ENDLESS_MS} in place of the tag.
+ * @param stored SQL for an array of the values of lease sequences
+ */
 export const endsSql = (stored: string): string => `array_replace(${stored}, ${ENDLESS_TAG}, ${ENDLESS_MS})`

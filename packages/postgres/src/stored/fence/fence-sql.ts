@@ -14,21 +14,28 @@ import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
 import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
 
+// The tables and triggers of the fence, which `meridian postgres install` creates. The fence keeps two databases from
+// writing the same tenant. Example: a region is cut off, and another takes over its tenants. The first database's lease
+// (its time-limited right to write) has ended by then, so its triggers refuse every write, even if no Meridian process runs
+// there.
+
 export { BASE_LOCKS } from './locks.ts'
 
 /**
- * The schema of the fence. It can be applied again. Its sequences and locks do not grow with the shards.
+ * The schema of the fence. The script is idempotent. The number of its sequences and locks does not grow with the shards.
  *
- * A row of `meridian.shard` has a state, an opening that is never reused, and the number of a sequence `lease_N`. That holds
- * the end of the lease, in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
+ * A shard is a range of tenants. Its row in `meridian.shard` has a state (open, frozen or closed), an opening (a number
+ * that is never reused), a fencing token, and the number of a sequence `lease_N`. That sequence holds the end of the lease,
+ * in milliseconds of the database's clock. It is unlogged, so a crash or a promotion closes every shard.
  *
- * Each change of rows raises the version. An old snapshot hides it, but neither a row's `xmax` nor a sequence. Three hold the
- * last version that has taken something away: `narrowed` from new writers, `revoked` from running ones, and `replaced` an
- * opening. A changed row counts until they pass the version of its reader. So a cut or a merge disturbs nobody.
- * A fourth, `regrouped`, has the last version that gave a shard another lease. It counts only while some lease has ended.
+ * Each change of rows raises the fence's version. An old snapshot hides the change, but hides neither a row's `xmax` nor a
+ * sequence. So three sequences hold the last version that took something away: `narrowed` shut out new writers, `revoked`
+ * shut out running ones, and `replaced` replaced an opening. A writer may rely on an outdated row until these pass the
+ * version that it has read, so a split or a merge disturbs nobody. A fourth, `regrouped`, has the last version that gave a
+ * shard another lease sequence. It matters only while some lease has ended.
  *
- * A row without an id holds keys of an adopted database that no shard has claimed yet. They need no lease. Each claim
- * rewrites these rows with the next layout, and a freeze waits for the writers of older ones.
+ * A row without an id holds keys that no shard has claimed yet, in a database that was adopted with its data. They need no
+ * lease. Each claim rewrites these rows with the next `layout` number, and a freeze waits for the writers of older layouts.
  */
 export function fenceSql(type: KeyType): string {
   const exact = exactly(type)
@@ -65,14 +72,14 @@ create table if not exists meridian.fence (
   version integer not null default 1,
   changed_ms bigint not null default 0,
   is_compiled boolean not null default false,
-  -- It works as in 0.4.0, until a later agent converts it.
+  -- True while the fence still works as in 0.4.0. The first agent of a later release converts it.
   is_old boolean not null
 );
 create table if not exists meridian.removed_shards (version integer primary key, openings bigint[] not null);
 do $$ begin
   if exists (select from meridian.fence) then return; end if;
   insert into meridian.fence (is_old) select exists (select from meridian.installation);
-  -- Versions: of the row's last change, and of that which ended its state 'open'.
+  -- version is the fence version that last changed the row, and shut is the one at which it stopped being open.
   alter table meridian.shard add state text not null default 'closed', add lease integer, add version integer, add shut integer;
   create index on meridian.shard (low${exact});
   create index on meridian.shard (opening);
@@ -156,7 +163,7 @@ export const TRUNCATE_TRIGGER = 'meridian_truncate'
  * trigger. It is short, because PostgreSQL compiles it again for each statement: each column, constant or cast in it
  * costs more than the call of a function.
  *
- * @param isNullable its tenant column may be NULL. Without this, the triggers refuse such a row
+ * @param isNullable whether the tenant column may be NULL. Without this, the triggers refuse such a row
  */
 export function rowTriggerSql(
   type: KeyType,
@@ -182,7 +189,7 @@ export function rowTriggerSql(
   return isGlobal ? fence : { ...fence, ...tenantTriggerSql(table) }
 }
 
-/** Each partition needs its own. */
+/** Creates the trigger that refuses TRUNCATE. Partitions do not inherit it, so each needs its own. */
 export function truncateTriggerSql(table: QualifiedName): string {
   return `create trigger ${TRUNCATE_TRIGGER} before truncate on ${quoteTable(table)}
     execute function meridian.forbid('TRUNCATE', 'Use DELETE.')`

@@ -33,6 +33,9 @@ import { mirrorFence } from './mirror.ts'
 import type { FenceMirror } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
 
+// Tests the fence, the triggers that admit a write only while the tenant's shard (its key range) is open under a running
+// lease.
+
 const TEN = keyOfTenant('bigint', '10')
 const LOW = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, token: token(1, 1) }
 const HIGH = { id: parseShardId('2.0'), range: { start: TEN, end: EMPTY_KEY }, token: token(1, 1) }
@@ -98,7 +101,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     ])
       expect(await outcome(loader, sql), sql).toBe('NOT_LEADER')
     expect(await value(agent, 'select count(*)::int from public.notes')).toBe(2)
-    // These two may repair a copy.
+    // The agent's role and a session with meridian.ddl = on pass, because they may repair a copy.
     expect(await outcome(loader, 'set meridian.ddl = on; insert into notes values (11)')).toBe('ok')
     const repair = 'set session_replication_role = replica; delete from notes'
     expect(await outcome(await database.session('meridian'), repair)).toBe('ok')
@@ -422,7 +425,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
       for (const session of [app, bulk, reader])
         expect([await write(session, 2), await outcome(session, 'commit')]).toEqual(['ok', 'ok'])
 
-      // No row changes, and the group that these two know goes on.
+      // No row of the fence changes, and the lease group that both transactions have seen is still renewed.
       await renewLease(agent, [LOW.id], () => 0)
       expect(await outcome(late, 'commit')).toMatch(/NOT_LEADER|NO_REGION_LEASE/)
       expect(await write(unchecked, 1)).toMatch(/NOT_LEADER|NO_REGION_LEASE/)

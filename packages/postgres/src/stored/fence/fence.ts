@@ -16,6 +16,14 @@ import { rangeOf, tryToOpen } from './open.ts'
 import type { StoredRange } from './open.ts'
 import { mayHaveWriters } from './writers.ts'
 
+// The operations by which the agent, Meridian's process beside a database, controls which tenants may be written there.
+// Triggers (the fence) admit a write only if the tenant's shard, a range of tenant keys, is open and its lease has not
+// ended.
+//
+// Example of a move: the old owner freezes the shard, which refuses new writers and drains (waits for) running ones. It
+// then writes a barrier, the last position that the new owner must replicate. The new owner opens the shard with a higher
+// fencing token (generation, epoch), and the old one removes it. So the two never accept writes at the same time.
+
 export type { DrainOptions } from './drain.ts'
 export { unclaimedRanges } from './open.ts'
 export { writingMs } from './writing-ms.ts'
@@ -25,9 +33,9 @@ export interface FencedShard {
   readonly id: ShardId
   readonly range: KeyRange
   readonly token: Token
-  /** `closed` also after a crash or a promotion. */
+  /** A frozen shard lets only running writers commit, and a closed one nobody. A crash or a promotion closes every shard. */
   readonly state: 'open' | 'frozen' | 'closed'
-  /** By the database's clock; 0 if the lease has ended. */
+  /** The time left of the lease, by the database's clock; 0 if the lease has ended. */
   readonly leaseLeftMs: number
 }
 
@@ -41,7 +49,7 @@ export interface FenceRow extends KeyRange {
 /** What is left of the lease, in milliseconds. It is called after the database's clock was read, so delays shorten the lease. */
 export type LeaseLeft = () => number
 
-/** Each session parses a compiled fence again, so it must have been unchanged for this long. */
+/** How long the fence must be unchanged before it is compiled into a function, which every session then has to parse again. */
 const QUIET_MS = 3_000
 
 /** The shards that this database has opened and not removed, in the order of their keys. It reads the fence of any release. */
@@ -64,7 +72,10 @@ export async function fencedShards(db: Database): Promise<FencedShard[]> {
 
 const fenceRows = new WeakMap<readonly ShardRow[], readonly FenceRow[]>()
 
-/** By key. On one connection it reads only changes, and returns the same array while there are none. */
+/**
+ * Reads the shards, sorted by key. On one connection it fetches only changes, and returns the same array while there are
+ * none.
+ */
 export async function readFenceRows(db: Database): Promise<readonly FenceRow[]> {
   const { shards } = await readConverted(db)
   const found =
@@ -81,7 +92,7 @@ export async function readFenceRows(db: Database): Promise<readonly FenceRow[]> 
 }
 
 /**
- * Admits writes to the ranges under these tokens. It also thaws. Open shards that they cut or merge, and cover whole, are
+ * Admits writes to the ranges under these tokens. Frozen shards reopen. Open shards that they split or merge, and cover whole, are
  * replaced while their transactions go on. Other shards in the way are frozen and removed first. In an adopted database no
  * write fails meanwhile.
  *
@@ -110,7 +121,7 @@ export async function openShards(
   }
 }
 
-/** {@link openShards} for one. */
+/** {@link openShards} for one shard. */
 export function openShard(
   db: Database,
   shard: Pick<FencedShard, 'id' | 'range' | 'token'>,
@@ -123,7 +134,7 @@ export function openShard(
 /**
  * Sets the end of the lease of every shard that is open or frozen; undefined leaves one as it is. A lease may be set shorter
  * than it is, to share a sequence: call this every second. It also compiles a fence that has been unchanged for `quietMs`.
- * A shard that is forced open keeps its lease until the end of that order.
+ * A shard that an operator has opened with `force-open` keeps its lease until that order ends.
  */
 export function renewLeases(
   db: Database,
@@ -189,7 +200,7 @@ export async function freezeShard(db: Database, id: ShardId, options: DrainOptio
 }
 
 /**
- * {@link freezeShard} for many. First the proxies get a moment to drain them.
+ * {@link freezeShard} for several shards. First the proxies get a moment to drain them.
  *
  * @throws MeridianError RANGE_BUSY also if one is gone: another shard may have its keys open.
  */
@@ -211,7 +222,7 @@ export function closeShard(db: Database, id: ShardId): Promise<void> {
   return closeShards(db, [id])
 }
 
-/** It spares those that are forced open: the order may have come after the agent's plan. */
+/** {@link closeShard} for several shards. It skips those under `force-open`, which may have run after the agent's decision. */
 export async function closeShards(db: Database, ids: readonly ShardId[]): Promise<void> {
   await shut(db, ids, 'closed', true)
 }
@@ -230,6 +241,7 @@ export async function removeShards(db: Database, ids: readonly ShardId[], option
   })
 }
 
+/** Reads the fence, after converting it if it still has the format of 0.4.0. */
 async function readConverted(db: Database): Promise<FenceMirror> {
   const fence = await readFence(db)
   return fence.isOld ? changing(db, (converted) => Promise.resolve(converted)) : fence
@@ -240,7 +252,7 @@ function named({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {
   return shards.filter(({ id }) => wanted.has(id))
 }
 
-/** @returns the fence afterwards */
+/** Freezes or closes shards, without waiting for their writers. Returns the fence after the change. */
 function shut(
   db: Database,
   ids: readonly ShardId[],

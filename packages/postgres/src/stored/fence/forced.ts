@@ -7,18 +7,22 @@ import { EARLIEST } from './lease-groups.ts'
 import { wantedFor, writeLeases } from './leases.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
+// Reads, honours and ends the orders of `meridian postgres force-open`. A shard (a range of tenants) accepts writes only
+// under a lease, which the database's agent normally renews. With an order, an operator grants that lease while Meridian is
+// down. An order lists its shards by their openings, the unique numbers of their rows in `meridian.shard`.
+
 /** A use of `force-open`. Times are by the database's clock. */
 export interface ForcedOrder {
   readonly sinceMs: number
   readonly untilMs: number
-  /** Null while it runs. */
+  /** When the order ended. Null while it runs. */
   readonly endedMs: number | null
   readonly reason: string
   /** The role, and the account that ran the command. */
   readonly who: string
 }
 
-/** The last ones, oldest first. */
+/** Reads the recent orders, oldest first. */
 export const forcedOrders = (db: Database): Promise<ForcedOrder[]> =>
   rows(
     db,
@@ -41,10 +45,9 @@ export function withForced(
 }
 
 /**
- * Takes shards out of the running order, which ends with its last one. Their leases are shortened first, so none outlasts the
- * record that tells of it.
- *
- * @param leaseLeft what a shard goes on with. Undefined: it stays forced
+ * Takes shards out of the running order, which ends with its last shard. Their leases are shortened first, so that no
+ * forced lease outlasts its record.
+ * @param leaseLeft the lease that a shard continues with, in ms, or undefined if it stays forced
  */
 export function releaseForced(db: Database, leaseLeft: (id: ShardId) => number | undefined): Promise<void> {
   return changing(db, async (fence) => {
@@ -64,7 +67,10 @@ export function releaseForced(db: Database, leaseLeft: (id: ShardId) => number |
   })
 }
 
-/** For those who may shorten the lease of a group, and know nothing of the others. */
+/**
+ * Zeroes the sequence with the earliest end of all leases. For callers that may shorten one lease without knowing the
+ * others.
+ */
 export const END_EARLIEST = `select setval('meridian.lease_${EARLIEST}', 0);`
 
 /** Ends the running order, and the leases that it has given. An agent that has its own writes them again within a second. */

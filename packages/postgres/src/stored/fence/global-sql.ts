@@ -5,18 +5,26 @@ import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
 
+// The write checks for global rows, which belong to no tenant. Every region has these rows, but only one, the home, may
+// write them. The fence (the triggers that refuse writes to tenants owned elsewhere) treats them as rows of the lowest
+// tenant. Its errors carry fields from which a proxy learns where it can run the transaction instead.
+//
+// A mixed write changes both global rows and a tenant. It works only while the home owns that tenant, so such writes are
+// counted. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to.
+
+/** A condition on `pg_locks` for Meridian's own advisory locks. */
 const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
 
-/** What the fence and a proxy tell each other about global rows. */
+/** The settings and SQLSTATEs by which the fence and a proxy communicate about global rows. */
 export const GLOBAL_WRITES = {
   /** A setting of the login. Such a session gets a notice with {@link GLOBAL_WRITES.written} at its first global write. */
   watched: 'meridian.watched',
   written: 'MD002',
-  /** In a transaction that a proxy has led to the home: the key of its tenant, in hex after an x. */
+  /** A setting in a transaction that a proxy has routed to the home: the key of its tenant, in hex after an x. */
   visitor: 'meridian.visitor',
-  /** Is on in any other transaction that a proxy has led away from the database of its session. */
+  /** A setting that is on in any other transaction that a proxy has routed away from the database of its session. */
   relocated: 'meridian.relocated',
-  /** Of the refusal of a transaction that writes global rows and a tenant that is not at the home. */
+  /** The SQLSTATE that refuses a transaction that writes global rows and a tenant that the home does not own. */
   mixed: '0A000',
 } as const
 
@@ -25,11 +33,12 @@ export const GLOBAL_WRITES = {
  * transaction has written, and `meridian.globals` has ` OID;` for each.
  */
 export const globalSql = (type: KeyType): string => `
--- Transactions that wrote global rows and a tenant. It has no key, so writers never meet. The agent moves its rows to mixed_count.
+-- Transactions that wrote global rows and a tenant. The table has no key, so writers never block each other. The agent sums
+-- its rows into mixed_count.
 create unlogged table if not exists meridian.mixed_write (xid xid8 not null, at_ms bigint not null, gates text not null,
   globals text not null, cascaded text not null) with (vacuum_truncate = false);
 grant insert on meridian.mixed_write to public;
--- The tenant is as in meridian.gates.
+-- The number of mixed writes by tenant and global table. A text tenant is in hex, as in meridian.gates.
 create unlogged table if not exists meridian.mixed_count (
   tenant text collate "C",
   relation oid,
@@ -38,11 +47,12 @@ create unlogged table if not exists meridian.mixed_count (
   last_ms bigint not null,
   primary key (tenant, relation)
 );
--- It has a row while this database is the home. A crash empties it, together with the counts.
+-- When the counting began. The table has a row while this database is the home. A crash empties it, together with the
+-- counts.
 create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
 
--- If the transaction has written no other tenant, the error's field "column" names this one: it could run at that owner.
--- Otherwise the field "datatype" does.
+-- Raises the error for a refused tenant. If the transaction has written no other tenant, it could run at the owner of this
+-- one, and the error field "column" names the tenant. Otherwise the field "datatype" does.
 create or replace function meridian.refuse_tenant(code text, tenant text, has_written boolean) returns void language plpgsql as $$
 declare
   relation text := coalesce(current_setting('meridian.global', true), '');
@@ -72,7 +82,7 @@ begin
     hint = ${hintSql('code')};
 end $$;
 
--- Returns whether it is the first global write of the transaction.
+-- Admits a write of a global row. Returns whether it is the first global write of the transaction.
 create or replace function meridian.admit_global(relation regclass) returns boolean language plpgsql as $$
 declare
   entry text := concat(' ', relation::oid, ';');
@@ -90,14 +100,15 @@ begin
   return true;
 end $$;
 
--- For a tenant column that may be NULL.
+-- Admits a row of a table whose tenant column may be NULL.
 create or replace function meridian.admit_row(relation oid, tenant anyelement) returns boolean language plpgsql stable as $$
 begin
   if tenant is null then return meridian.admit_global(relation); end if;
   return meridian.admit(tenant::${type});
 end $$;
 
--- Before and after the cascade of a deleted global row. It works wherever a tenant is, so the gates that it adds are not counted.
+-- Runs before and after the cascade of a deleted global row, and notes the gates that the cascade adds. A cascade works
+-- wherever its tenant is, so these do not count as mixed writes.
 create or replace function meridian.mark_cascade(begins boolean) returns text language sql volatile
   return case when begins then set_config('meridian.cascade_at', length(concat(current_setting('meridian.gates', true)))::text, true)
     else set_config('meridian.cascaded', concat(current_setting('meridian.cascaded', true),
@@ -107,7 +118,8 @@ create or replace function meridian.mark_cascade(begins boolean) returns text la
 create or replace function meridian.local_names() returns setof name language sql stable security definer set search_path = pg_catalog, pg_temp
   as 'select relname from meridian.local_table join pg_class c on c.oid = relation';
 
--- Local tables and advisory locks are not the same here as in the database where the transaction began.
+-- Refuses the commit of a rerouted transaction that has used local (unreplicated) tables or advisory locks, because these
+-- are not the same here as in the database where the transaction began.
 create or replace function meridian.check_relocated() returns void language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare
   written text := current_setting('meridian.globals', true);

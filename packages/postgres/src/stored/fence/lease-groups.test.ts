@@ -3,6 +3,9 @@ import { expect, it } from 'vitest'
 import { groupLeases, LEASES } from './lease-groups.ts'
 import type { Leased } from './lease-groups.ts'
 
+// Tests how shards share a few sequences for the ends of their write leases. Sharing may shorten a lease, but never extend
+// it.
+
 function renewed(shards: readonly Leased[], untilMs: (at: number) => number): (Leased & { endMs: number })[] {
   const wanted = shards.map(({ lease }, at) => ({ lease, untilMs: untilMs(at) }))
   const { ends, moved } = groupLeases(wanted, 0)

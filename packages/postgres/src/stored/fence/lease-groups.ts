@@ -1,15 +1,21 @@
+// Each shard (a range of tenants) may be written until the end of its lease, which triggers read from a sequence. A
+// database can have thousands of shards, so they share a fixed number of sequences. The shards of one sequence are a group.
+//
+// Sharing must never extend a lease, or two databases could write one tenant. Example: leases with 8 s and 9 s left share a
+// sequence that ends in 8 s, while one with 1 s left gets another, so that it does not stop the first two.
+
 /** How many sequences hold leases. Shards whose leases end at about the same time share one, which has the earliest end. */
 export const LEASES = 32
-/** One more sequence has the earliest end of all groups. It holds for a shard in whichever group it is. */
+/** The number of an extra sequence with the earliest end of all groups. That end is safe for a shard of any group. */
 export const EARLIEST = 0
 
 /** A shard may lose this much of its lease to its group. */
 const SLACK_MS = 100
-/** Or up to a third, while this much is left: a later renewal parts them in time. */
+/** While this much is left, a shard may lose up to a third of its lease, because a later renewal regroups it in time. */
 const AMPLE_MS = 3_000
 
 export interface Leased {
-  /** Its group so far. */
+  /** The number of the shard's present group. Undefined if it has none yet. */
   readonly lease: number | undefined
   readonly untilMs: number
 }
@@ -23,10 +29,11 @@ interface Group {
 export interface LeaseGroups<T> {
   /** The end of each group's lease. It is never after that of a member. */
   readonly ends: ReadonlyMap<number, number>
-  /** Those who get another group. They are few, because each is a change of the fence. */
+  /** The shards that change their group, with the new group. They are kept few, because each needs an update of its row. */
   readonly moved: ReadonlyMap<T, number>
 }
 
+/** Assigns shards to groups, at each renewal of the leases. A shard stays in its group if it still fits there. */
 export function groupLeases<T extends Leased>(shards: readonly T[], nowMs: number): LeaseGroups<T> {
   const mayShare = (earliestMs: number, latestMs: number): boolean => {
     const [least, most] = [Math.max(0, earliestMs - nowMs), latestMs - nowMs]
@@ -37,30 +44,30 @@ export function groupLeases<T extends Leased>(shards: readonly T[], nowMs: numbe
   const before = Map.groupBy(shards, ({ lease }) => lease)
   const free = Array.from({ length: LEASES }, (_, at) => at + 1).filter((lease) => !before.has(lease))
   const groups: Group[] = []
-  const found = (lease: number | undefined, ms: number): Group | undefined =>
+  const addGroup = (lease: number | undefined, ms: number): Group | undefined =>
     lease === undefined ? undefined : groups[groups.push({ lease, earliestMs: ms, latestMs: ms }) - 1]
 
-  const strays: T[] = []
+  const ungrouped: T[] = []
   for (const [lease, members] of [...before].toSorted(([, a], [, b]) => b.length - a.length)) {
-    // Leaving a group can fail running transactions, so it stays with those who have a lease.
+    // Leaving a group can fail running transactions, so the group stays with the members whose leases still run.
     const leased = members.filter(({ untilMs }) => untilMs > nowMs)
     const ends = Float64Array.from(leased.length > 0 ? leased : members, ({ untilMs }) => untilMs).toSorted()
     const medianMs = ends[ends.length >> 1] ?? 0
     const isSpare = free.length < LEASES / 2 && groups.some((larger) => fits(larger, medianMs))
-    const group = isSpare ? undefined : found(lease, medianMs)
+    const group = isSpare ? undefined : addGroup(lease, medianMs)
     for (const member of members) {
       if (group !== undefined && fits(group, member.untilMs)) widen(group, member.untilMs)
-      else strays.push(member)
+      else ungrouped.push(member)
     }
   }
 
   const moved = new Map<T, number>()
-  for (const stray of strays.toSorted((a, b) => a.untilMs - b.untilMs)) {
-    const { untilMs } = stray
+  for (const shard of ungrouped.toSorted((a, b) => a.untilMs - b.untilMs)) {
+    const { untilMs } = shard
     const group =
-      groups.find((each) => fits(each, untilMs)) ?? found(free.shift(), untilMs) ?? nextBelow(groups, untilMs)
+      groups.find((each) => fits(each, untilMs)) ?? addGroup(free.shift(), untilMs) ?? nextBelow(groups, untilMs)
     widen(group, untilMs)
-    if (group.lease !== stray.lease) moved.set(stray, group.lease)
+    if (group.lease !== shard.lease) moved.set(shard, group.lease)
   }
   return { ends: new Map(groups.map(({ lease, earliestMs }) => [lease, earliestMs])), moved }
 }
@@ -70,7 +77,7 @@ function widen(group: Group, untilMs: number): void {
   group.latestMs = Math.max(group.latestMs, untilMs)
 }
 
-/** The lowest, if none is below. */
+/** The group that ends last but not after `untilMs`, or else the group that ends first. */
 const nextBelow = (groups: readonly Group[], untilMs: number): Group =>
   groups
     .toSorted((a, b) => a.earliestMs - b.earliestMs)

@@ -8,16 +8,21 @@ import type { Leased } from './lease-groups.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { mayHaveWriters } from './writers.ts'
 
-/** `calm` does not end with a start of the server, so it stands for only so much of an endless lease, ms. */
+// Stores until when each shard (a range of tenants) may be written: its lease. This runs at each renewal, and when shards
+// open. The fence, the triggers that check each write, reads these times from the sequences `meridian.lease_N`. Shards with
+// similar ends share a sequence, and are called a group. The sequence `meridian.calm` combines the earliest end with the
+// fence's version, for the fast path of the triggers.
+
+/** How far ahead `meridian.calm` vouches for an endless lease. A restart ends such a lease, but does not reset `calm`. */
 const ENDLESS_CALM_MS = 3_000
 
 /** A shard, and the lease that it is to have. */
 export interface Wanted extends Leased {
-  /** The rows that have its keys now, and are not closed. */
+  /** The rows of `meridian.shard` that have the shard's keys now, and are not closed. */
   readonly from: readonly ShardRow[]
 }
 
-/** @param leftMs undefined leaves it as it is, and Infinity makes it endless */
+/** The lease that ends `leftMs` from now. Undefined keeps the present end, and Infinity makes the lease endless. */
 export const wantedFor = (fence: FenceMirror, from: readonly ShardRow[], leftMs: number | undefined): Wanted => ({
   from,
   lease: from[0]?.lease,
@@ -62,7 +67,8 @@ export async function writeLeases(
     ([to, rows]) =>
       `update meridian.shard set lease = ${to}, version = ${version} where opening = any(${openingsSql(rows)});`,
   )
-  // A sequence changes at once, so a group is extended only after the commit that takes members from it.
+  // setval takes effect before the commit. So a group that loses members is extended only afterwards, or they would gain
+  // time.
   const left = new Set(leaving.map(({ lease }) => lease))
   const isEarly = (lease: number, untilMs: number): boolean => !left.has(lease) || untilMs <= (fence.leases[lease] ?? 0)
   await db.query(versionSql(version, losses) + setSql(isEarly) + moves.join('') + (moreSql?.(leaseOf) ?? ''))

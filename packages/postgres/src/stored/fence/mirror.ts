@@ -6,7 +6,11 @@ import { endsSql } from './endless.ts'
 import { IS_RUNNING } from './forced-sql.ts'
 import { LEASES } from './lease-groups.ts'
 
-/** A mirror that is further behind reads all rows again. */
+// Keeps an in-memory mirror of the fence: the list of shards (ranges of tenants) that a database may write, each until the
+// end of its lease. Agents and proxies poll `meridian.fence_changes` with the version that they know, and `mirrorFence`
+// merges the response, so a poll transfers only the rows that have changed.
+
+/** For how many versions removed shards are remembered. A mirror that is further behind reads all rows again. */
 export const VERSIONS_KEPT = 1_000
 
 export type ShardState = 'open' | 'frozen' | 'closed'
@@ -15,27 +19,35 @@ export type ShardState = 'open' | 'frozen' | 'closed'
 export interface ShardRow extends KeyRange {
   readonly id: ShardId
   readonly token: Token
+  /** The number that identifies this row. It is never reused. */
   readonly opening: number
   readonly state: ShardState
+  /** The number of the sequence with the end of the shard's lease, and an index into `leases`. */
   readonly lease: number
-  /** The version from which it has not been open. */
+  /** The fence's version at which the shard stopped being open. */
   readonly shut: number | null
 }
 
+/** The part of the fence that every poll returns in full. */
 interface Head {
   readonly version: number
   readonly keyType: KeyType
+  /** Rises whenever a shard claims keys that had no shard, in a database that was adopted with its data. */
   readonly layout: number
+  /** Whether the fence still has the format of 0.4.0. */
   readonly isOld: boolean
+  /** Whether `meridian.admit` has this version's open shards as constants. */
   readonly isCompiled: boolean
+  /** Whether writes are paused for a schema change. */
   readonly isPaused: boolean
-  /** See `Tables.setting`. */
+  /** The application's own name for the setting in which a session names its tenant. */
   readonly setting?: string | null
-  /** The order of `force-open` that runs. A fence of 0.5.0 tells none. */
+  /** The emergency lease that an operator has granted with `force-open`, while it runs. A fence of 0.5.0 reports none. */
   readonly forced?: { readonly untilMs: number; readonly reason: string; readonly openings: readonly number[] } | null
-  /** These three are by the database's clock. A lease is 0 if it was given up, and null after a crash. */
+  /** The time of the poll. All times here are by the database's clock. */
   readonly nowMs: number
   readonly changedMs: number
+  /** The end of each lease, by the number of its sequence: 0 if it was given up, and null after a crash. */
   readonly leases: Readonly<Record<number, number | null>>
 }
 
@@ -48,7 +60,10 @@ interface Changes extends Head {
 export const ROW_FIELDS = `id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening`
 const ENDS = `array[${Array.from({ length: LEASES }, (_, at) => `pg_sequence_last_value('meridian.lease_${at + 1}')`).join(',\n    ')}]`
 
-/** Leases are read before and after the rows, because a shard may change its group in between. */
+/**
+ * The functions to poll. They read the leases before and after the rows, because a shard may change its sequence in
+ * between.
+ */
 export const CHANGES_SQL = `
 create or replace function meridian.lease_ends() returns bigint[] language plpgsql as $$
 begin
@@ -75,11 +90,11 @@ end $$;`
 
 /** The fence as one connection has read it last. */
 export interface FenceMirror extends Head {
-  /** By key. It is the same array until a row changes. */
+  /** The shards, sorted by key. The array stays the same object until a row changes. */
   readonly shards: readonly ShardRow[]
 }
 
-/** @param json from `meridian.fence_changes`, for the version of `before` */
+/** Applies `json`, the response of `meridian.fence_changes` for the version of `before`, and returns the new mirror. */
 export function mirrorFence(before: FenceMirror | undefined, json: string): FenceMirror {
   const { isWhole, removed, rows, ...head } = JSON.parse(json) as Changes
   const known = isWhole ? [] : (before?.shards ?? [])
@@ -98,6 +113,7 @@ export function mirrorFence(before: FenceMirror | undefined, json: string): Fenc
   return { ...head, shards: [...known.filter(({ opening }) => !gone.has(opening)), ...changed].toSorted(byStart) }
 }
 
+/** Parses a fencing token such as `g3.e1`: generation 3, epoch 1. */
 export function parseToken(text: string): Token {
   const [generation = '', epoch = ''] = text.slice(1).split('.e')
   return token(BigInt(generation), BigInt(epoch))

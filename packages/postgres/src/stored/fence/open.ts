@@ -10,7 +10,17 @@ import { openingsSql, removeSql } from './change.ts'
 import { wantedFor, writeLeases } from './leases.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
-/** After so many new rows, the plans of writers must not wait for autovacuum. */
+// Opens shards (ranges of tenant keys) for writes, by changing their rows in `meridian.shard`, which the triggers of the
+// fence check. `openShards` calls `tryToOpen` in a loop, under the fence's lock.
+//
+// A transaction that was admitted under an earlier ownership must not commit under a new one. So an overlapping row with
+// another fencing token is first frozen and drained: it refuses new writers, and the running ones end. A split or a merge
+// of open shards needs no such pause. Each new row gets an opening, a number that is never reused.
+
+/**
+ * From this many new rows on, the table is analyzed at once, so that the query plans of writers need not wait for
+ * autovacuum.
+ */
 const ANALYZE_ROWS = 100
 
 interface NewShard extends KeyRange {
@@ -39,9 +49,9 @@ const hasSameKeys = (a: KeyRange, b: KeyRange): boolean => a.start === b.start &
 /**
  * Opens all the shards, or none.
  *
- * @param shards by key
- * @param drained versions by opening: the row was drained when the fence had that one
- * @param resumes see `openShards`
+ * @param shards sorted by key
+ * @param drained for each opening, the version of the fence at which its row was drained
+ * @param resumes whether running transactions go on if only the token's epoch rises, as after a cancelled freeze
  * @returns the rows that must be frozen and drained first
  */
 export async function tryToOpen(
@@ -61,17 +71,17 @@ export async function tryToOpen(
     overlapping(shards, row).some(
       (successor) => hasSameKeys(successor, row) && successor.token.generation === row.token.generation,
     )
-  const mayGo = (row: ShardRow): boolean => {
+  const isReplaceable = (row: ShardRow): boolean => {
     if (isResumed(row)) return true
     if (row.state !== 'open') return (row.shut ?? 0) <= (drained.get(row.opening) ?? -1)
-    // A cut or a merge: its keys have never left, and all stay open.
+    // A split or a merge needs no drain: the row's keys have never left this database, and all stay open.
     return (
       isLeased(row) &&
       minus([row], shards).length === 0 &&
       !overlapping(shards, row).some((successor) => hasSameKeys(successor, row))
     )
   }
-  const busy = [...replaced].filter((row) => !mayGo(row))
+  const busy = [...replaced].filter((row) => !isReplaceable(row))
   if (busy.length > 0) return busy
 
   const opened = shards.map((shard) => {
@@ -115,6 +125,7 @@ export async function tryToOpen(
   return []
 }
 
+/** Finds the existing rows that match a new shard exactly (`same`), and those that have to give way (`replaced`). */
 function rowsInTheWay(
   fence: FenceMirror,
   shards: readonly NewShard[],
@@ -139,6 +150,7 @@ function rowsInTheWay(
   return { same, replaced }
 }
 
+/** SQL that takes the shards' keys out of the unclaimed ranges, and stores the rest under the next layout number. */
 function claimSql(
   { keyType, layout }: FenceMirror,
   unclaimed: readonly KeyRange[],

@@ -1,6 +1,7 @@
-// From PostgreSQL 16 on, streams have `origin = none`, so that no row returns to its sender. They therefore skip every
-// transaction with a replication origin. The rows of a user's own subscription, for example, would reach no standby, and a
-// takeover would lose them. So the fence refuses such writes while any stream reads this database.
+// From PostgreSQL 16 on, Meridian's subscriptions between regions (streams) have `origin = none`, so that no row returns to
+// its sender. They therefore skip every transaction with a replication origin. The rows of a user's own subscription, for
+// example, would reach no other region, and a failover would lose them. So the fence, Meridian's triggers on each
+// replicated table, refuses such writes while any stream reads this database.
 
 /** SQL: streams from this server skip the transactions that have a replication origin. */
 export const SKIPS_ORIGINS = `current_setting('server_version_num')::integer >= 160000`

@@ -10,6 +10,9 @@ import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { freezeShard, openShard, renewLeases } from './fence.ts'
 
+// Tests that no write commits after a freeze has returned. A move relies on that when it writes its barrier, the last
+// position that the new owner replicates.
+
 const FREEZES = Number(process.env['MERIDIAN_FENCE_FREEZES'] ?? 12)
 const LEVELS = ['read committed', 'repeatable read', 'serializable']
 const SHARD = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }

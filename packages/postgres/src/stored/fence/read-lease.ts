@@ -1,7 +1,11 @@
 import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 
-/** What has changed since this session asked last. */
+// Prevents stale reads after a move. Example: a shard (a range of tenants) moves to another region and is written there,
+// while a proxy that has not heard of the move still sends SELECTs here. The fence, the triggers that enforce the list of
+// shards that this database owns, cannot refuse them, because triggers see only writes.
+
+/** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
 export const WATCH_SQL = `
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
@@ -16,24 +20,25 @@ begin
 end $$;`
 
 /**
- * Triggers see only writes. So a proxy passes statements and answers only under a read lease. It listens, takes one lock to
- * make itself known, and mirrors the fence. Each look gives it a lease on every open shard, and renews those that it has. It
- * counts from before the look was sent, for `ms` or for the rest of the shard's lease, whichever is shorter.
+ * The protocol of the read lease, without which a proxy forwards no statement and no response. The proxy listens on
+ * `channel`, takes an advisory lock to make itself known, and polls the fence. Each poll grants or renews a lease on every
+ * open shard. The lease counts from before the poll was sent, for `ms` or for the rest of the shard's write lease,
+ * whichever is shorter.
  *
- * A freeze notifies `release OPENING` and then `confirm N`. It waits until each proxy has confirmed, or until the read
- * leases have run out. A look that is sent after the notification is answered after it, so it extends nothing. A proxy that
- * has reported the shard as drained is not waited for. `abort PID` asks a proxy to roll back the transaction of that process,
- * and `changed` to look.
+ * A freeze, which stops a shard before a move, notifies `release OPENING` with the shard's number, and then `confirm N`. It
+ * waits until each proxy has confirmed, or until the read leases have expired. A poll that is sent after the notification
+ * is answered after it, so it extends nothing. A proxy that has reported the shard as drained (no longer in use) is not
+ * waited for. `abort PID` asks a proxy to roll back the transaction of that backend, and `changed` asks it to poll.
  */
 export const READ_LEASE = {
   ms: 2000,
   channel: 'meridian_read_lease',
-  /** `listen` must have committed. */
+  /** Registers the proxy. Its LISTEN must have committed first. */
   joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
   lookSql: 'select meridian.watch_fence()',
   confirmSql: (recall: number, last: number): string =>
     `select pg_advisory_lock_shared(${PROXY_LOCKS}, ${recall}); select pg_advisory_unlock_shared(${PROXY_LOCKS}, ${last})`,
   drainedSql: (opening: number): string => `select pg_advisory_lock_shared(${DRAINED_LOCKS}, ${opening})`,
-  /** Only a later look gives a lease again. */
+  /** Withdraws the report that a shard is drained. Only a later poll grants a lease again. */
   resumeSql: (opening: number): string => `select pg_advisory_unlock_shared(${DRAINED_LOCKS}, ${opening})`,
 } as const

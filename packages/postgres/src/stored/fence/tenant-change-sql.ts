@@ -8,9 +8,19 @@ import { GLOBAL_WRITES } from './global-sql.ts'
 import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 
+// The triggers for an UPDATE that changes a row's tenant column, at the database that runs it.
+//
+// Example: an order passes from tenant 1 to tenant 2. If another region owns tenant 2, that region would never get the row,
+// so the update is refused. If this database owns both, a subscriber may still replicate only one of them. So the update is
+// written with all its TOAST values, between two signals (replicated inserts into `meridian.signal`) by which a subscriber
+// notices a missing row. Rows of child tables, whose tenant column is filled from a parent row, follow their parent.
+//
+// A row whose tenant is NULL is a global row, which only the home region writes. `meridian.admit` checks that this database
+// owns a tenant, and notes that in the setting `meridian.gates` for a second check at the commit.
+
 const AS_AGENT = 'security definer set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off'
 const rootOf = (part: string): string => `coalesce(pg_partition_root(${part}), ${part})`
-/** Without any, the objects of `CHILD_SQL` may be missing. */
+/** SQL: the objects of `CHILD_SQL` are installed. They may be missing in a database without child tables. */
 const HAS_CHILD_TABLES = `to_regproc('meridian.follow') is not null`
 
 /**
@@ -23,7 +33,8 @@ export const tenantChangeSql = (type: KeyType): string => {
   const isKept =
     type === 'text' ? 'was::text collate "C" is not distinct from becomes::text' : 'was is not distinct from becomes'
   return `
--- As mixed_write and mixed_count. The tenants are as in meridian.gates, and a count is kept under each of the two.
+-- The transactions that changed the tenant of a row, which the agent sums into tenant_change_count. A text tenant is in
+-- hex, as in meridian.gates, and a count is kept under each of the two tenants.
 create unlogged table if not exists meridian.tenant_change (xid xid8 not null, at_ms bigint not null, relation oid not null,
   tags text not null) with (vacuum_truncate = false);
 grant insert on meridian.tenant_change to public;
@@ -36,7 +47,7 @@ create unlogged table if not exists meridian.tenant_change_count (
   last_ms bigint not null,
   primary key (tenant, other, relation)
 );
--- The gates that admit_change takes are checked at the commit by this.
+-- This trigger checks at the commit that the database still owns the tenants that admit_change has admitted.
 do $$ begin
   if not exists (select from pg_trigger where tgrelid = 'meridian.tenant_change'::regclass) then
     create constraint trigger at_commit after insert on meridian.tenant_change initially deferred
@@ -44,8 +55,8 @@ do $$ begin
   end if;
 end $$;
 
--- Whether this database owns every tenant. Then every freeze waits for the transaction, and it counts as a write
--- of this table's global rows and of tenants without a name.
+-- Whether this database owns every tenant. If so, no range can move before the transaction ends, and the transaction is
+-- counted as a write of the global rows of this table and of unspecified tenants.
 create or replace function meridian.holds_all(part regclass) returns boolean language plpgsql as $$
 declare
   entry text := concat(' ', part::oid, ';');
@@ -81,6 +92,7 @@ begin
   return null;
 end $$;
 
+-- Admits the transaction to both tenants and records the change, or fails if they have different owners.
 create or replace function meridian.admit_change(part regclass, was ${type}, becomes ${type}) returns void language plpgsql as $$
 declare
   root regclass := ${rootOf('part')};
@@ -97,7 +109,7 @@ begin
     if meridian.owns(tenant) then owned := owned || tenant; end if;
   end loop;
   if cardinality(owned) = 1 then
-    -- A database that has lost this one too knows nothing about the owners.
+    -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text,
       message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
@@ -127,7 +139,8 @@ declare
   sent tid;
 begin
   if ${HAS_CHILD_TABLES} then has_children := exists (select from meridian.child_table where parent = root); end if;
-  -- As for a change of its key. So whoever adds a child has committed, or waits and then reads the new tenant.
+  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new
+  -- tenant.
   if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
   if ${IS_MIGRATING} then return has_children; end if;
   insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
@@ -136,7 +149,8 @@ begin
   return has_children;
 end $$;
 
--- For both triggers. A row that goes to another partition meets only the first, and one that a later trigger changes only the second.
+-- The work of both triggers. A row that goes to another partition fires only the BEFORE trigger, and a tenant that a later
+-- trigger changes is seen only by the AFTER trigger.
 create or replace function meridian.changes_tenant(moment text, part regclass, place tid, was ${type}, becomes ${type})
   returns boolean language plpgsql as $$
 begin
@@ -144,7 +158,7 @@ begin
   return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
 end $$;
 
--- Their conditions.
+-- The WHEN conditions of the BEFORE trigger and of the AFTER trigger.
 create or replace function meridian.will_change(part oid, place tid, was anyelement, becomes anyelement) returns boolean language plpgsql as $$
 begin
   if ${isKept} then return false; end if;
@@ -157,7 +171,8 @@ begin
   return meridian.changes_tenant('after', part, null, was::${type}, becomes::${type});
 end $$;
 
--- A row filter turns the update into an insert, in which a large value that has not changed would arrive as NULL. A copy of the row has them all anew.
+-- A row filter can turn the update into an insert, in which an unchanged TOAST value would arrive as NULL. Copying the row
+-- makes PostgreSQL write all its values anew.
 create or replace function meridian.write_whole() returns trigger language plpgsql as $$
 begin
   execute 'select ($1).*' into new using new;
@@ -174,10 +189,13 @@ grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridi
 `
 }
 
-/** A global table has none. Triggers run in the order of their names, and the second must see what all others have set. */
+/**
+ * The triggers of each table with a tenant column. Triggers fire in name order, and `zz_` must see what all others have
+ * set.
+ */
 export const TENANT_TRIGGERS = ['meridian_tenant', 'zz_meridian_whole'] as const
 
-/** Not `update of`: that misses a change by another trigger. */
+/** Creates {@link TENANT_TRIGGERS}. They do not use `UPDATE OF`, which misses a change made by another trigger. */
 export function tenantTriggerSql(table: ShardedTable): Record<(typeof TENANT_TRIGGERS)[number], string> {
   const tenants = `old.${quoteName(table.column)}, new.${quoteName(table.column)}`
   return {

@@ -14,12 +14,14 @@ import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { closeShard, freezeShard, openShards, removeShard } from './fence.ts'
 
+// Tests updates of a row's tenant column, which are allowed only while one database owns both the old and the new tenant.
+
 let server: PostgresServer
 let databases = 0
 beforeAll(async () => void (server = await startPostgres()))
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** One for the home, and one for each of the tenants 1, 2 and 3. */
+/** One shard for the global rows, and one for each of the tenants 1, 2 and 3. */
 const shardOf = (n: number) => ({
   id: parseShardId(`${n + 1}.0`),
   range: {

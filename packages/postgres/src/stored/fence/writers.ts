@@ -13,9 +13,15 @@ import {
 } from './locks.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 
-/** Of a shard with more tenants, any tenant's lock may be one. */
+// Finds the running transactions that may have written to given shards (ranges of tenants), so that a move waits for those
+// and no others. The fence's triggers make each writer hold a shared advisory lock: on its tenant, on a whole shard, or on
+// the whole fence. The second key of the first two kinds is the shard's opening, a number that is higher for each new
+// shard.
+
+/** The most tenants of a shard whose lock keys are computed. In a larger shard, any tenant's lock counts as a match. */
 const LISTED_MAX = 64n
 
+/** An advisory lock in `pg_locks`. `kind` is its first key, and `key` its second. */
 export interface HeldLock {
   readonly kind: number
   readonly key: number
@@ -24,7 +30,7 @@ export interface HeldLock {
   readonly transaction: string
 }
 
-/** Of writers and proxies. */
+/** Reads the shared advisory locks of this database, which include those of writers and proxies. */
 export const heldLocks = (db: Database): Promise<HeldLock[]> =>
   rows(
     db,
@@ -35,10 +41,9 @@ const isOfTenant = ({ kind }: HeldLock): boolean => (kind & ~TENANT_LOCKS.mask) 
 const hasOpening = (lock: HeldLock): boolean => isOfTenant(lock) || lock.kind === SHARD_LOCKS
 
 /**
- * The locks of running transactions that may have written to some of these shards, and to which. An opening that a cut or a
- * merge has replaced may have had any keys, so there the tenant decides.
- *
- * @param fence was read while the shards had their present openings
+ * Maps the lock of each running writer to those of `shards` that it may have written. The keys of an opening that a split
+ * or a merge has replaced are no longer known, so such a lock is matched by the hash of its tenant.
+ * @param fence must have been read while the shards had their present openings
  */
 export async function writersOf(
   db: Database,
@@ -76,7 +81,7 @@ async function tenantLocks(db: Database, type: KeyType, shards: readonly ShardRo
   return found.map(({ kinds }) => kinds)
 }
 
-/** None if they are many. */
+/** Lists all possible tenants of a small shard. The list is empty if there are too many. */
 function fewTenants(type: KeyType, shard: ShardRow): string[] {
   const { low, high } = tenantsIn(type, shard) ?? {}
   if (low === undefined || high === undefined) return []

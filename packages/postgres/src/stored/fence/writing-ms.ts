@@ -5,12 +5,18 @@ import { readFence } from './change.ts'
 import { writersOf } from './writers.ts'
 import type { HeldLock } from './writers.ts'
 
+// Measures how long running transactions have been writing to each shard (a range of tenants). A move freezes a shard: it
+// refuses new writers, and soon terminates running ones. With these ages, a move can wait for a long transaction first.
+
 /** A transaction that has been idle for this long is not about to end. */
 const ABANDONED_MS = 5_000
-/** An idle transaction with a snapshot looks like a busy one, to a role without `pg_read_all_stats`. */
+/**
+ * The age from which a writer is overdue. An estimated age ends here, because a role without `pg_read_all_stats` cannot
+ * distinguish an idle transaction with a snapshot from a busy one.
+ */
 const GUESSED_MS_MAX = 30_000
 
-/** PostgreSQL hides the times of other roles' sessions from such a role. So they count from the first look. */
+/** When each transaction was seen first, last busy, and last. Ages are estimated from this if PostgreSQL hides `xact_start`. */
 const sightings = new Map<string, { firstMs: number; busyMs: number; lastMs: number }>()
 
 /** For shards whose freeze would have to wait: the age of the oldest transaction that is still at work. */
@@ -27,7 +33,7 @@ export async function writingMs(db: Database): Promise<Map<ShardId, number>> {
   return ages
 }
 
-/** Those of these writers that a transfer has stopped waiting for. */
+/** The writers that a move no longer waits for, because they are abandoned or too old. */
 export async function overdue(db: Database, writers: readonly HeldLock[]): Promise<HeldLock[]> {
   const ages = await agesOf(
     db,
@@ -36,7 +42,7 @@ export async function overdue(db: Database, writers: readonly HeldLock[]): Promi
   return writers.filter(({ pid }) => ages.has(pid) && (ages.get(pid) ?? Infinity) >= GUESSED_MS_MAX)
 }
 
-/** By process. Undefined: its transaction is abandoned. */
+/** The age of each backend's transaction in ms, by process ID. The age is undefined if the transaction is abandoned. */
 async function agesOf(
   db: Database,
   pids: readonly HeldLock['pid'][],

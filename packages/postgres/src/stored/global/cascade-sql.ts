@@ -2,6 +2,14 @@ import type { KeyType } from '../../db/keys.ts'
 import { tagSql } from '../fence/admit-sql.ts'
 import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 
+// Carries out ON DELETE actions across regions. Global rows belong to no tenant: the home region writes them, and all
+// others replicate them. Example: the home deletes a user to whom orders of a tenant in another region refer. The home may
+// not write these orders, and an apply worker fires no foreign key actions, so they would be left dangling.
+//
+// So the delete leaves a tombstone, a replicated row with the deleted key. The home tries the cascade before it commits
+// (`try_cascade`). Then the agent beside each database runs it for the tenants that it owns (`sweep`), and `swept` reports
+// which tombstones a database no longer needs.
+
 /** SQLSTATE of a cascade whose statement succeeds, and leaves a referring row. */
 export const ROWS_KEPT = 'MD011'
 
@@ -43,7 +51,7 @@ create function meridian.references_to(graves jsonb) returns table (
         join pg_operator f on f.oid = to_child join pg_operator o on o.oid = to_parent) parts
   order by fk.oid $$;
 
--- Who still refers to them. "acts" is false for NO ACTION and RESTRICT.
+-- The tenants whose rows still refer to the deleted keys, by foreign key. "acts" is false for NO ACTION and RESTRICT.
 create or replace function meridian.referrers(graves jsonb)
   returns table (relation text, key jsonb, tenant ${type}, name name, child text, acts boolean) language plpgsql stable as $$
 declare
@@ -70,7 +78,8 @@ create or replace function meridian.application_path() returns text language sql
     union select relnamespace::regnamespace::text, 5 from listed
     union select extnamespace::regnamespace::text, 6 from pg_extension) paths (path, rank) $$;
 
--- The statement has only qualified names. The path ends with the function.
+-- Runs a statement under the search path that the triggers of the application expect. The statement itself must have only
+-- qualified names. The path is restored when the function returns.
 create or replace function meridian.write_as_application(statement text, keys jsonb, tenant ${type}) returns void
   language plpgsql set search_path = pg_catalog, pg_temp as $$
 begin
@@ -78,6 +87,7 @@ begin
   execute statement using keys, tenant;
 end $$;
 
+-- Runs the actions CASCADE, SET NULL and SET DEFAULT on the rows of one tenant.
 create or replace function meridian.cascade(graves jsonb, tenant ${type}) returns void language plpgsql as $$
 declare
   r record;
@@ -114,7 +124,7 @@ begin
       raise exception using errcode = '23503', constraint = r.name,
         message = format('meridian: the default of the foreign key %I is the row that is deleted', r.name);
     elsif is_left then
-      -- To commit would run that trigger again at each sweep.
+      -- A trigger or rule has kept the rows. If this committed, each sweep would repeat its effects.
       raise exception using errcode = '${ROWS_KEPT}', constraint = r.name,
         message = format('a trigger or rule keeps the rows of %s', regexp_replace(r.child, '^only ', ''));
     end if;
@@ -152,16 +162,17 @@ begin
   end loop;
 end $$;
 
--- Those of the graves that this database has.
+-- Filters the given tombstones down to those that this database has.
 create or replace function meridian.present_graves(graves jsonb) returns jsonb language sql stable as $$
   select coalesce(jsonb_agg(t), '[]') from jsonb_to_recordset(graves) g (relation text, key jsonb) join meridian.tombstone t using (relation, key) $$;
 
--- Whether the stream of this copy has brought a mark that was sent after that time.
+-- Whether this subscription has applied a mark (a heartbeat row) that was sent after the given time.
 create or replace function meridian.has_mark_after(stream text, ms bigint) returns boolean language sql stable as $$
   select exists (select from meridian.mark where shard = '' and term = split_part(stream, '_', 2) and wall_ms > ms) $$;
 
--- A tenant that has just come may refer to a new row with the key of a tombstone that the home has removed. So the copy
--- of the home must be later than the last change of the shards. Returns false if it is not.
+-- Runs the cascade for one tenant. A tenant that has just moved here may refer to a new row that reuses the key of a
+-- tombstone, which the home has removed. So the global rows here must be newer than the last change of the shards. Returns
+-- false if they are not.
 create or replace function meridian.sweep(graves jsonb, tenant ${type}) returns boolean language plpgsql as $$
 begin
   if not meridian.owns(null) and not exists (select from meridian.copy, meridian.fence
@@ -172,7 +183,8 @@ begin
   return true;
 end $$;
 
--- Those for which this database has seen the delete, and has no referring row left, not even as a standby.
+-- The given tombstones whose delete this database has seen, and to which none of its rows refers, not even a replicated
+-- one.
 create or replace function meridian.swept(graves jsonb) returns jsonb language sql stable as $$
   select coalesce(jsonb_agg(done), '[]') from (
     select * from jsonb_to_recordset(case when exists (select from meridian.copy where start_key = '' and document is not null)

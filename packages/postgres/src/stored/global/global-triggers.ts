@@ -8,7 +8,12 @@ import { cascadeSql } from './cascade-sql.ts'
 import { skipSql } from './skip-sql.ts'
 import { TOMBSTONE_SQL } from './tombstone-sql.ts'
 
-/** The tables and functions for deletes of global rows, and for `meridian.rows`. It can be applied again. */
+// The triggers that `install` puts on application tables, so that deletes of global rows (rows without a tenant) work
+// across regions. The skip trigger makes a cascade leave out the rows of tenants that other regions own. Two triggers
+// around the foreign key actions record the deleted key as a tombstone, from which those regions run their part of the
+// cascade. `guard_keys` refuses to change or reuse a key that other regions may refer to.
+
+/** The tables and functions for deletes of global rows, and for the setting `meridian.rows`. The script is idempotent. */
 export const deletesSql = (type: KeyType): string => `${skipSql(type)}${TOMBSTONE_SQL}${cascadeSql(type)}`
 
 export const SKIP_TRIGGER = 'Meridian_skip'
@@ -17,7 +22,7 @@ export const SKIP_TRIGGER = 'Meridian_skip'
 export async function hasGlobalRows(db: Database, { tables, global = [] }: Tables): Promise<boolean> {
   const nullable = `select true from unnest($1::text[], $2::name[]) t (relation, name)
     join pg_attribute on attrelid = to_regclass(relation) and attname = name where not attnotnull limit 1`
-  // `install` fills the column of a child, and then forbids NULL.
+  // A child table (`via`) has no global rows: `install` fills its tenant column from the parent, and then forbids NULL.
   const given = tables.filter(({ via }) => via === undefined)
   return (
     global.length > 0 ||
@@ -26,8 +31,9 @@ export async function hasGlobalRows(db: Database, { tables, global = [] }: Table
 }
 
 /**
- * The statements for those triggers of {@link deletesSql} that a table lacks. Triggers fire in the order of their names. So
- * a row is passed over before the application's triggers see it, and only `RI_ConstraintTrigger_...` lies between our two.
+ * The statements for the triggers that a table lacks. Triggers fire in the order of their names. So a row is skipped before
+ * the application's triggers see it, and only `RI_ConstraintTrigger_...` fires between `RI_Begin_` and `RI_End_meridian`.
+ * @param present the names of the triggers that the table has
  */
 export async function deleteTriggerSql(
   db: Database,

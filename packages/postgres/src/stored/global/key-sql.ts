@@ -1,5 +1,8 @@
+// SQL fragments about foreign keys, for the functions that write and read tombstones. A tombstone holds the key of a
+// deleted row as JSON, so that other regions can run the ON DELETE actions for their own rows.
+
 /**
- * SQL that gives SQL: for the value of a key's column, as a tombstone has it. Equal keys have equal JSON, and
+ * A subquery that generates the expression for a key column's value in a tombstone. Equal keys have equal JSON, and
  * `jsonb_to_record` reads it back. So a type with a JSON form of its own, such as `hstore` or `geometry`, goes as text.
  * A domain has the output function of its base type.
  *

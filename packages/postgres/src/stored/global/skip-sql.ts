@@ -3,16 +3,24 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { exactly } from '../fence/admit-sql.ts'
 
+// A database holds both its own tenants and replicas of tenants that other regions own. The fence, Meridian's write check,
+// fails a statement that touches a replica, such as a DELETE of all expired rows. With these functions, a BEFORE trigger
+// can skip those rows instead. A global row has no tenant, and counts as a row of the lowest tenant.
+
 /**
- * Which rows `UPDATE` and `DELETE` pass over. The setting `meridian.rows` decides:
+ * The functions that decide which rows `UPDATE` and `DELETE` skip, by the setting `meridian.rows`:
  *
- * - `all`, or empty: none. The fence refuses the rows of others.
- * - `owned`: the rows of others that a statement names itself. A trigger's write is refused, because it would be lost.
- * - `cascade DEPTH ...`: those that the foreign keys of a deleted global row reach. Its triggers set this.
- * - `unfenced`: none, and a delete leaves no tombstone. For a statement that runs in every database.
+ * - `all`, or empty: no rows. The fence refuses the rows of other regions.
+ * - `owned`: the rows of other regions that the statement itself reaches. A trigger's write is refused, because it would be
+ *   lost.
+ * - `cascade DEPTH ...`: the rows of other regions that the foreign keys of a deleted global row reach. Its triggers set
+ *   this.
+ * - `unfenced`: no rows, and a delete leaves no tombstone for other regions to act on. For a statement that runs in every
+ *   database.
  */
 export const skipSql = (type: KeyType): string => `
--- A shard counts in any state. So the fence refuses a frozen one, or one without a lease, and nothing is left out silently.
+-- Whether the tenant is in a shard (an owned range) of this database, in any state. So the rows of a shard that cannot be
+-- written just now are refused, and never skipped silently.
 create or replace function meridian.owns(tenant ${type}) returns boolean language plpgsql stable as $$
 begin
   tenant := coalesce(tenant, ${quoteText(homeTenant(type))});
@@ -35,7 +43,7 @@ begin
   return false;
 end $$;
 
--- The condition of the trigger. That of 0.5.0 reads the setting itself.
+-- The WHEN condition of the skip trigger. A trigger made by 0.5.0 reads the setting itself, and calls passes_over.
 create or replace function meridian.leaves_out(tenant anyelement) returns boolean language plpgsql stable as $$
 begin
   if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::${type}); end if;

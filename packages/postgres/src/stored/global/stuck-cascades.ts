@@ -6,30 +6,33 @@ import { GLOBAL_WRITES } from '../fence/global-sql.ts'
 import { isLockFailure } from '../table-locks.ts'
 import { ROWS_KEPT } from './cascade-sql.ts'
 
-// Why the cascade of a deleted global row does not end. The sweeper stores it, for `status` and `verify`.
+// Explains to operators why the cascade of a deleted global row does not finish. Global rows have no tenant, and only the
+// home region writes them. After a delete, the sweeper in each database's agent runs the ON DELETE actions for its own
+// tenants. It turns its errors into advice here, and stores that for the commands `status` and `verify`.
 
 /** A row of `meridian.stuck_cascade`. Both texts have the cause and the remedy. */
 export interface Stuck {
   /** Null for tables without tenants, and if the search for referring rows fails. */
   readonly tenant: string | null
-  /** Without values of rows, because it leaves the region. */
+  /** The text without any values of rows, which may leave the region. */
   readonly shown: string
+  /** The text with PostgreSQL's whole error message. */
   readonly whole: string
 }
 
 export interface Failure extends Stuck {
-  /** It counts only if it lasts. */
+  /** Whether the failure may be transient. Such a failure is reported only if it lasts. */
   readonly mayPass: boolean
 }
 
-/** In place of an error: see `meridian.sweep`. */
+/** Stands for an error when `meridian.sweep` declines to run, because replication from the home is not recent enough. */
 export const HOME_UNHEARD = Symbol('no mark of the home')
 
 const SHOWN_MAX = 5
 /** Classes of SQLSTATE whose messages have names, and no values. */
 const WITHOUT_VALUES = /^(23|42|54)/
 
-/** A freeze, an ended lease or a lock. */
+/** Whether an error is transient: writes are paused, the write lease has ended, or a lock was not granted. */
 export const passes = (error: unknown): boolean => codeOf(error) === '40001' || isLockFailure(error)
 
 const about = (tenant: string | null, text: string): string =>

@@ -2,12 +2,20 @@ import { NO_TENANT } from '../../db/keys.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 
+// Keeps foreign keys to global rows valid across regions. Global rows belong to no tenant, and only the home region writes
+// them. Example: the home deletes a user, but may not delete that user's orders in a tenant that another region owns. So
+// its own cascade skips those orders, and it leaves a tombstone: a replicated row with the deleted key, from which the
+// other region runs the cascade later. In the SQL, `graves` is a JSON array of tombstones.
+
 /** The triggers run as the agent's role. A key must have the same JSON whatever the session has set. */
 const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set timezone = 'UTC' set intervalstyle = postgres
   set extra_float_digits = 3 set bytea_output = hex set quote_all_identifiers = off set row_security = off set jit = off
   set datestyle = 'ISO, MDY' set lc_monetary = 'C' set plan_cache_mode = force_generic_plan`
 
-/** Anybody can put our triggers on a table of their own, and must not get the agent's rights by that. */
+/**
+ * SQL: the trigger must do nothing, because the statement runs in every database, or Meridian does not manage the table.
+ * Anybody can put these triggers on a table of their own, and must not get the agent's privileges by that.
+ */
 const IS_EXEMPT = `current_setting('meridian.rows', true) = 'unfenced'
     or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid))`
 
@@ -34,7 +42,8 @@ begin
     from (select distinct attname, atttypid from ${REFERRING} join pg_attribute on attrelid = confrelid and attnum = any(confkey)) referred);
 end $$;
 
--- The keys in such an image. The action is that of a delete, or 'p' for a key with a period.
+-- The keys that foreign keys can refer to, in a result of image_query. The action is confdeltype, or p for a key with a
+-- period.
 create or replace function meridian.referable_keys(part regclass, image jsonb) returns table (relation text, key jsonb, action "char")
   ${FROM_CATALOG} as $$
 begin
@@ -44,7 +53,7 @@ begin
     where not exists (select from jsonb_each(k.key) where value = 'null');
 end $$;
 
--- Runs a statement on the row $1 without any trigger, and returns the place of the row.
+-- Runs a statement on the row $1 without firing ordinary triggers, and returns the ctid of the row.
 create or replace function meridian.unseen(statement text, image anyelement) returns text language plpgsql as $$
 declare
   place text;
@@ -55,7 +64,8 @@ begin
   return place;
 end $$;
 
--- Right before the foreign keys act. From here to end_cascade they pass over the rows of other regions.
+-- Fires right before the foreign key actions, and writes the tombstones. Until end_cascade, the actions skip the rows of
+-- other regions.
 create or replace function meridian.begin_cascade() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   image jsonb;
@@ -83,6 +93,7 @@ begin
   return null;
 end $$;
 
+-- Fires right after the foreign key actions. Ends the skipping, and schedules at_burial for the commit.
 create or replace function meridian.end_cascade() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\\d+) (\\S+) (.*)$');
@@ -99,7 +110,8 @@ begin
   return null;
 end $$;
 
--- At the commit, once for all of them.
+-- Fires at the commit, and tries the cascades of all tombstones of the transaction at once. If one would fail, so does the
+-- commit.
 create or replace function meridian.at_burial() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   all_graves jsonb;
@@ -108,7 +120,7 @@ begin
   with taken as (delete from meridian.burial returning graves)
   select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
   perform meridian.try_cascade(all_graves);
-  -- That may have taken long, and the fence has checked the lease before it.
+  -- The trial may have taken long, so check the write lease again.
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
@@ -131,8 +143,8 @@ begin
   return false;
 end $$;
 
--- No other region would follow a changed key. Rows that wait for their cascade would come to refer to a reused one.
--- So both work only while this database owns every tenant.
+-- Refuses to change a referable key, or to reuse a deleted one, unless this database owns every tenant. No other region
+-- would follow a changed key, and rows that wait for their cascade would come to refer to a reused one.
 create or replace function meridian.guard_keys() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
   has_old_snapshot boolean := current_setting('transaction_isolation') in ('repeatable read', 'serializable');
@@ -182,7 +194,10 @@ end $$;
 revoke all on function meridian.unseen from public;
 `
 
-/** Tombstones know their table and its key by name. So this fails after a renaming, which would lose a cascade. It needs the search path `pg_catalog`. */
+/**
+ * Fails if the table or a key column of a tombstone was renamed. Tombstones store these names, so the cascade would be
+ * lost. The statement needs the search path `pg_catalog`.
+ */
 export const ASSERT_TOMBSTONES = `do $$
 declare
   lost text := (select relation from meridian.tombstone, jsonb_object_keys(key) name where not exists (

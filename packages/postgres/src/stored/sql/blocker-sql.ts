@@ -1,5 +1,9 @@
+// Finds and ends sessions whose locks block replication. Example: a forgotten transaction holds a lock on a replicated row,
+// so the apply worker waits, and every tenant on that subscription (stream) falls behind. The agent, Meridian's process
+// beside the database, uses this SQL to name the session and to terminate it.
+
 /**
- * The workers of the agent's streams that wait, each with a process that it waits for. That is 0 for a prepared transaction.
+ * A query for Meridian's blocked workers, each with a process that it waits for. `holder` is 0 for a prepared transaction.
  *
  * `may_end` is false for Meridian's own sessions, which bound their work, and for other workers, whose waits are judged by
  * themselves. It is false for `VACUUM FULL`, `CREATE INDEX` and the like, which end by themselves and would stop the write in one
@@ -17,7 +21,7 @@ export const BLOCKERS = `
     left join pg_stat_activity a on a.pid = holder
   where s.subname ~ '^meridian_[0-9a-f]{12}_' and s.subdbid = (select oid from pg_database where datname = current_database())`
 
-/** The owner of the schema may run it, though a superuser owns the function. */
+/** Drops the function below. The owner of the schema may do so, although a superuser owns the function. */
 export const DROP_END_BLOCKER = 'drop function if exists meridian.end_blocker(integer);'
 
 /**

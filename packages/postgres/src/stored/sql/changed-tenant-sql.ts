@@ -5,6 +5,10 @@ import { homeKeys } from '../home-keys.ts'
 import { BY_INDEX } from './copy-sql.ts'
 import { COPIES_CHANNEL } from './receiver-sql.ts'
 
+// The subscriber's side of an UPDATE that changes a row's tenant column. A stream is a subscription to another region. The
+// guard, a replica trigger, admits each tenant's rows from only one stream, as recorded in `meridian.copy`, and skips all
+// others. A signal is a replicated insert into `meridian.signal`, which triggers act on and discard.
+
 /**
  * How a stream applies a row that has changed its tenant. If the row filter has only one of the two, PostgreSQL sends a
  * delete or an insert. But the filter may have both while the guard admits one, as during a first copy:
@@ -14,7 +18,8 @@ import { COPIES_CHANNEL } from './receiver-sql.ts'
  *   sends a signal before it and one after it. If no row was inserted between them, that tenant is copied again.
  */
 export const changedTenantSql = (type: KeyType): string => `
--- The new row is not admitted. An update gets here only if the trigger before has admitted the old one.
+-- Fires if the guard does not admit the new row. An update gets here only if the old row was admitted, so that row is
+-- deleted.
 create or replace function meridian.drop_row() returns trigger language plpgsql as $$
 begin
   if tg_op = 'UPDATE' and exists (select from pg_trigger where tgrelid = tg_relid and tgname = 'meridian_guard_delete' and tgenabled in ('R', 'A')) then
@@ -23,7 +28,8 @@ begin
   return null;
 end $$;
 
--- As a mark that says 'leave' does, for one tenant. A first copy is compared after its handover.
+-- Detaches the copy of one tenant from its stream and flags it as doubted, so that the agent copies it again. An initial
+-- copy is left alone, because it is compared with the owner afterwards.
 create or replace function meridian.give_up_tenant(own text, tenant text) returns void language plpgsql ${BY_INDEX} as $$
 declare
   is_home boolean := coalesce(tenant = ${quoteText(homeTenant(type))}, true);
@@ -38,6 +44,7 @@ begin
   if found then perform set_config('meridian.accepted', '', true), pg_notify('${COPIES_CHANNEL}', ''); end if;
 end $$;
 
+-- Handles the two signals around the update. It counts the inserts between them, if only the new tenant is admitted.
 create or replace function meridian.at_change() returns trigger language plpgsql as $$
 declare
   target regclass := to_regclass(new.news ->> 'table');
@@ -52,7 +59,7 @@ begin
   end if;
   return null;
 end $$;
--- Its name comes before that of at_signal.
+-- Triggers fire in the order of their names, so this one fires before at_signal discards the row.
 create or replace trigger at_change before insert on meridian.signal
   for each row when (new.news ? 'change') execute function meridian.at_change();
 alter table meridian.signal enable replica trigger at_change;

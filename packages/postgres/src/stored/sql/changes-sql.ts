@@ -13,13 +13,28 @@ import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
 import { SEQUENCE_SQL } from './sequence-sql.ts'
 
-/** A migration runs this last. What it has done to the tables, it has done in every region, so no copy is doubted for it. */
+// Detects manual changes that make regions differ without any replication error. Example: ALTER COLUMN ... TYPE ... USING
+// rewrites all rows of a table at the owner, logical replication sends nothing, and a failover would bring the old values
+// back.
+//
+// So with each mark, a heartbeat row that a database sends several times a second, it compares its catalog with the last
+// check. A change puts the copies (replicated ranges of tenants) in doubt: they cannot take over until they have been
+// compared with the owner's rows. A breach is a lasting violation of what Meridian assumes, such as an unlogged table. A
+// stream is a subscription between two regions.
+
+/**
+ * Accepts the present state of the tables. A migration runs this last: it has changed every region alike, so causes no
+ * doubt.
+ */
 export const ACCEPT_CHANGES = 'insert into meridian.seen (relation, state) select * from meridian.table_states()'
 
-/** It fails while a stream could write rows that are not its own. */
+/** Fails while a table lacks the guard, the replica triggers that skip rows from a database that does not own them. */
 export const ASSERT_GUARDED = 'select meridian.assert_guarded()'
 
-/** After VACUUM FULL, one of so many rows is older than the last look, unless all change many times a second. */
+/**
+ * How many rows are read to distinguish VACUUM FULL from a rewrite. After VACUUM FULL, one of them is older than the last
+ * check, unless all change many times a second.
+ */
 const ROWS_READ = 10_000
 /** Transactions that began after ours have a negative age. One below this is that of a row that was frozen long ago. */
 const AGE_MIN = -100_000_000
@@ -32,7 +47,7 @@ const breach = ({ says }: TableAssumption): string =>
 
 const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
 
-/** It changes with any row that a look reads, and costs a small part of one. Temporary tables do not count. */
+/** A cheap digest that changes with any catalog row that the full check reads. Temporary tables do not count. */
 const CATALOG = `(select coalesce(sum(hashtext(xmin::text)), 0) from (${[
   `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
   'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
@@ -47,18 +62,19 @@ const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format($
 
 /**
  * Finds changes that no stream carries, and puts the copies in doubt: those of this database, and with the same mark those
- * that follow it. See `unproven` in `state.ts`. It can be applied again.
+ * that follow it. See `unproven` in `state.ts`. The script is idempotent.
  */
 export const CHANGES_SQL = `
--- How each table was when it was last looked at, or as a migration has left it.
--- meridian.stamp stands for the publications, and meridian.seen for the breach that lasts.
+-- The state of each table at the last check, or as a migration has left it. Two values of relation are placeholders:
+-- meridian.stamp for the state of the publications, and meridian.seen for a lasting breach.
 create table if not exists meridian.seen (n bigint generated always as identity primary key, relation regclass not null, state jsonb not null);
--- All transactions before this one had ended at the last look that found nothing new.
+-- All transactions before this ID had ended at the last check that found nothing new.
 create unlogged sequence if not exists meridian.seen_before minvalue 0;
--- A digest of the catalog at that look, if no breach lasted.
+-- A digest of the catalog at that check, if there was no breach.
 create unlogged sequence if not exists meridian.seen_catalog minvalue ${-(2n ** 63n)};
 ${SEQUENCE_SQL}
--- Each change of a trigger gives its row another xmin. The two that are left out come and go with partitions and migrations.
+-- The present state of each table. Any change of a trigger gives its row another xmin. The two triggers that are left out
+-- come and go with partitions and migrations.
 create or replace function meridian.table_states() returns table (relation regclass, state jsonb) language plpgsql stable ${SETTINGS} as $$
 #variable_conflict use_column
 begin
@@ -112,8 +128,8 @@ exception when insufficient_privilege or undefined_table or syntax_error then
   return ${change('rows')};
 end $$;
 
--- Of a stream, or without one, of all copies that this database does not write. A doubt that lasts concerns only streamed
--- ones, and another replaces it when its cause has gone.
+-- Records a doubt on the copies of the stream "own", or for NULL, on all copies that this database does not write. A
+-- lasting doubt concerns only copies with a stream, and an ordinary doubt replaces it when its cause has gone.
 create or replace function meridian.doubt(own text, doubt jsonb) returns void language plpgsql ${SETTINGS} as $$
 declare
   source jsonb := (select document -> 'source' from meridian.stream where name = own);
@@ -129,7 +145,8 @@ begin
     when 'leading' then own is null and document #> '{position,barrier}' is not null end;
 end $$;
 
--- Returns what the mark of this transaction has to tell. The lock on that mark keeps two calls apart.
+-- Runs the check, and returns the doubt that the mark of this transaction must report. The row lock on the mark serializes
+-- calls.
 create or replace function meridian.look_for_changes() returns jsonb language plpgsql ${SETTINGS} as $$
 declare
   horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
@@ -171,7 +188,7 @@ begin
     insert into meridian.seen (relation, state) select changed.relation, changed.state where changed.state is not null;
   end loop;
   if what is not null then raise log 'meridian: the copies are in doubt, because %', what; end if;
-  -- A rollback would not take this back.
+  -- A rollback would not undo setval, so it runs only if nothing had to be recorded.
   if is_calm then perform setval('meridian.seen_before', horizon); end if;
   if is_calm and lasting is null then perform setval('meridian.seen_catalog', digest); end if;
   if lasting is not null then

@@ -2,13 +2,19 @@ import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
 
-/** Both keys of the lock of whoever writes a copy of `meridian.follow_parent`. */
+// Speeds up writes to child tables, whose tenant column is filled from the parent row that a foreign key column (`via`)
+// refers to. The generic trigger function, `meridian.follow_parent`, finds that key in the catalog and plans a query for
+// each row. In this file, a copy is a clone of that function with a static lookup for one table, and the guard is the
+// condition that the lookup still fits the schema.
+
+/** Both keys of the advisory lock that serializes writing copies of `meridian.follow_parent`. */
 const COMPILE_LOCK = `${BASE_LOCKS - 6}, 1`
 
-/** Of that function and its copies: what stands between the name and the body. */
+/** The part of CREATE FUNCTION between the name and the body, for `meridian.follow_parent` and its copies. */
 export const FOLLOW_OPTIONS = `returns trigger language plpgsql
   security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as`
 
+/** The line in the body of `meridian.follow_parent` that a copy replaces with its static SQL. */
 export const COMPILED_MARK = '-- A copy has its compiled part here.'
 
 /** SQL for the name of a row of `pg_proc`. For a copy, it is `follow_parent`. */
@@ -22,10 +28,12 @@ const IS_COPY = `pronamespace = to_regnamespace('meridian') and proname ~ '^foll
 const ORIGINAL = `pg_proc where oid = to_regproc('meridian.follow_parent')::oid`
 const SAME_NAMES = 'set search_path = pg_catalog, pg_temp set quote_all_identifiers = off'
 
-/** It is true. An expression with it is parsed again when the child changes, so a column may get another type. */
+/** An always true condition. An expression with it is parsed again when the child changes, so a column may get another type. */
 const WATCHES_CHILD = `'%1$s'::regclass is not null`
 
 /**
+ * The static SQL of a copy. It returns the row if its tenant is right or can be filled in, and otherwise falls through.
+ *
  * For `format`, with the OID of the child, that of the parent, the guard, the tenant column, the `via` column, the lookup,
  * and whether the key has one column. `pg_relation_is_updatable` locks the parent for a moment, which makes the session
  * notice a change that was committed during its transaction.
@@ -104,7 +112,7 @@ begin
     where ${IS_COPY} and (target is null or tgfoid is not null) and prosrc <> wanted;
 end $$;
 
--- It locks no table of the application, and writes only if something has changed.
+-- Rewrites the outdated copies. It locks no table of the application, and writes only if something has changed.
 create or replace function meridian.compile_children(target regclass default null) returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   f record;
@@ -119,7 +127,7 @@ begin
   end loop;
 end $$;
 
--- A child without a copy gets the first that no trigger uses. Only that locks the table.
+-- Compiles one child. If it has no copy, it gets the first that no trigger uses, and only then is the table locked.
 create or replace function meridian.compile_child(target regclass) returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   used oid[];
@@ -129,7 +137,8 @@ begin
     perform pg_advisory_xact_lock(${COMPILE_LOCK});
     used := array(select distinct tgfoid from pg_trigger);
     while to_regproc('meridian.follow_parent_' || n) = any(used) loop n := n + 1; end loop;
-    -- It must not get the rights of an administrator who installs.
+    -- The copy is SECURITY DEFINER, so it gets the owner of the original, and not an administrator who runs the
+    -- installation.
     execute (select format('create or replace function %1$s ${FOLLOW_OPTIONS} %2$L; alter function %1$s owner to %3$s;
         create or replace trigger zz_meridian_via before insert or update on %4$s for each row execute function %1$s',
       format('meridian.follow_parent_%s()', n), prosrc, proowner::regrole, target) from ${ORIGINAL});
@@ -142,12 +151,12 @@ revoke all on function meridian.compile_children, meridian.compile_child from pu
 const ifInstalled = (call: string, condition = 'true'): string =>
   `do ${quoteText(`begin if to_regproc('meridian.compile_children') is not null and ${condition} then perform meridian.${call}; end if; end`)}`
 
-/** After the triggers of a child are made, or its row of `meridian.child_table`. */
+/** Compiles one child. Run it after creating the child's triggers, or its row of `meridian.child_table`. */
 export const compileChildSql = (table: QualifiedName): string =>
   ifInstalled(`compile_child(${quoteText(quoteTable(table))})`)
 
-/** After a change of the schema, or of the list of tables. */
+/** Recompiles all children. Run it after a change of the schema, or of the list of tables. */
 export const COMPILE_CHILDREN = ifInstalled('compile_children()')
 
-/** The same, but it does not wait for a migration. */
+/** Like {@link COMPILE_CHILDREN}, but does nothing while another transaction, such as a migration, holds the lock. */
 export const TRY_COMPILE_CHILDREN = ifInstalled('compile_children()', `pg_try_advisory_xact_lock(${COMPILE_LOCK})`)

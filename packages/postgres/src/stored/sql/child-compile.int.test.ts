@@ -18,6 +18,8 @@ import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { COMPILE_CHILDREN } from './child-compile-sql.ts'
 
+// Tests the generated fast path of the trigger that fills a child row's tenant column from its parent row.
+
 const SHOP = `create table orders (id int primary key, other int unique, t bigint not null);
   insert into orders values (1, 2, 10), (2, 1, 20), (3, 3, 3000000000);
   create table lines (order_id int not null constraint link references orders, t int not null, n int)`
@@ -167,7 +169,7 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
     const there = await restored.session()
     expect(await written(there, INSERT)).toBe('10 general')
     const look = (at) => {
-      // The watch builds an index beside its look, so one connection would mix their transactions.
+      // The watch builds an index while it polls, so one connection would mix their transactions.
       const session = { forSteps: new Connections(() => at.connect()) }
       return new AssumptionWatch({ session, clock: systemClock, log: silentLogger }).look(new AbortController().signal)
     }

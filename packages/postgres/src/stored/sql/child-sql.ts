@@ -2,12 +2,16 @@ import { quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { childCompileSql, COMPILED_MARK, FOLLOW_OPTIONS } from './child-compile-sql.ts'
 
+// Meridian routes and replicates rows by a tenant column. A child table, such as `order_items`, belongs to a tenant only
+// through a foreign key column (`via`) to its parent, such as `orders`. `install` adds the tenant column to it, and these
+// triggers keep that column equal to the parent's. Otherwise an order could move to another region without its items.
+
 /** The comment of a column that `install` has added. It marks the column as ours, also in a dump. */
 export const OUR_COLUMN = 'Meridian fills this column with the tenant of the parent row.'
-/** Proves NOT NULL while `install` runs. */
+/** The name of a temporary CHECK constraint, with which `install` proves the tenant column NOT NULL. */
 export const HAS_TENANT = 'meridian_has_tenant'
 
-/** Triggers run in the order of their names, and the application's may still set the foreign key. */
+/** Triggers fire in name order. `zz_` comes last, because the application's triggers may still set the foreign key. */
 export const CHILD_TRIGGERS = ['zz_meridian_via', 'meridian_via'] as const
 
 export const childTriggerSql = (table: QualifiedName): Record<(typeof CHILD_TRIGGERS)[number], string> => ({
@@ -17,7 +21,7 @@ export const childTriggerSql = (table: QualifiedName): Record<(typeof CHILD_TRIG
     for each row when (current_setting('meridian.parent_due', true) = 'on') execute function meridian.follow_parent()`,
 })
 
-/** SQL for a column of the child `c`. Its number outlasts a renaming, and its name a dump. */
+/** SQL for a recorded column of the child `c`. Both are tried: its number survives a renaming, and its name a dump. */
 export const recordedColumn = (role: 'tenant' | 'via'): string => `(
   select attname, attnum, attnotnull from pg_attribute
   where attrelid = c.relation and not attisdropped and (attname = c.${role}_column or attnum = c.${role}_number)
@@ -36,13 +40,13 @@ const ALL_READ_ALL = `not exists (select from meridian.filter group by reader
   having not bool_or(json_array_length(keys) = 1 and keys::text !~ '"(start|end)": *"[^"]'))`
 
 /**
- * Gives the rows of child tables the tenant of their parents. It can be applied again.
+ * The tables and functions that give child rows the tenant of their parents. The script is idempotent.
  *
- * The function finds the foreign key in the catalog for each row that a compiled copy does not settle. So nothing of ours
- * depends on the key or the parent, and migrations can rename or drop them.
+ * `follow_parent` finds the foreign key in the catalog for each row that its generated fast path does not settle. So no
+ * object of Meridian depends on the key or the parent, and migrations can rename or drop them.
  *
- * It has its owner's rights, as the check of a foreign key has: the writer may not see the parent. It therefore acts
- * only for the tables that are recorded.
+ * The function is SECURITY DEFINER, like the check of a foreign key, because the writer may be unable to see the parent. It
+ * therefore acts only for the tables in `meridian.child_table`.
  */
 export const CHILD_SQL = `
 create table if not exists meridian.child_table (
@@ -78,8 +82,8 @@ begin
     order by root = child.parent desc, cardinality(conkey), conname limit 1;
 end $$;
 
--- Gives the children of one parent its present tenant, as ON UPDATE CASCADE would. Returns whether one had another.
--- The image is of that parent, or of a child.
+-- Gives the children of one parent its present tenant, as ON UPDATE CASCADE would. Returns whether any row changed. "image"
+-- is the parent row or a child row, as "whose" says.
 create or replace function meridian.follow(target regclass, image anyelement, whose text) returns boolean language plpgsql
   set search_path = pg_catalog, pg_temp as $$
 declare

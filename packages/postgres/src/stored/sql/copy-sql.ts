@@ -1,18 +1,25 @@
 import { KEY_BYTES_MAX } from '@meridian/topology'
 import { BASE_LOCKS } from '../fence/fence-sql.ts'
 
+// The table `meridian.copy` maps ranges of tenant keys to copies. A copy is a JSON document that says what this database's
+// rows of the range are: owned here, replicated by a certain subscription (stream), or outdated. The agent that manages the
+// database plans from what it has read, and must not overwrite what an apply worker has changed since.
+
 const COPY_LOCK = BASE_LOCKS + 20
 
 /** The SQLSTATE of a change that was planned by a state that is out of date. */
 export const OUTDATED_PLAN = 'MD001'
 
-/** A function keeps its plans while a table grows from one row to thousands. */
+/**
+ * Function options that force index scans, because a function keeps its plans while a table grows from one row to
+ * thousands.
+ */
 export const BY_INDEX = 'set enable_seqscan = off set enable_bitmapscan = off set jit = off'
 
 /**
- * The copies. A row holds from its key to that of the next; one without a document says that there is no copy. The agent
- * and the workers of its streams both change them. Each change gets the next version, under a lock that it keeps until its
- * commit. So a reader asks only for later versions, and a writer can tell whether it has seen the last.
+ * The table and its functions. A row applies from its key up to the next row's key, and a row without a document means no
+ * copy. Each change gets the next version, under a lock that is held until the commit. So a reader asks only for later
+ * versions, and a writer can check that it has seen the last one.
  */
 export const COPY_SQL = `
 create table if not exists meridian.copy (start_key bytea primary key, document json);
@@ -26,7 +33,7 @@ begin
   return nextval('meridian.versions');
 end $$;
 
--- An end as a key that compares: the empty one is above all.
+-- Makes the end of a range comparable: the empty end, which means no limit, becomes a key above all others.
 create or replace function meridian.bound(end_key bytea) returns bytea language sql immutable
   return coalesce(nullif(end_key, ''), decode(repeat('ff', ${KEY_BYTES_MAX + 1}), 'hex'));
 
@@ -37,7 +44,7 @@ create or replace function meridian.copies_in(a bytea, b bytea)
   from meridian.copy c where c.start_key < meridian.bound(b)
     and c.start_key >= coalesce((select x.start_key from meridian.copy x where x.start_key <= a order by 1 desc limit 1), a) $$;
 
--- Equal neighbours become one row.
+-- Stores a copy for the keys from a up to b, with the version "next". Equal neighbours are merged into one row.
 create or replace function meridian.put_copy(a bytea, b bytea, copy jsonb, next bigint) returns void language plpgsql as $$
 declare
   below meridian.copy;
@@ -57,6 +64,7 @@ begin
   insert into meridian.copy values (a, copy, copy ->> 'stream', next);
 end $$;
 
+-- Stores several copies. Fails if any of their keys has changed after the version "seen".
 create or replace function meridian.put_copies(starts bytea[], ends bytea[], copies jsonb[], seen bigint)
   returns void language plpgsql ${BY_INDEX} as $$
 declare
@@ -69,7 +77,7 @@ begin
 end $$;
 `
 
-/** SQL for the column list of a table in a publication. Empty unless a column is hidden. */
+/** SQL for a table's column list in a publication. NULL unless a schema change still hides a new column from replication. */
 export const columnListSql = (relation: string): string => `(
   select coalesce('(' || string_agg(quote_ident(attname), ', ' order by attnum) filter (where h.number is null) || ')', '')
   from pg_attribute left join meridian.hidden h on h.relation = attrelid and h.number = attnum

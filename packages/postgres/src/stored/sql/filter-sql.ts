@@ -2,7 +2,14 @@ import { BASE_LOCKS } from '../fence/fence-sql.ts'
 import { MARKS } from '../names.ts'
 import { columnListSql, OUTDATED_PLAN } from './copy-sql.ts'
 
-/** While one transaction has it, no other changes a publication or what is hidden from it. Take it before any table. */
+// Creates and changes the publications from which other regions replicate. A filter is Meridian's record of the ranges of
+// tenant keys that a publication's row filter sends to its subscriber (`reader`). Keys are `settled` once every transaction
+// from before they were added has ended, because such a transaction may be sent only in part.
+
+/**
+ * Takes the lock that serializes changes of publications and of the columns hidden from them. Take it before any table
+ * lock.
+ */
 export const LOCK_PUBLICATIONS = `pg_advisory_xact_lock(${BASE_LOCKS + 3}, 0)`
 
 /** Publications and their filters. Keys are `json`, because `jsonb` refuses a zero byte. */
@@ -16,7 +23,8 @@ create table if not exists meridian.filter (
   version bigint not null,
   narrowed bigint not null default 0
 );
--- A mark must not promise keys that a filter has lost since the mark was planned.
+-- Fails if a filter has lost keys after the version "seen". A mark (a heartbeat row) that was planned before must not
+-- promise them.
 create or replace function meridian.assert_filters(seen bigint) returns void language plpgsql as $$
 begin
   if exists (select from meridian.filter where narrowed > seen) then
@@ -24,7 +32,8 @@ begin
   end if;
 end $$;
 
--- How the agent has left a publication, and how it last found one that somebody else had changed.
+-- Detects manual changes. "own" is the fingerprint of a publication as Meridian left it, and "other" is the last
+-- fingerprint that was found after somebody else had changed it.
 create table if not exists meridian.stamp (name text primary key, own text not null, other text not null);
 
 create or replace function meridian.stamp_of(publication text) returns text language sql stable as $$
@@ -55,7 +64,7 @@ begin
   perform meridian.announce(publication, before);
 end $$;
 
--- Makes the senders read the publication again. TRUNCATE is left out: it ignores the row filter.
+-- Makes the WAL senders read the publication again. TRUNCATE is not published, because it ignores the row filter.
 create or replace function meridian.announce(publication text, before text) returns void language plpgsql as $$
 begin
   execute format('alter publication %I set (publish = ''insert, update, delete'', publish_via_partition_root = true)', publication);

@@ -7,12 +7,22 @@ import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 import { replicaWriteSql } from './replica-write-sql.ts'
 
-/** A worker shares it from the first row of a transaction. Who has it alone is between two transactions of that stream. */
+// The guard is a pair of replica triggers on each replicated table. It applies a tenant's rows only from the one
+// subscription (stream) that `meridian.copy` names for the tenant. Example: after a failover, the former owner comes back
+// and sends its last writes, which would overwrite the new owner's rows. The guard skips them.
+
+/**
+ * The advisory lock of one subscription. Its apply worker holds the lock in shared mode from a transaction's first row
+ * until the commit. The agent takes it exclusively to change `meridian.copy` between two replicated transactions.
+ */
 export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hashtext(${stream})`
 
-/** The guard skips a copied row unless its stream is that of its tenant's copy. Other sessions go through the fence. */
+/**
+ * The guard's functions. Sessions in replica mode that are not Meridian's workers get the ordinary ownership check, the
+ * fence.
+ */
 export const guardSql = (type: KeyType): string => `
--- The subscription of this process, if it is one of the agent's. Else a dash.
+-- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.
 create or replace function meridian.own_stream() returns text language plpgsql as $$
 begin
   if current_setting('meridian.stream', true) <> '' then return current_setting('meridian.stream'); end if;
@@ -20,7 +30,7 @@ begin
     where pid = pg_backend_pid() and subname ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'), '-'), false);
 end $$;
 
--- A copy without a version is kept by an agent of 0.4.0, whose streams need no guard.
+-- Whether the tenant is replicated by the stream "own". A row without a version is from 0.4.0, whose streams need no guard.
 create or replace function meridian.is_source(own text, tenant text) returns boolean language plpgsql ${BY_INDEX} as $$
 begin
   perform pg_advisory_xact_lock_shared(${streamLock('own')});
@@ -28,6 +38,7 @@ begin
     where start_key <= ${keySql(type, 'tenant')} order by start_key desc limit 1), false);
 end $$;
 
+-- The WHEN condition of the triggers. The setting meridian.accepted caches the last accepted tenant of the transaction.
 create or replace function meridian.skips(tenant text) returns boolean language plpgsql as $$
 declare
   own text;
@@ -46,7 +57,7 @@ create or replace function meridian.skip() returns trigger language plpgsql as $
 grant execute on function meridian.own_stream, meridian.skips to public;
 ${replicaWriteSql(type)}${changedTenantSql(type)}`
 
-/** PostgreSQL copies them to the partitions of their table. */
+/** The names of the guard's triggers. PostgreSQL copies them to the partitions of their table. */
 export const GUARD_TRIGGERS = ['meridian_guard_write', 'meridian_guard_delete'] as const
 
 export function guardTriggerSql(table: ShardedTable): Record<(typeof GUARD_TRIGGERS)[number], string> {
@@ -58,7 +69,7 @@ export function guardTriggerSql(table: ShardedTable): Record<(typeof GUARD_TRIGG
      alter table ${quoteTable(table)} enable replica trigger ${name}`
   return {
     meridian_guard_write: guards('meridian_guard_write', 'insert or update', 'new', isGlobal ? 'skip' : 'drop_row'),
-    // It runs first. An update may change the tenant.
+    // This trigger fires first, by its name. It also checks the old row of an update, which may change the tenant.
     meridian_guard_delete: guards('meridian_guard_delete', isGlobal ? 'delete' : 'update or delete', 'old'),
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Gives each logged table of ours a replica identity. A publication `FOR ALL TABLES` has them too, and PostgreSQL refuses
- * to update or delete in a published table without one. It comes after all that makes tables, and locks only those that lack one.
+ * Gives each logged table in the schema `meridian` a replica identity. A user's publication `FOR ALL TABLES` includes them,
+ * and PostgreSQL refuses to update or delete in a published table without one. The installation runs this after it has
+ * created all tables. Only the tables that lack an identity are locked.
  */
 export const IDENTITY_SQL = `
 do $$

@@ -1,4 +1,11 @@
-/** The columns that travel. */
+// Sends marks: numbered heartbeat rows that the agent of a database writes several times a second into all its streams (the
+// subscriptions of other regions). Marks arrive in commit order, so a subscriber learns how far it has come, and detects
+// skipped transactions (a hole) by a gap in the numbers. A mark can also carry news, such as a change of ownership.
+//
+// Each mark names its boot, one run of the server from start to stop. A boot's standing is `resumed` once the agent has
+// ruled out a restore from a backup, and `behind` if another database has writes that this one has lost.
+
+/** The columns of `meridian.mark` that a subscriber updates from each mark. */
 export const MARK_COLUMNS =
   'n, wall_ms, boot, prior_boot, lsn, barrier, tables, columns, synchronous, level, freezes, frozen_at, handover'
 
@@ -33,7 +40,8 @@ alter table meridian.mark add if not exists level integer not null default 0,
 -- A mark travels as an insert into this table. Neither end keeps the row, so no stream passes it on.
 create table if not exists meridian.signal (mark jsonb not null, news jsonb) with (vacuum_truncate = false);
 
--- The lock on the row puts marks into the order of their commits. Time stands still until the boot is resumed.
+-- Advances the mark of this database. The row lock numbers marks in commit order. wall_ms stands still until the boot is
+-- resumed.
 create or replace function meridian.next_mark(changes jsonb) returns meridian.mark language plpgsql as $$
 declare
   m meridian.mark;
@@ -53,7 +61,8 @@ begin
   return m;
 end $$;
 
--- A database that is behind its standbys sends nothing: the hole would make their copies useless for a transfer.
+-- Sends the present mark. A database that is behind sends nothing: its subscribers would see a hole, and their newer rows
+-- could no longer be used for a move.
 create or replace function meridian.send_mark(news jsonb) returns void language plpgsql set enable_seqscan = off set jit = off as $$
 declare
   sent tid;
@@ -64,7 +73,7 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
--- In a worker, the stream stops right after the present transaction.
+-- Disables a subscription. If its own apply worker calls this, it stops right after the present transaction.
 create or replace function meridian.end_stream(id text) returns void language plpgsql as $$
 declare
   subscription name;

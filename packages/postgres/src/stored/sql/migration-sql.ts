@@ -2,6 +2,11 @@ import { NOTING } from '../fence/migrating.ts'
 import { OUTDATED_PLAN } from './copy-sql.ts'
 import { AGENT_WAIT_MS } from './receiver-sql.ts'
 
+// The database objects of the migration login: the endpoint through which a migration tool runs each transaction in the
+// databases of all regions. Where needed, application writes are paused meanwhile. Each database then puts a barrier, the
+// id of that pause, into its marks: the heartbeat rows that it sends through its streams (the subscriptions of other
+// regions). The agent is the process that manages a database.
+
 /** Whether a transaction of the migration login keeps the writes of this database paused. */
 export const MIGRATION_PAUSES = `exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null)`
 
@@ -12,21 +17,22 @@ export const lacksFilledSql = (stream: string): string => `exists (
     and relation in (select relation from meridian.listed_table where tenant_column is not null)
     and relation not in (select srrelid from pg_catalog.pg_subscription_rel where srsubid = s.oid))`
 
-/** What a database keeps for the migration login. It can be applied again. `record.ts` describes the states. */
+/** What a database keeps for the migration login. The script is idempotent. `record.ts` describes the states. */
 export const MIGRATION_SQL = `
 create table if not exists meridian.migration (
   single boolean primary key default true check (single),
   id text not null,
   state text not null,
-  -- After this time the agent sends the login away. NULL: writes go on.
+  -- The end of the pause, after which the agent disconnects the login. NULL if writes are not paused.
   until_ms bigint,
   journal json
 );
--- Has the completed version, if the login has changed something since then.
+-- Holds the last completed schema version, if the login has changed something since that version.
 create table if not exists meridian.unrecorded (completed integer primary key);
 -- New tables that have their rows in every database, so no stream may copy them.
 create table if not exists meridian.filled_table (relation regclass primary key);
--- Each row that a migration has inserted, updated or deleted: the places of its old and new version, and a hash of the old one.
+-- Each row that a migration has inserted, updated or deleted: the ctids of its old and new version, and a hash of the old
+-- one.
 create unlogged table if not exists meridian.written (
   xid xid8 not null default pg_current_xact_id(),
   root oid not null,
@@ -38,7 +44,8 @@ create unlogged table if not exists meridian.written (
 ) with (vacuum_truncate = false);
 grant insert on meridian.written to public;
 
--- The image is the old version, if there is one. Finding its tenant takes longer than all the rest.
+-- Records a written row. "image" is its old version, if there is one. Finding the tenant is the slowest part, so it is
+-- optional.
 create or replace function meridian.note_row(part oid, removed tid, added tid, image anyelement) returns void language plpgsql as $$
 declare
   root oid := coalesce(pg_partition_root(part), part);
@@ -53,6 +60,7 @@ begin
 end $$;
 grant execute on function meridian.note_row to public;
 
+-- The value that nextval would return, without advancing the sequence.
 create or replace function meridian.next_of(sequence regclass) returns numeric language plpgsql as $$
 declare
   result numeric;
@@ -62,7 +70,7 @@ begin
   return result;
 end $$;
 
--- A step that was planned before the pause began must not end it.
+-- Keeps the barrier in place during the pause, against a step that the agent had planned before the pause began.
 create or replace function meridian.keep_barrier() returns trigger language plpgsql as $$
 begin
   if ${MIGRATION_PAUSES} then

@@ -1,10 +1,17 @@
-/** As long as the journal of the global tier keeps a takeover. */
+// The records from which Meridian reports which tenants a takeover (a region failover) affected, and how many transactions
+// each lost. The lost transactions themselves are in the quarantine, `meridian.lost`, until an operator drops it. A
+// generation is a counter that rises when a range of tenant keys gets another owner.
+
+/** How long these records are kept: as long as the cluster's journal keeps a takeover. */
 const KEPT_DAYS = 30
 
 export const NOW_MS = 'extract(epoch from clock_timestamp()) * 1000'
 export const KEPT_SINCE_MS = `${NOW_MS} - ${KEPT_DAYS} * 86400000.0`
 
-/** A row for each entry of the quarantine and tenant. The tenant is null if it is not known, also in an entry that says that the list is incomplete. */
+/**
+ * A query with one row for each entry of the quarantine and each of its tenants. The tenant is null if it is unknown, as in
+ * an entry that only says that the list is incomplete.
+ */
 export const LOST_TENANTS = `
   select distinct shard, n, generation, superseded_by, id, committed_ms, change ->> 'tenant' as tenant
   from meridian.lost left join json_array_elements(document::json -> 'changes') change on true`
@@ -22,7 +29,7 @@ create table if not exists meridian.taken (
   primary key (generation, start_key)
 );
 
--- Whose transactions a dropped quarantine had, without their rows.
+-- The transactions and tenants of dropped quarantines, without the contents of their rows.
 create table if not exists meridian.lost_dropped (
   n bigint generated always as identity primary key,
   generation bigint not null,

@@ -1,14 +1,18 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
 
+// Global rows belong to no tenant. Only the home region writes them, and the other regions (readers) replicate them. So a
+// proxy routes a transaction that writes them to the home, and then waits for the readers. Otherwise a client could create
+// a user, and fail a foreign key to that user in its next transaction, in its own region.
+
 /** How long a global write waits for a region that answers, ms. */
 const AWAIT_MS = 3_000
-/** A region whose last mark is older is not reachable, ms. */
+/** A region counts as unreachable if its last mark (heartbeat row) is older than this. */
 const SILENT_MS = 2_000
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
 /** What a proxy calls around a global write, with the rights of an application. */
 export const PROXY_SQL = `
--- A signal without a mark makes each reader flush, and confirm at once.
+-- Sends an empty signal row, which makes each apply worker flush and confirm its position at once.
 create or replace function meridian.ask_readers() returns void ${AS_AGENT} as $$
 declare
   sent tid;
@@ -18,8 +22,9 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
--- After the commit of ask_readers. Returns whether the reachable readers have what was committed before that.
--- A reader that is named is awaited also if it is not reachable: somebody is about to read its copy.
+-- Call this after ask_readers has committed. Waits for the reachable readers to confirm all earlier commits, and returns
+-- false at the timeout. A reader named by "node" is awaited even if it is unreachable, because somebody is about to read
+-- there.
 create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
 declare
   end_ms bigint := meridian.now_ms() + ${AWAIT_MS};
@@ -38,7 +43,9 @@ begin
   return true;
 end $$;
 
--- A transaction that was led to the home has used a copy of its tenant at best. Its owner knows nothing of its reads and locks.
+-- Runs at the commit of a transaction that was routed to the home. Unless the home owns its tenant, it has at best used a
+-- replica, and the owner knows nothing of its reads and locks. So row locks, serializable reads and reads without a replica
+-- are refused.
 create or replace function meridian.check_visit() returns void ${AS_AGENT} as $$
 declare
   copy jsonb := (select document from meridian.copy

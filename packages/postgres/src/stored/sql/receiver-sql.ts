@@ -1,11 +1,24 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
 
+// The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that
+// manages the database) runs. Example: a range of tenants moves from us to eu, and ap replicates it. If ap applied the
+// first rows of eu before the last rows of us, old values would overwrite new ones. So the worker for eu waits until us has
+// sent its last row.
+//
+// - A stream is a subscription to another region. Each source has one steady stream. A temporary stream makes an initial
+//   copy, and passes it to the steady one in a handover.
+// - A copy is this database's record of its rows in a range. The guard, another trigger, applies only the rows of its
+//   stream.
+// - A mark is a heartbeat row. Its news has an item for each range whose ownership (term) has begun or changed, that is
+//   handed over, or that leaves the stream.
+// - A barrier is the position at which an owner has stopped all writes to a range.
+
 /** A worker that has changed a copy notifies this channel. */
 export const COPIES_CHANNEL = 'meridian_copies'
 
 /** How long one stream waits for another. Then the copy misses its new ownership, and is made again, ms. */
-const PATIENCE_MS = 2_000
+const STREAM_WAIT_MS = 2_000
 /** A stream whose last mark is older is not waited for, ms. */
 const FRESH_MS = 5_000
 /** A worker that waits for the agent starts again after this time, before its sender gives up on it, ms. */
@@ -15,13 +28,15 @@ const generationOf = (copy: string): string => `(${copy} #>> '{position,generati
 const PARTS = `meridian.copies_in(decode(item ->> 'start', 'hex'), decode(item ->> 'end', 'hex'))`
 
 /**
- * What the worker of a stream does at a mark. `News` in `news.ts` describes what a mark brings.
+ * What an apply worker does at a mark, beginning in `at_signal`. `News` in `news.ts` describes what a mark brings.
  *
- * A barrier seals a copy: the guard then admits nothing. A copy follows again when any database says that it continues
- * from exactly that place. Only a worker lets a steady stream into a copy, so that happens between the right two rows.
+ * A barrier seals a copy: the guard then admits no rows. The copy follows a stream again when any database announces that
+ * it continues from exactly that position. Only the worker attaches a copy to a steady stream, so the switch happens
+ * between the right two rows. A copy that is `unproven` must still be compared with its owner's rows.
  */
 export const RECEIVER_SQL = `
--- See isSound in state-queries.ts. Another trigger holds a stream up at a change of the schema.
+-- Whether a stream has skipped nothing, like isSound in state-queries.ts. Another trigger stops a stream at a schema
+-- change.
 create or replace function meridian.is_sound(stream text, tables text) returns boolean language sql as $$
   select exists (select from meridian.stream s join pg_catalog.pg_subscription sub on subname = s.name
     where s.name = $1 and document ->> 'tables' = $2 and document ->> 'timeline' = meridian.timeline()
@@ -29,7 +44,8 @@ create or replace function meridian.is_sound(stream text, tables text) returns b
       and not exists (select from pg_catalog.pg_subscription_rel where srsubid = sub.oid and srsubstate <> 'r')
       and not exists (select from meridian.proof where id = split_part($1, '_', 2) and has_hole)) $$;
 
--- Whether a copy has exactly the rows from which the term of an item goes on. A former owner need not have heard of it.
+-- Whether a copy has exactly the rows from which the ownership of an item continues. A former owner may still be in the
+-- state leading, because it has not yet heard of its successor.
 create or replace function meridian.continues(copy jsonb, item jsonb) returns boolean language plpgsql immutable as $$
 declare
   at jsonb := copy -> 'position';
@@ -56,7 +72,8 @@ begin
     from ${PARTS} where ${generationOf('document')} < ${generationOf("item -> 'copy'")} and not meridian.continues(document, item));
 end $$;
 
--- It holds no lock and has written nothing, so it keeps only its own stream waiting.
+-- Waits until the news can be applied. The worker holds no lock and has written nothing yet, so only its own stream is
+-- delayed.
 create or replace function meridian.await_news(own text, m meridian.mark, news jsonb) returns void language plpgsql as $$
 declare
   begun bigint := meridian.now_ms();
@@ -64,7 +81,7 @@ declare
   item jsonb;
   what text;
 begin
-  while news ->> 'kind' = 'handover' and meridian.now_ms() < begun + ${PATIENCE_MS}
+  while news ->> 'kind' = 'handover' and meridian.now_ms() < begun + ${STREAM_WAIT_MS}
       and exists (select from pg_catalog.pg_subscription join meridian.stream on name = subname where name = temporary and subenabled) loop
     perform pg_sleep(0.002);
   end loop;
@@ -72,7 +89,7 @@ begin
       where value ? 'from' and value -> 'to' ? (select node from meridian.agent) loop
     loop
       what := meridian.awaited(own, item);
-      exit when what is null or (what = 'stream' and meridian.now_ms() >= begun + ${PATIENCE_MS});
+      exit when what is null or (what = 'stream' and meridian.now_ms() >= begun + ${STREAM_WAIT_MS});
       if meridian.now_ms() >= begun + ${AGENT_WAIT_MS} then
         raise exception 'meridian: the stream waits until the agent of this database has listed its lost transactions';
       end if;
@@ -81,6 +98,7 @@ begin
   end loop;
 end $$;
 
+-- Updates the copies that the news concerns: seals them, or lets them follow this stream.
 create or replace function meridian.apply_news(stream jsonb, m meridian.mark, news jsonb) returns void language plpgsql as $$
 declare
   own text := stream ->> 'name';
@@ -99,7 +117,8 @@ declare
   copy jsonb;
 begin
   if kind = 'handover' and is_sound and meridian.is_sound(m.handover ->> 'stream', m.tables) then
-    -- It must have stopped at this very mark. Later marks name the handover too, and after a restore one of them can be its first.
+    -- The temporary stream must have stopped at this very mark. Later marks name the handover too, and after a restore one
+    -- of them can be the first that it receives.
     select subname into handed from meridian.mark join pg_catalog.pg_subscription on subname = handover ->> 'stream'
       where handover = m.handover and n = m.n and term = split_part(subname, '_', 2) and not subenabled
         and subdbid = (select oid from pg_catalog.pg_database where datname = current_database());
@@ -134,12 +153,14 @@ begin
       perform meridian.put_copy(part.start_key, part.end_key, copy, next);
     end loop;
   end loop;
-  -- The sender writes keys that this database has taken over. To go on would confirm commits that wait for this standby.
+  -- The sender still writes keys that this database has taken over. Going on would confirm its synchronous commits, so
+  -- stop.
   if is_overtaken then perform meridian.end_stream(m.term); end if;
   -- A barrier is on disk before anybody sees it.
   perform meridian.durable(), pg_notify('${COPIES_CHANNEL}', '');
 end $$;
 
+-- Fires for each replicated row of meridian.signal. Stores its mark, applies its news, and discards the row.
 create or replace function meridian.at_signal() returns trigger language plpgsql ${BY_INDEX} as $$
 declare
   own text := meridian.own_stream();
@@ -153,7 +174,7 @@ begin
       on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
     return null;
   end if;
-  -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
+  -- An empty mark, as from ask_readers, requests a flush. Only a transaction that writes WAL flushes, so lock a row.
   if new.mark = '{}' then
     perform meridian.durable() from meridian.stream where name = own for key share skip locked;
     return null;
@@ -165,7 +186,7 @@ begin
   else
     insert into meridian.mark select (m).*;
   end if;
-  -- After a hole, the update is refused.
+  -- If the stream has skipped a mark, the trigger after_hole has cancelled the update, and the news must not be applied.
   has_news := found and has_news;
   if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent

@@ -1,12 +1,17 @@
 import { homeTenant, NO_TENANT } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 
+// A region failover can lose the old owner's last transactions. Meridian lists them as an SQL script, which an operator can
+// run at the new owner. The script calls `meridian.replay` before its writes, and `meridian.replayed` checks the
+// constraints at the commit. The fence is Meridian's check that this database owns the tenants and has a running write
+// lease.
+
 const HOME_TENANTS = (['bigint', 'uuid', 'text'] as const)
   .map((type) => `when '${type}' then ${quoteText(homeTenant(type))}`)
   .join(' ')
 
 /**
- * What the script of lost transactions calls. It can be applied again. The functions have the rights of their caller.
+ * What the script of lost transactions calls. The script is idempotent. The functions have the rights of their caller.
  *
  * A lost transaction has the rows that its triggers and cascades wrote, so they must not run again. The replica mode
  * stops them. It also stops the fence, foreign keys and deferrable constraints, so these functions check them instead.
@@ -46,7 +51,7 @@ begin
   end loop;
   if to_regclass('pg_temp.meridian_replay') is null then
     create temporary table meridian_replay (relation regclass, kind text, keys text[]) on commit drop;
-    -- They fire in the order of their names, so the lease is read last.
+    -- These triggers fire in the order of their names, so the lease is checked last.
     create constraint trigger constraints after insert on pg_temp.meridian_replay initially deferred
       for each row execute function meridian.replayed();
     create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred

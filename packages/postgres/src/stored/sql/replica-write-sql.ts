@@ -2,6 +2,10 @@ import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { SKIPS_ORIGINS } from '../fence/origin-sql.ts'
 
+// Meridian has two kinds of triggers on each replicated table. The fence refuses writes to tenants that this database does
+// not own. The guard fires only in replica mode, and filters the rows of streams, Meridian's subscriptions to other
+// regions.
+
 /**
  * The fence for writers with `session_replication_role = replica`, for which its ordinary triggers do not fire. Without it, a
  * bulk load or a user's subscription would go on writing to a tenant that has moved away, and the owner would never get the rows.
@@ -32,7 +36,7 @@ begin
   end if;
   if current_setting('meridian.subscriber') = 'true' then
     perform meridian.refuse_origin();
-    -- From PostgreSQL 16 on, its worker may be unable to defer a trigger. It gets here only if no standby could take over.
+    -- From PostgreSQL 16 on, an apply worker may be unable to defer a trigger. It gets here only if no standby could take over.
     checks_commit := not ${SKIPS_ORIGINS};
   elsif lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') or ${IS_MIGRATING} then
     perform set_config('meridian.accepted', '=' || tenant, true);

@@ -1,10 +1,19 @@
 import { MIGRATION_SQL } from './migration-sql.ts'
 
-/** What a database knows of the versions of its schema. It can be applied again. */
+// Records how far a rollout of the application's schema has come in this database, so that its agent can resume or undo it.
+// Each version first runs its additive steps in all regions, then passes the gate (the commit that makes it active), and
+// then runs its remaining steps.
+//
+// A change that replication cannot bridge runs inside a freeze, a pause of all writes. Otherwise rows of the new shape
+// could reach a table of the old one. Each database sends its count of such changes in its marks, the heartbeat rows in the
+// subscriptions (streams) of other regions. A mark's barrier identifies the running freeze.
+
+/** What a database knows of the versions of its schema. The script is idempotent. */
 export const SCHEMA_SQL = `
 create table if not exists meridian.schema (
   single boolean primary key default true check (single),
-  -- The last versions whose steps before the gate have all run, that has passed the gate, and whose other steps have run.
+  -- The last version that has run all its steps before the gate, the last that has passed the gate, and the last that is
+  -- complete.
   expanded integer not null default 0,
   active integer not null default 0,
   completed integer not null default 0,
@@ -22,7 +31,8 @@ create table if not exists meridian.schema_version (
   reverting boolean not null default false,
   begun_at timestamptz not null default now()
 );
--- A step is written in the transaction that runs it. Only one that needs no transaction is here before it is done.
+-- A step is recorded in the transaction that runs it. Only a step that runs outside a transaction is here before it is
+-- done.
 create table if not exists meridian.schema_step (
   version integer references meridian.schema_version on delete cascade,
   step integer,
@@ -42,6 +52,7 @@ create table if not exists meridian.hidden (
 -- Until this time, the database is ready to begin a freeze.
 create unlogged sequence if not exists meridian.willing_until minvalue 0;
 
+-- The trigger function that refuses a write to a hidden column or table.
 create or replace function meridian.too_early() returns trigger language plpgsql as $$
 begin
   raise exception using errcode = '40001', message = 'meridian: SCHEMA_NOT_ACTIVE',
@@ -49,8 +60,8 @@ begin
     hint = 'Wait for the version. See: meridian schema status';
 end $$;
 
--- An owner raises the count in its marks with the change itself. So a stream stops exactly there until its standby has
--- made the change too. A standby that has made it takes nothing but the end of that same freeze.
+-- A publisher raises the count in its marks together with the change. So a stream stops exactly there until the subscriber
+-- has made the change too. A subscriber that is ahead accepts only the remaining marks of that same freeze.
 create or replace function meridian.at_freeze() returns trigger language plpgsql as $$
 declare
   own integer := (select freezes from meridian.schema);

@@ -1,5 +1,10 @@
 import { LOCK_TIMEOUT } from '../table-locks.ts'
 
+// Rows move between regions, so no two databases may generate the same id. This SQL finds the application's sequences,
+// records which values each may generate here, and reports their last values to the other regions, so that a tenant's next
+// owner continues past them. The agent, the process that manages the database, runs it. Reports travel as replicated
+// inserts into `meridian.signal`, like the numbered heartbeats (marks).
+
 /** A query for the columns that sequences fill: by a default, as an identity, or by the default of a domain. */
 export const SEQUENCE_FEEDS = `
   select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f

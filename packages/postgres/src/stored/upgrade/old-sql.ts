@@ -1,3 +1,10 @@
+// Keeps the subscriptions (streams) of release 0.4.0 working during a rolling upgrade, and removes their objects
+// afterwards.
+//
+// In 0.4.0, each term (one database's ownership of a range of tenants) had its own publication and its own heartbeat row
+// (mark) in `meridian.mark`, whose updates were replicated. Now a database sends one mark for all ranges, as an insert into
+// `meridian.signal`. A barrier in a mark says that the owner has stopped writing the range.
+
 /** Tables and functions that only an upgraded database has. */
 export const OLD_OBJECTS: ReadonlySet<string> = new Set([
   'term',
@@ -12,10 +19,13 @@ export const OLD_OBJECTS: ReadonlySet<string> = new Set([
 export const OLD_PUBLICATIONS = `pg_publication_rel join pg_publication on pg_publication.oid = prpubid
   where prrelid = 'meridian.mark'::regclass and pubname ~ '^meridian_[0-9a-f]{12}$'`
 
-/** `Mark.oldTerm`, of a row of `meridian.mark`. */
+/** A select list item that computes `Mark.oldTerm` from a row of `meridian.mark`. */
 export const OLD_TERM = `case when shard <> '' then json_build_object('epoch', epoch, 'ended', ended) end as "oldTerm"`
 
-/** For `install`. Streams of 0.4.0 never send the columns that it adds: they would stop at a standby that lacks them. */
+/**
+ * Limits old publications to the old columns of `meridian.mark`. Those that `install` adds would stop a standby that lacks
+ * them.
+ */
 export const PIN_OLD_MARKS = `
 do $$
 declare
@@ -30,8 +40,9 @@ end $$;
 `
 
 /**
- * A standby of 0.4.0 reports so much more lag than it has, ms. No transfer freezes a range for a target that is over a second
- * behind, and nothing else holds one back under servers of 0.4.0. After such a transfer the range would have no standby.
+ * Mirrored marks are backdated by this much, so that no range moves to a standby that still runs 0.4.0: it would have no
+ * standby afterwards. A move waits while its target lags by over a second, and nothing else holds one back under servers of
+ * 0.4.0.
  */
 const ADDED_LAG_MS = 1_250
 
@@ -70,7 +81,7 @@ create trigger as_mirrored before update on meridian.mark
 alter table meridian.mark enable replica trigger as_mirrored;
 `
 
-/** Once no stream of 0.4.0 is left. */
+/** Drops the old publications and the mirroring, once no stream of 0.4.0 is left. */
 export const DROP_OLD = `
 do $$
 declare

@@ -6,8 +6,12 @@ import { keysOf } from '../../db/key-sets.ts'
 import { digestOf } from '../names.ts'
 import type { Copy, FilledCopy, History, Mark, Position, Stream, StreamCopy, Ownership, VoidCopy } from '../state.ts'
 
-// What an agent of 0.4.0 has stored, and what that is today. It had an ownership for each shard. Each ownership had its own mark and
-// publication, and a stream to each standby, named after the ownership.
+// Reads the replication records that release 0.4.0 has stored in a database, and translates them for an upgrade. It writes
+// nothing.
+//
+// A copy describes the database's rows of a shard (a range of tenants), and an ownership, or term, is the time in which one
+// database writes them. In 0.4.0, each shard had its own ownership. Each ownership had its own heartbeat row (mark) and
+// publication, and a subscription (stream) at each standby, named after the ownership.
 
 interface OldOwnership extends KeyRange {
   readonly id: string
@@ -48,7 +52,10 @@ export const UNCONVERTED = 'the database is still kept by an agent of 0.4.0. Sta
 export const isUnconverted = async (db: Database): Promise<boolean> =>
   (await value(db, `select to_regclass('meridian.term')`)) !== undefined
 
-/** Such a database would seem to have no copies. @throws MeridianError UNAVAILABLE */
+/**
+ * Refuses a database with the records of 0.4.0, which would seem to have no copies.
+ * @throws MeridianError UNAVAILABLE
+ */
 export async function assertConverted(db: Database): Promise<void> {
   if (await isUnconverted(db)) throw new MeridianError('UNAVAILABLE', UNCONVERTED)
 }
@@ -86,7 +93,7 @@ function copyOf(old: OldState, copy: OldCopy): Copy {
   return { ...filled, state, position: { ...position, ...last }, since: position, ...startOf(old, position.term) }
 }
 
-/** A split began new ownerships. Today's ownership reaches back to the first one. */
+/** Where an ownership began. In 0.4.0 a split began new ownerships, so this follows them back to the first one. */
 function startOf(old: OldState, id: string | undefined): Pick<Ownership, 'since' | 'base' | 'history'> | undefined {
   const ownership = old.ownerships.find((each) => each.id === id)
   if (ownership === undefined) return undefined
