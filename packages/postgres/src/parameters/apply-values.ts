@@ -9,19 +9,28 @@ import { readFiles } from './catalog.ts'
 import type { ByName } from './catalog.ts'
 import { valueSql } from './value-syntax.ts'
 
+// Applies a version of a parameter set (server settings that Meridian rolls out to all regions) with ALTER SYSTEM. The
+// agent, the process that manages this database, calls it during a rollout and at its start.
+//
+// ALTER SYSTEM is not transactional. If the agent crashed after setting `work_mem` but before `jit`, the next reload would
+// activate half of a version. So the database stores a record, `Held`: the last complete version, and each parameter that
+// the agent has ever set (`touched`) with its earlier value. `isSettled` is false while postgresql.auto.conf is being
+// changed.
+
+/** How many of its latest values the agent remembers for each parameter, to recognize them on a promoted standby. */
 const WRITTEN_MAX = 16
 const RELOAD_POLLS_MAX = 1_000
 const NOTHING: Held = { version: NO_VERSION, values: [], touched: [], server: '', isSettled: true }
 
 /**
- * Gives the server these values, and resets those of earlier versions. If PostgreSQL refuses one, it keeps the version
- * that it had. After a crash, {@link restoreValues} goes back to that version.
+ * Gives the server these values, and undoes those of earlier versions. If PostgreSQL refuses a value, the server keeps the
+ * version that it had. After a crash, {@link restoreValues} goes back to that version.
  */
 export async function applyValues(db: Database, version: Version, values: ByName<string>): Promise<void> {
   try {
     await converge(db, (await readHeld(db)) ?? NOTHING, version, values)
   } catch (error) {
-    // A later reload must not find half of a version. If this fails too, the next session does it.
+    // A later reload must not find half of a version. If the restore fails too, the agent's next session repeats it.
     await restoreValues(db).catch(() => {})
     throw error
   }
@@ -37,14 +46,14 @@ export async function restoreValues(db: Database): Promise<void> {
 async function converge(db: Database, held: Held, version: Version, values: ByName<string>): Promise<void> {
   const server = await serverOf(db)
   const reached = { version, values: [...values], server, isSettled: true }
-  // This needs no rights.
+  // With nothing to set or reset, the agent needs no privileges on the configuration.
   if (values.size + held.touched.length === 0) return storeHeld(db, { ...reached, touched: [] })
   const { altered, fault } = await readFiles(db)
   if (fault !== undefined)
     throw new MeridianError('CONFIG_INVALID', `PostgreSQL cannot reload its configuration. Correct ${fault}`)
   const known = held.server === server ? held.touched : held.touched.map((each) => onNewServer(each, altered))
   const touched = claim(known, values, altered)
-  // `ALTER SYSTEM` is no part of a transaction, so the way back is stored first.
+  // `ALTER SYSTEM` cannot be rolled back, so the values that undo it are stored first.
   await storeHeld(db, { ...held, touched, server, isSettled: false })
   for (const { name, before } of touched.filter(({ isOurs }) => isOurs)) {
     const wanted = sqlOf(name, values.get(name) ?? before)
@@ -61,12 +70,16 @@ async function converge(db: Database, held: Held, version: Version, values: ByNa
 const sqlOf = (name: string, text: string | null | undefined): string | undefined =>
   typeof text === 'string' ? valueSql(name, text) : undefined
 
-/** The file of a promoted standby is as it was when the standby was cloned, with its own changes since. */
+/**
+ * Decides whether a promoted standby's value of a parameter came from the agent. Its postgresql.auto.conf is not
+ * replicated: the file is as it was when the standby was cloned, with the standby's own changes since.
+ */
 function onNewServer(touched: Touched, altered: ByName<string>): Touched {
   const found = sqlOf(touched.name, altered.get(touched.name))
   return { ...touched, isOurs: found !== undefined && touched.written.includes(found) }
 }
 
+/** Marks the parameters in `values` as set by the agent, and remembers the value that each had before. */
 function claim(known: readonly Touched[], values: ByName<string>, altered: ByName<string>): Touched[] {
   const all = new Map(known.map((each) => [each.name, each]))
   for (const [name, text] of values) {
@@ -77,7 +90,10 @@ function claim(known: readonly Touched[], values: ByName<string>, altered: ByNam
   return [...all.values()]
 }
 
-/** The postmaster reads the files first, and then tells each session. So a new session has what this one has. */
+/**
+ * Reloads the configuration, and waits until this session has it. The postmaster reads the files before it signals the
+ * sessions, so every new session then has the new values too.
+ */
 async function reload(db: Database): Promise<void> {
   const loadedAt = (beside: string): Promise<unknown> =>
     value(db, `select extract(epoch from pg_conf_load_time()), ${beside}`)

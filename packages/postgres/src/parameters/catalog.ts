@@ -1,6 +1,9 @@
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 
+// Reads what PostgreSQL knows about its configuration parameters. The agent (the process that manages this database) uses
+// this to validate, apply and report the settings that Meridian rolls out with ALTER SYSTEM.
+
 /** A row of `pg_settings`. */
 export interface Definition {
   readonly name: string
@@ -12,17 +15,17 @@ export interface Definition {
   readonly min: string | null
   readonly max: string | null
   readonly choices: readonly string[] | null
-  /** In `unit`, as this session has it. */
+  /** The value in this session, measured in `unit`. */
   readonly setting: string
-  /** It is not in the sample configuration: an option for developers, or one of a single transaction. */
+  /** The parameter is not in the sample configuration: it is an option for developers, or for a single transaction. */
   readonly isHidden: boolean
   readonly mayAlter: boolean
   readonly maySet: boolean
-  /** The server was started with it, so no file has an effect. */
+  /** The server was started with this value, so no configuration file has an effect. */
   readonly isFixed: boolean
 }
 
-/** Names of parameters ignore case. These maps have them in lower case. */
+/** A map by parameter name. PostgreSQL ignores the case of these names, so the keys are in lower case. */
 export type ByName<T> = ReadonlyMap<string, T>
 
 export async function readDefinitions(db: Database, names: readonly string[]): Promise<ByName<Definition>> {
@@ -42,7 +45,7 @@ export async function readDefinitions(db: Database, names: readonly string[]): P
 export interface Files {
   /** What `ALTER SYSTEM` has written. */
   readonly altered: ByName<string>
-  /** Why a reload would apply nothing. */
+  /** The place and text of an error in the files, if it would keep a reload from applying anything. */
   readonly fault: string | undefined
 }
 

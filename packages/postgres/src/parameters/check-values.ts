@@ -6,17 +6,24 @@ import type { ByName, Definition } from './catalog.ts'
 import { refusalOf, warningsOf } from './rules.ts'
 import { valueProblem } from './value-syntax.ts'
 
+// Validates a parameter set (server settings that Meridian rolls out to all regions) against one server. The agent, the
+// process that manages this database, does so in a rollout's check, and again just before it runs ALTER SYSTEM.
+
 export interface Checked {
-  /** With one of these, the values must not be applied. */
+  /** If there is any problem, the values must not be applied. */
   readonly problems: readonly string[]
   readonly warnings: readonly string[]
 }
 
-/** Whether the server can take these values. It changes nothing. @param present what the agent has set so far */
+/**
+ * Finds out whether the server can take these values, without changing anything.
+ *
+ * @param present the values that the agent has set so far. Those that `values` lacks will be reset
+ */
 export async function checkValues(db: Database, values: ByName<string>, present: ByName<string>): Promise<Checked> {
   const names = [...new Set([...values.keys(), ...present.keys()])]
   if (names.length === 0) return { problems: [], warnings: [] }
-  // A set can always be emptied, also after another tool has taken over.
+  // An empty set is allowed even if another tool, such as Patroni, has taken over the configuration.
   const manager = values.size > 0 ? await otherManager(db) : undefined
   if (manager !== undefined) return { problems: [manager], warnings: [] }
   const definitions = await readDefinitions(db, names)

@@ -5,6 +5,10 @@ import type { Held } from '../stored/held-parameters.ts'
 import { readFiles, readOverrides } from './catalog.ts'
 import { valueSql } from './value-syntax.ts'
 
+// Compares the settings that Meridian has rolled out with ALTER SYSTEM to the values that the server really uses. The agent
+// (the process that manages this database) reports the result, so that operators see manual changes, overrides and pending
+// restarts.
+
 interface Shown {
   readonly name: string
   readonly value: string
@@ -13,11 +17,12 @@ interface Shown {
   readonly isPending: boolean
 }
 
-/** These hide from the agent's session what applications get. */
+/** With these values of `pg_settings.source`, the agent's session has its own value, and cannot see what applications get. */
 const HIDING = ['user', 'database user', 'client', 'session']
 
 /**
- * The values of the held version as PostgreSQL has them, and removed ones that stay until a restart.
+ * The state of each parameter in `held`, the version that the agent applied last. The result also has removed parameters
+ * whose values stay until a restart.
  *
  * @param db a new session without options of its own
  */
@@ -48,7 +53,7 @@ export async function valuesInForce(db: Database, held: Held): Promise<ValueInFo
     if (shown.isPending) return as('pending-restart', `${wanted} after a restart of PostgreSQL`)
     return overrides.has(key) ? as('overridden', overrides.get(key) ?? '') : as('applied', '')
   }
-  // PostgreSQL keeps the flag of a value that was set and removed again between two starts.
+  // PostgreSQL keeps `pending_restart` for a value that was set and removed again between two starts. Such a value has no file.
   const staying = found.filter(({ name, isPending, file }) => !values.has(name) && isPending && file !== null)
   return [
     ...held.values.map(([key, wanted]) => judged(key, wanted)),

@@ -22,6 +22,11 @@ import { checkValues } from './check-values.ts'
 import type { Checked } from './check-values.ts'
 import { valuesInForce } from './in-force.ts'
 
+// Connects one PostgreSQL server to the rollouts of its parameter set: the versioned server settings of a node pool, which
+// is a group of databases. The agent, the process that manages this database, receives orders that name a subject (what is
+// rolled out) and a version. It calls `check` to validate the version, `reach` to apply it, and `observe` to report what
+// the server has. The "held" version is the one that was applied last, as recorded in the database.
+
 export interface ParameterHandlerOptions {
   readonly pool: PoolName
   readonly database: DatabaseAddress
@@ -30,9 +35,10 @@ export interface ParameterHandlerOptions {
   readonly log: Logger
 }
 
-const LOOK_EVERY_MS = 2_000
+const POLL_EVERY_MS = 2_000
+/** Options for a new connection without the agent's own session settings. */
 const FRESH = { plain: true, connectTimeoutMs: 5_000, statementTimeoutMs: 10_000 }
-/** It changes with each reload, and with each value for a role or database. */
+/** A query whose result changes with each reload, and with each setting of a role or database. */
 const FINGERPRINT = `select concat(extract(epoch from pg_conf_load_time()),
   (select sum(hashtext(concat(setdatabase, setrole, setconfig))) from pg_db_role_setting))`
 const FINDINGS_MAX = 30
@@ -41,7 +47,7 @@ const FINDINGS_MAX = 30
 export class ParameterHandler implements SubjectHandler {
   readonly #options: ParameterHandlerOptions
   readonly #subject: string
-  #turn: Promise<unknown> = Promise.resolve()
+  #queue: Promise<unknown> = Promise.resolve()
   /** What the last check has found, for the details of reports. */
   #findings: Readonly<Record<string, string>> = {}
   readonly #hasValues = Promise.withResolvers<void>()
@@ -52,16 +58,17 @@ export class ParameterHandler implements SubjectHandler {
   }
 
   /**
-   * Applies the held version to a promoted server, which needs no control plane. Then it calls `changed` when the values in
-   * force may be others. Without values it asks nothing.
+   * Applies the held version again if the server was promoted or restored, which needs no control plane. Then polls the
+   * server, and calls `changed` whenever the effective values may have changed. Polling begins only once a parameter has
+   * been set.
    */
   async run(changed: (subject: string) => void, signal: AbortSignal): Promise<void> {
     const { connections, clock, log } = this.#options
-    await this.#inTurn(restoreValues).catch((error: unknown) =>
+    await this.#enqueue(restoreValues).catch((error: unknown) =>
       log.warn({ reason: messageOf(error) }, 'parameters were not applied again'),
     )
     await unlessAborted(this.#hasValues.promise, signal)
-    for (let seen: unknown; ; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    for (let seen: unknown; ; await clock.sleep(POLL_EVERY_MS, signal)) {
       const now = await connections.use((db) => value(db, FINGERPRINT)).catch(() => undefined)
       if (now !== seen) changed(this.#subject)
       seen = now
@@ -70,16 +77,16 @@ export class ParameterHandler implements SubjectHandler {
 
   async check(order: Order, signal: AbortSignal): Promise<void> {
     const values = await this.#valuesOf(order, signal)
-    await this.#inTurn((db) => this.#check(db, order, values))
+    await this.#enqueue((db) => this.#check(db, order, values))
   }
 
   async reach(order: Order, signal: AbortSignal): Promise<void> {
     const { version, subject } = order
-    const held = subject === this.#subject ? await this.#inTurn(readHeld) : undefined
-    if ((held?.version ?? NO_VERSION).digest === version.digest) return held && this.#inTurn(restoreValues)
+    const held = subject === this.#subject ? await this.#enqueue(readHeld) : undefined
+    if ((held?.version ?? NO_VERSION).digest === version.digest) return held && this.#enqueue(restoreValues)
     const values = await this.#valuesOf(order, signal)
-    await this.#inTurn(async (db) => {
-      // A node that was down has missed the check.
+    await this.#enqueue(async (db) => {
+      // An agent that was down has missed the rollout's check.
       await this.#check(db, order, values)
       await applyValues(db, version, values)
     })
@@ -88,12 +95,12 @@ export class ParameterHandler implements SubjectHandler {
 
   async observe(subject: string): Promise<Observation> {
     if (subject !== this.#subject) return { has: NO_VERSION }
-    return this.#inTurn(async (db) => {
+    return this.#enqueue(async (db) => {
       const held = await readHeld(db)
       const has = held?.version ?? NO_VERSION
       if (held === undefined || held.touched.length === 0) return { has, details: { ...this.#findings, values: '[]' } }
       this.#hasValues.resolve()
-      // A new session also shows that the server still takes one.
+      // Opening a new session also proves that the server still accepts connections.
       const values = await withDatabase(this.#options.database, (fresh) => valuesInForce(fresh, held), FRESH)
       const unhealthy = (await isApplied(db, held)) ? undefined : 'its version is not applied to this server yet'
       return { has, unhealthy, details: { ...this.#findings, values: inForceText(values) } }
@@ -114,10 +121,10 @@ export class ParameterHandler implements SubjectHandler {
     if (checked.problems.length > 0) throw new MeridianError('CONFIG_INVALID', checked.problems.join('; '))
   }
 
-  /** One at a time, and never cut short: only the end of the session does that. */
-  #inTurn<T>(work: (db: Database) => Promise<T>): Promise<T> {
-    const done = this.#turn.then(() => this.#options.connections.use(work))
-    this.#turn = done.catch(() => {})
+  /** Runs database work in a queue, one call at a time. Only the end of the agent's session interrupts a call. */
+  #enqueue<T>(work: (db: Database) => Promise<T>): Promise<T> {
+    const done = this.#queue.then(() => this.#options.connections.use(work))
+    this.#queue = done.catch(() => {})
     return done
   }
 }

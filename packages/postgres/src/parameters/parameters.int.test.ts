@@ -16,6 +16,8 @@ import { checkValues } from './check-values.ts'
 import { valuesInForce } from './in-force.ts'
 import { numberOf, valueProblem } from './value-syntax.ts'
 
+// Tests how a parameter set (versioned server settings) is validated, applied with ALTER SYSTEM and reported, on a real server.
+
 const GRANTED = [
   'work_mem',
   'timezone',

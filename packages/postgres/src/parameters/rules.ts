@@ -1,7 +1,11 @@
 import type { Definition } from './catalog.ts'
 import { numberOf } from './value-syntax.ts'
 
-/** Fences, streams or the agent's own statements depend on these. */
+// The policy for parameter sets: server settings that Meridian applies with ALTER SYSTEM, in waves of regions. The agent,
+// the process that manages a database, checks each value here first. A set must not break Meridian's logical replication
+// ("streams"), nor give its author a way to run code on the server.
+
+/** Replication, the agent's own statements, or the fence (the triggers that refuse writes in the wrong region) depend on these. */
 const NEEDED = new Set([
   'allow_alter_system',
   'array_nulls',
@@ -21,7 +25,7 @@ const NEEDED = new Set([
   'transaction_timeout',
   'wal_level',
 ])
-/** Streams use these up. */
+/** Limits that replication uses up, each with the value below which a set may not lower it. */
 const CAPACITIES = new Map([
   ['max_active_replication_origins', 32],
   ['max_logical_replication_workers', 32],
@@ -32,7 +36,10 @@ const CAPACITIES = new Map([
 ])
 const RUNS_CODE = /command$|librar(y|ies)|^jit_provider$/
 const ACCESS = /^(ssl|unix_socket|krb_|gss_)|^(port|listen_addresses|log_file_mode)$/
-/** Texts that only the server may set, and that name no program, file or address. Extensions add others that do. */
+/**
+ * String parameters that ordinary sessions cannot set, and that name no program, file or address. This is an allowlist,
+ * because extensions add parameters that do.
+ */
 const PLAIN_TEXTS = new Set([
   'cluster_name',
   'lc_messages',
@@ -60,9 +67,10 @@ export function refusalOf(definition: Definition, text: string): string | undefi
   return undefined
 }
 
+/** A physical standby needs at least the primary's value of these parameters. */
 const STANDBY_NEEDS = ['max_connections', 'max_locks_per_transaction', 'max_wal_senders', 'max_worker_processes']
 
-/** What to know before the parameter gets this value. */
+/** Warnings that the operator should read before the parameter gets this value. */
 export function warningsOf(definition: Definition, text: string): string[] {
   const { name, context, setting } = definition
   const number = numberOf(definition, text)

@@ -2,18 +2,21 @@ import { quoted } from '@meridian/topology'
 import { quoteText } from '../db/quoting.ts'
 import type { Definition } from './catalog.ts'
 
-/** Each in the smallest. */
+// Parses the values of configuration parameters as PostgreSQL does. ALTER SYSTEM has no dry run, so this is how Meridian
+// refuses a value such as `work_mem = '8 mb'` before it changes any server.
+
+/** The size of each unit, in bytes for memory and in microseconds for time. */
 const MEMORY = { B: 1, kB: 2 ** 10, MB: 2 ** 20, GB: 2 ** 30, TB: 2 ** 40 }
 const TIME = { us: 1, ms: 1e3, s: 1e6, min: 6e7, h: 3.6e9, d: 8.64e10 }
 const NUMBER = /^\s*([-+]?)(0x[\da-f]+|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?)\s*([a-z]*)\s*$/i
 const BOOLEAN = /^(t(r(ue?)?)?|f(a(l(se?)?)?)?|y(es?)?|no?|on|off?|1|0)$/i
-/** `ALTER SYSTEM` takes each element of these by itself: one text would become one name. */
+/** List parameters whose elements `ALTER SYSTEM` must get as separate literals. One literal would become one name. */
 const LISTS = new Set(['search_path', 'temp_tablespaces'])
 const ELEMENT = /\s*(?:"((?:[^"]|"")*)"|([^\s,"]+))\s*(?:,(?!\s*$)|$)/gy
 
 type Typed = Pick<Definition, 'name' | 'type' | 'unit' | 'min' | 'max' | 'choices'>
 
-/** Why PostgreSQL would refuse the text, as far as `pg_settings` tells. */
+/** Why PostgreSQL would refuse the value, judged by the parameter's row in `pg_settings`. Undefined if the value seems valid. */
 export function valueProblem(definition: Typed, text: string): string | undefined {
   const { name, type, unit, min, max } = definition
   if (/\p{Cc}/u.test(text)) return 'has a line break or another control character'
@@ -36,7 +39,7 @@ export function valueProblem(definition: Typed, text: string): string | undefine
   return `must be from ${min} to ${max}${unit === null ? '' : ` (in ${unit})`}, not ${quoted(text)}`
 }
 
-/** In the unit of the parameter. Undefined if it is no number, or has a wrong unit. */
+/** Converts a value to a number in the parameter's own unit. Undefined if the value is no number, or has a wrong unit. */
 export function numberOf({ type, unit }: Pick<Typed, 'type' | 'unit'>, text: string): number | undefined {
   const [, sign, digits, suffix = ''] = NUMBER.exec(text) ?? []
   if (digits === undefined) return undefined
