@@ -9,14 +9,18 @@ import { readInstallation } from '../stored/installation.ts'
 
 const UNLISTED_MAX = 100
 
-// The fence of a table tells whether it admits global rows. A column may allow NULL before `install` has seen that.
+// A table's triggers show whether it admits global rows. Its column may allow NULL before `install` has updated the triggers.
 const WITH_GLOBAL_ROWS = `
   select nspname as schema, relname as name, tenant_column = '${NO_TENANT}' as "isGlobal"
   from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
   where nspname <> 'meridian'
     and exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.at_global_commit'::regproc) order by 1, 2`
 
-/** The tables with global rows, and those of no kind. */
+/**
+ * Answers the control plane's request for the tables that have global rows: rows without a tenant, which every region
+ * replicates. `global` tables have only such rows, and `nullable` tables have them where the tenant column is NULL.
+ * `unlisted` tables are missing from the user's tables file, and are not replicated.
+ */
 export async function describeTables(db: Database): Promise<Pick<DescribeTablesResponse, 'tables' | 'unlisted'>> {
   const found = await rows<QualifiedName & { isGlobal: boolean }>(db, WITH_GLOBAL_ROWS)
   const named = (wanted: boolean): string[] => found.filter(({ isGlobal }) => isGlobal === wanted).map(formatTable)

@@ -6,10 +6,15 @@ import type { TenantRange } from '../db/keys.ts'
 import { inKeyOrder, sampleOf } from './tenant-tables.ts'
 import type { TenantTable } from './tenant-tables.ts'
 
+// Finds the tenants that have rows in a database, for listings of tenants. A tenant is only a value of the tenant column,
+// so the tables themselves are searched, with a loose index scan or a sample where possible. "Key order" is the order in
+// which Meridian sorts tenants, which is bytewise for text. A table's `share` is the fraction that a sample reads: below 1,
+// the table is large.
+
 export interface Search {
   readonly type: KeyType
   readonly tables: readonly TenantTable[]
-  /** In key order, without overlaps. */
+  /** The intervals of tenants to search, in key order and without overlaps. */
   readonly spans: readonly TenantRange[]
   readonly limit: number
 }
@@ -39,7 +44,7 @@ export function firstTenants(db: Database, search: Search): Promise<string[]> {
   return select(db, search, parts.join(' union all '), 'tenant')
 }
 
-/** Hops through an index from one tenant to the next. In key order, it also hops from a gap to the next span. */
+/** SQL for a loose index scan, which hops from one tenant to the next. An index in key order also skips the gaps between spans. */
 function walk(type: KeyType, { name, indexed, isOrdered }: TenantTable): string {
   const first = (condition: string): string =>
     `(select ${indexed} from ${name} t where ${indexed} ${condition} order by 1 limit 1)`

@@ -4,7 +4,7 @@ import { quoteText } from '../db/quoting.ts'
 import { startPostgres } from '../testing/index.ts'
 import { measureDisk } from './measure-disk.ts'
 
-it('tells the free space, or why it cannot', async () => {
+it('reports the free space, or why it cannot', async () => {
   await using server = await startPostgres()
   const db = await (await server.createDatabase('shop', '')).connect()
   await db.query('set role pg_database_owner')

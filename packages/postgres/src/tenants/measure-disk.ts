@@ -3,7 +3,11 @@ import type { MeasureDiskResponse } from '@meridian/protocol'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 
-/** PostgreSQL does not tell its free space. So the agent looks itself, if it runs on the same machine. */
+/**
+ * Measures the free space of the data directory's disk, for the control plane's advice on where to place tenants.
+ * PostgreSQL does not report it. So the agent (this process, which manages the database) asks the file system, if it runs
+ * on the same machine. Otherwise the response has only a reason.
+ */
 export async function measureDisk(db: Database): Promise<MeasureDiskResponse> {
   const [{ folder, isLocal } = { folder: null, isLocal: false }] = await rows<{
     folder: string | null

@@ -10,13 +10,21 @@ import { NO_SCAN } from '../db/own-rows.ts'
 import { inKeyOrder, sampleOf, tenantTables } from './tenant-tables.ts'
 import type { TenantTable } from './tenant-tables.ts'
 
-/** Rows that one request counts through indexes. Each tenant and table gets an equal part. */
+// Answers the control plane's request for the tenants in some intervals ("spans"), with their rows and bytes. It runs on a
+// production database, so its work is bounded: large tables are sampled, and each statement has a timeout. A table's
+// `share` is the fraction that a sample reads, and `isOrdered` says that an index has its tenants in Meridian's sort order.
+
+/** The most rows that one request counts through indexes. Each tenant and table gets an equal part. */
 const COUNTED_MAX = 1_000_000
 const QUERY_CANCELED = '57014'
 // A row policy must fail the search, and not hide rows from it.
 const SETTINGS = { row_security: 'off', jit: 'off', statement_timeout: '5s', max_parallel_workers_per_gather: '0' }
 
-/** Tenants with rows, and their sizes. @throws MeridianError UNAVAILABLE if that takes too long */
+/**
+ * Lists the first or the largest tenants that have rows, with their sizes.
+ *
+ * @throws MeridianError UNAVAILABLE if the search times out, and a large table lacks a suitable index
+ */
 export async function measureTenants(db: Database, request: MeasureTenantsRequest): Promise<MeasuredTenant[]> {
   const { keyspace, keyType: type } = await readInstallation(db)
   if (keyspace !== request.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
@@ -50,7 +58,11 @@ async function hasRows(db: Database, type: KeyType, tables: readonly TenantTable
   return (await value(db, `select ${tests.join(' or ')}`, [tenant])) === true
 }
 
-/** A small table is counted. So are a tenant's rows in a large one, up to a limit, if an index finds them. */
+/**
+ * Measures each tenant. A small table is counted exactly. So are a tenant's rows in a large table, up to a limit, if an
+ * index finds them. Other counts are estimated from the sample. Bytes are the tenant's part of each table's size, by its
+ * rows.
+ */
 async function sizesOf(
   db: Database,
   type: KeyType,
@@ -61,7 +73,7 @@ async function sizesOf(
   const most = Math.ceil(COUNTED_MAX / tenants.length / tables.length)
   const parts = tables.map((table) => {
     const { name, indexed, share, bytes } = table
-    // The order keeps the planner from scanning the table for each tenant.
+    // The ORDER BY keeps the planner from scanning the table for each tenant.
     const counted =
       share === 1 || indexed === undefined
         ? 'null::bigint'

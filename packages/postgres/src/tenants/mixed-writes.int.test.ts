@@ -7,12 +7,14 @@ import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 import { foldMixedWrites, readMixedWrites } from './mixed-writes.ts'
 
+// Tests the counts of transactions that write both a tenant and global rows (rows without a tenant), or change a row's tenant.
+
 let server: PostgresServer
 let databases = 0
 beforeAll(async () => void (server = await startPostgres()))
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** One open shard with all tenants, and a long lease. */
+/** SQL that lets this database write all tenants: one open shard, and a long lease. */
 const OPEN = `
 insert into meridian.shard (id, start_key, end_key, low, gate, opening, token, state, lease) values ('1.0', '', '', 0, 1, 1, 'g1.e1', 'open', 1);
 select setval('meridian.lease_1', meridian.now_ms() + 3600000)`

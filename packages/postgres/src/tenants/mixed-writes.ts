@@ -7,13 +7,22 @@ import { homeTenant } from '../db/keys.ts'
 import { formatTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 
-/** A count ends so long after its last transaction, so deleted tenants leave nothing behind. */
+// Counts two kinds of transactions that depend on rows being in one database, so that an operator can be warned before a move:
+// - A mixed write changes both a tenant's rows and global rows. Those have no tenant, and one region, the home, owns them.
+// - A tenant change updates a row from one tenant to another.
+//
+// Meridian's triggers log them in `meridian.mixed_write` and `meridian.tenant_change`. Every few seconds the agent, the
+// process that manages the database, folds these logs into counts by tenant and table. The logs name each tenant by a tag,
+// as `/TAG;`. That is the format of `meridian.gates`, the setting in which the triggers track the tenants that a
+// transaction has written.
+
+/** A count is deleted this long after its last transaction, so deleted tenants leave nothing behind. */
 export const KEPT_MS = 30 * 24 * 3_600_000
 const PAGE_MAX = 3_000
-/** In `meridian.gates`, for tenants beyond those that it names. */
+/** The tag that stands for further tenants, when a transaction has written more than `meridian.gates` names. */
 const UNNAMED = '*'
 
-/** A tenant as `meridian.gates` has it. */
+/** The tag of a tenant: hexadecimal for text, and otherwise its canonical spelling. */
 const tagOf = (type: KeyType, tenant: string): string =>
   type === 'text' ? Buffer.from(tenant).toString('hex') : (tenantAtOrAbove(type, keyOfTenant(type, tenant)) ?? tenant)
 
@@ -40,10 +49,10 @@ where tag[1] <> tag[2] and length(tags) <= 2048 group by 1, 2, 3
 on conflict (tenant, other, relation) do update set transactions = c.transactions + excluded.transactions, last_ms = excluded.last_ms`
 
 /**
- * Adds what the fence has noted to the counts. A database that is not the home forgets those of global rows: it would miss
- * what came meanwhile. It keeps those of rows that have changed their tenant.
+ * Moves the logged transactions into the counts. A database that is not the home deletes its counts of mixed writes,
+ * because they would lack what happens at the home meanwhile. It keeps the counts of tenant changes.
  *
- * @param isHome undefined: not known yet
+ * @param isHome undefined while the agent does not know yet
  */
 export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | undefined): Promise<void> {
   return transaction(db, async () => {
@@ -59,7 +68,7 @@ export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | u
   })
 }
 
-/** One page of the counts. That of unnamed tenants is always among them. */
+/** Reads one page of the counts. A filter by `tenants` always includes the counts of unnamed tenants. */
 export async function readMixedWrites(
   db: Database,
   type: KeyType,

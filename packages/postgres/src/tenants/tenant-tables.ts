@@ -3,24 +3,29 @@ import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName, quoteTable } from '../db/quoting.ts'
 
-/** Pages that the samples of all tables read together, and at least of each. */
+// Describes the tables that have a tenant column, for the queries that list and measure tenants: how large each is, how
+// much of it a sample may read, and whether an index finds a tenant. "Key order" is how Meridian sorts tenants, which is
+// bytewise for text.
+
+/** The budget of pages for the samples of all tables together, and the minimum for each table. */
 const SAMPLE_PAGES = { all: 2048, each: 32 }
 
 /** A sharded table, with its partitions. Names are quoted. */
 export interface TenantTable {
   readonly name: string
+  /** The tenant column, qualified with the alias `t`. */
   readonly column: string
-  /** With indexes. */
+  /** The table's size, including its indexes. */
   readonly bytes: number
-  /** The part of it that a sample reads: up to 1. */
+  /** The fraction of the table that a sample reads, up to 1. */
   readonly share: number
-  /** The column as an index begins with it. Undefined: none does. */
+  /** The tenant column with the collation of an index that begins with it. Undefined if there is no such index. */
   readonly indexed: string | undefined
-  /** That index has the order of keys. */
+  /** The index on the tenant column is in key order. */
   readonly isOrdered: boolean
 }
 
-/** An expression that sorts as keys do. */
+/** SQL for a tenant value that sorts in key order. */
 export const inKeyOrder = (type: KeyType, value: string): string =>
   `(${value})::${type}${type === 'text' ? ' collate "C"' : ''}`
 
@@ -60,7 +65,9 @@ interface Row {
   readonly ordered: boolean | null
 }
 
-/** The sharded tables that may have rows. */
+/**
+ * Reads the tenant tables that have any pages. The smallest come first, and leave their unused sample budget to the larger ones.
+ */
 export async function tenantTables(db: Database): Promise<TenantTable[]> {
   const found = await rows<Row>(db, TABLES)
   let left = SAMPLE_PAGES.all
