@@ -5,38 +5,45 @@ import { quoteTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import { ROW_TRIGGERS } from '../stored/fence/fence-sql.ts'
 
+// Reads the application's tables from the system catalogs in one query, with their columns, unique indexes, foreign keys
+// and triggers. Setup, schema changes and replication all work with these types.
+//
+// A table is "listed" if the user's tables file names it. Each row of a tenant (or sharded) table belongs to the tenant in
+// its tenant column. A global table has no such column, and is replicated to every region. The fence is Meridian's set of
+// triggers that refuse writes to rows that this database does not own.
+
 export interface Column {
   readonly name: string
-  /** As SQL writes it, such as `character varying(20)`. */
+  /** The type as SQL writes it, such as `character varying(20)`. */
   readonly type: string
   /** The name of a built-in type, such as `int8`. */
   readonly builtIn: string | null
-  /** The same, also for a domain over one. */
+  /** The name of the built-in type, also if the column has a domain over that type. */
   readonly base: string | null
   readonly notNull: boolean
-  /** Its expression, if it is a generated column. */
+  /** The generation expression, if this is a generated column. */
   readonly generated: string | null
   /** `GENERATED ALWAYS AS IDENTITY`: no update may set it. */
   readonly isFixed: boolean
-  /** Its default is a new uuid. */
-  readonly drawsUuid: boolean
-  /** Its collation takes different bytes as equal. */
+  /** The column's default generates a new uuid. */
+  readonly generatesUuid: boolean
+  /** The column has a nondeterministic collation, which can treat different bytes as equal. */
   readonly isInexact: boolean
-  /** Of an enum, in their order. */
+  /** The labels of an enum column, in their order. */
   readonly labels: readonly string[]
-  /** The sequence of its default, its domain's default or its identity. */
+  /** The sequence behind the column's default, its domain's default or its identity. */
   readonly sequence: QualifiedName | null
 }
 
 /** A valid unique index, or an exclusion constraint. */
 export interface UniqueIndex {
   readonly name: string
-  /** Without expressions and `INCLUDE` columns. */
+  /** The key columns, without expressions and `INCLUDE` columns. */
   readonly columns: readonly string[]
   readonly primary: boolean
-  /** It is the replica identity. */
+  /** The index is the table's replica identity. */
   readonly identity: boolean
-  /** It could be that, if its columns are NOT NULL. */
+  /** The index could be the replica identity, if its columns are NOT NULL. */
   readonly usable: boolean
 }
 
@@ -45,7 +52,7 @@ export interface ForeignKey {
   readonly columns: readonly string[]
   readonly target: QualifiedName
   readonly targetColumns: readonly string[]
-  /** Those of its columns that `SET NULL` empties. */
+  /** The columns that an action `SET NULL` of this key empties. */
   readonly nulled: readonly string[]
   /** A delete of the target changes or deletes the row. */
   readonly hasDeleteAction: boolean
@@ -53,7 +60,7 @@ export interface ForeignKey {
 
 /** A table, partition or view of the application. */
 export interface Relation extends QualifiedName {
-  /** `relkind` */
+  /** The value of `pg_class.relkind`. */
   readonly kind: string
   readonly owner: string
   /** The connected role has the rights of the owner. */
@@ -61,10 +68,10 @@ export interface Relation extends QualifiedName {
   readonly unlogged: boolean
   /** The partitioned table at the top, for a partition. */
   readonly root: QualifiedName | null
-  /** It has a parent or a child by `INHERITS`. */
+  /** The table has a parent or a child by `INHERITS`. */
   readonly inherits: boolean
   readonly fullIdentity: boolean
-  /** Its policies bind the connected role, even with the rights of the owner. */
+  /** The table's row security policies apply to the connected role, even with the privileges of the owner. */
   readonly forcesPolicies: boolean
   /** The connected role can read all its rows. */
   readonly isReadable: boolean
@@ -74,11 +81,11 @@ export interface Relation extends QualifiedName {
   readonly columns: readonly Column[]
   readonly indexes: readonly UniqueIndex[]
   readonly foreignKeys: readonly ForeignKey[]
-  /** `enabled` is `tgenabled`. Ours have their function in the schema `meridian`. */
+  /** `enabled` is `tgenabled`. `isOurs` marks Meridian's triggers, whose functions are in the schema `meridian`. */
   readonly triggers: readonly { readonly name: string; readonly enabled: string; readonly isOurs: boolean }[]
 }
 
-/** How a child table gets its tenant. */
+/** How a child table gets its tenant: Meridian fills its tenant column from the parent row, by the foreign key on `column`. */
 export interface Via {
   readonly column: string
   readonly key: ForeignKey
@@ -87,16 +94,16 @@ export interface Via {
   readonly present: Column | undefined
   /** `install` has yet to fill the column, and to set the replica identity. */
   readonly isPending: boolean
-  /** SQL that holds for a row and its parent, by their aliases. */
+  /** Builds the join condition between a row and its parent, from their aliases. */
   readonly joins: (row: string, parent: string) => string
 }
 
-/** A listed table that can be fenced and streamed. */
+/** A tenant table or global table that can be fenced and replicated. */
 export interface Copied extends Relation {
-  /** A global table has none. */
+  /** The tenant column. A global table has none. */
   readonly tenant?: Column
   readonly via?: Via
-  /** At all levels. */
+  /** The table's partitions at all levels. */
   readonly partitions: readonly Relation[]
 }
 
@@ -135,7 +142,7 @@ const COLUMNS = `
   select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,
          exists (select from pg_attrdef where adrelid = c.oid and adnum = a.attnum
-                 and case when a.atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "drawsUuid",
+                 and case when a.atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "generatesUuid",
          exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isInexact",
          array(select enumlabel from pg_enum where enumtypid = a.atttypid order by enumsortorder) as labels,
          (select b.typname from pg_type t join pg_type b on b.oid in (t.oid, t.typbasetype)
@@ -159,7 +166,7 @@ const INDEXES = `
          i.indisunique and i.indimmediate and i.indpred is null and i.indexprs is null as usable
   from pg_index i join pg_class x on x.oid = i.indexrelid
   where i.indrelid = c.oid and i.indisvalid and (i.indisunique or i.indisexclusion) order by 1`
-/** `inspect` also reads PostgreSQL 14, which lacks this column. */
+/** SQL for `confdelsetcols`. It goes through JSON, because `inspect` also reads PostgreSQL 14, which lacks this column. */
 const SET_COLUMNS = `translate(to_jsonb(k) ->> 'confdelsetcols', '[]', '{}')::int2[]`
 const FOREIGN_KEYS = `
   select k.conname as name, ${columnsAt('k.conrelid', 'k.conkey')} as columns, ${named('k.confrelid')} as target,
@@ -172,7 +179,11 @@ const TRIGGERS = `
            join pg_namespace home on home.oid = pronamespace where p.oid = tgfoid) as "isOurs"
   from pg_trigger where tgrelid = c.oid and not tgisinternal`
 
-/** Everything outside the schemas of PostgreSQL and Meridian, by name. @param only these, with their partitions */
+/**
+ * Reads all tables and views outside the schemas of PostgreSQL and Meridian, sorted by name.
+ *
+ * @param only reads just these tables and their partitions, even in the schema `meridian`
+ */
 export function readRelations(db: Database, only?: readonly QualifiedName[]): Promise<Relation[]> {
   return rows<Relation>(
     db,

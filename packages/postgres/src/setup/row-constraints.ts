@@ -5,13 +5,14 @@ import type { QualifiedName } from '../db/quoting.ts'
 import { HAS_TENANT } from '../stored/sql/child-sql.ts'
 
 // A stored row can violate a constraint, as after `ADD CHECK (balance >= 0) NOT VALID`. PostgreSQL checks each row that it
-// inserts, so no other database can copy such a row.
+// inserts, so no other database can copy such a row. This file finds such constraints for `meridian postgres check`, for
+// status warnings, and for the trial that runs before a standby (a region that replicates the rows) replaces its copy.
 
 /** A CHECK or NOT NULL constraint of a table, of one of its partitions, or of a domain that its columns contain. */
 export interface RowConstraint {
   readonly name: string
   readonly isValidated: boolean
-  /** A condition for the rows of the table that violate it. It also works in another database with the same table. */
+  /** An SQL condition for the rows that violate the constraint. It also works in another database with the same table. */
   readonly violation: string
 }
 

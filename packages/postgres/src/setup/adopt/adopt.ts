@@ -15,16 +15,25 @@ import type { Adoption, Member, Obstacle } from './members.ts'
 import type { AdoptionPlan } from './plan.ts'
 import { preparations } from './preparation.ts'
 
-/** Without obstacles and restarts, all databases have the fence. */
+// Carries out `meridian postgres adopt`, which makes an application's existing database (the source) and one database in
+// each further region ready for Meridian. These databases are the members. The command:
+// 1. creates missing roles and databases, and copies the source's schema;
+// 2. runs `check` and the SQL fixes of its findings, in rounds, until no new fix appears;
+// 3. tries logical replication ("streams") between the members;
+// 4. installs the fence: the triggers that refuse writes to tenants that a database does not own.
+//
+// A member's `db` is connected as the administrator. `own` uses the role of the agent, the process that will manage the database.
+
+/** The result of `adopt`. If both lists are empty, all databases have the fence. */
 export interface Adopted {
   readonly obstacles: readonly Obstacle[]
-  /** The servers that must be restarted before it can go on. */
+  /** The servers that must be restarted before `adopt` can continue. */
   readonly restarts: readonly { readonly database: string; readonly settings: readonly string[] }[]
 }
 
 type Report = (database: string, done: string) => void
 
-/** A fix can bring another finding to light, but not for ever. */
+/** Limits the rounds of checking and fixing. Several are needed, because a fix can reveal another finding. */
 const ROUNDS_MAX = 8
 
 /** Prepares, fixes and fences the databases. It may be killed at any time, and run again. It restarts no server. */
@@ -52,7 +61,8 @@ export async function adoptDatabases(
       ...sortFindings(checked[at]?.findings ?? [], member, adoption),
     }))
     const before = fixed.size
-    // A sequence is interleaved in the source first. The other databases can then continue right after its last value.
+    // Sequences are interleaved: each database gets its own offset. The source comes first, so that the other databases can
+    // continue right after its last value.
     const ofSource = all.find(({ member }) => member.name === plan.source)?.fixes ?? []
     const waitsForSource = (finding: Finding): boolean =>
       finding.code === 'sequence' &&
@@ -60,11 +70,11 @@ export async function adoptDatabases(
       ofSource.some(({ code, subject }) => code === finding.code && subject === finding.subject)
     for (const { member, fixes } of round < ROUNDS_MAX ? all : []) {
       for (const finding of fixes) {
-        // The fix of a setting stays until the restart.
+        // `check` reports a changed setting until the restart, so each fix runs only once.
         const key = JSON.stringify([member.name, finding.fix])
         if (fixed.has(key) || waitsForSource(finding)) continue
         fixed.add(key)
-        // In the first round, the agent may still lack the rights of the owner.
+        // In the first round, the agent may still lack the privileges of the tables' owner.
         const isForAdmin = member.isAdministered && (round === 1 || finding.fixNeeds.includes('superuser'))
         onProgress?.(`${member.name}: fixing ${finding.subject} [${finding.code}]`)
         await runFix(isForAdmin ? member.db : member.own, finding, lockTimeoutMs)
@@ -107,19 +117,20 @@ async function prepare(adoption: Adoption, sourceName: string, report: Report): 
   }
 }
 
-/** Without this right it could not even be checked. */
+/** Grants CONNECT to the agent's role, which `check` needs in order to log in as that role. */
 async function letAgentIn({ db, agent }: Member): Promise<void> {
   if (await value(db, `select has_database_privilege($1, current_database(), 'connect')`, [agent.user])) return
   await db.query(`grant connect on database ${quoteName(agent.database)} to ${quoteName(agent.user)}`)
 }
 
-/** Some managed services do not let their administrator grant this role. `check` then goes on warning of it. */
+/** Lets the agent use reserved connection slots. Some managed services forbid that grant, and `check` then keeps its warning. */
 async function grantReservedConnections({ db, agent }: Member): Promise<void> {
   const isDue = `select pg_has_role(oid, 'usage with admin option') and not pg_has_role($1, oid, 'usage') from pg_roles where rolname = $2`
   if (await value(db, isDue, [agent.user, RESERVED_ROLE]))
     await db.query(`grant ${RESERVED_ROLE} to ${quoteName(agent.user)} with inherit true`)
 }
 
+/** Installs the fence. The database that has the rows, or the first if all are empty, goes on taking all writes (`adopt`). */
 async function installAll(
   { tables, lockTimeoutMs, serving }: Adoption,
   members: readonly (Member & { own: Database })[],
@@ -137,7 +148,7 @@ async function installAll(
       ...(lockTimeoutMs !== undefined && { timeoutMs: lockTimeoutMs }),
       onStep: ({ title }) => report(name, title),
     })
-    // Only a superuser can make it.
+    // Only a superuser can create the event triggers that refuse unsafe DDL, so the administrator tries it.
     if (!(await hasDdlGuard(db))) await runSteps(db, [ddlGuardStep(tables.keyspace)])
   }
 }

@@ -7,13 +7,17 @@ import type { Tables } from '../../db/tables-file.ts'
 import { isSame } from '../catalog.ts'
 import type { Selection } from './dump-entries.ts'
 
+// Decides which rows and objects a pg_dump of the application's database takes along, when `meridian postgres adopt` fills
+// the database of a new region. The tables file gives each table a kind. Rows of shared tables (reference data that is not
+// replicated) are copied now. Rows of tenant tables (`file.tables`) and global tables arrive later, by logical replication.
+
 /** What a copy takes of one database. */
 export interface Contents extends Selection {
   /** Tables whose rows stay behind. */
   readonly empty: readonly QualifiedName[]
-  /** Copied rows refer to global ones, which a stream brings later. */
+  /** Some copied rows have foreign keys to rows that replication brings only later, such as global rows. */
   readonly refersAhead: boolean
-  /** What a person may miss in the copy. */
+  /** Phrases that tell the user what the copy lacks, such as "2 publications". */
   readonly leftBehind: readonly string[]
 }
 
@@ -21,11 +25,14 @@ interface Table extends QualifiedName {
   readonly oid: number
   readonly root: QualifiedName
   readonly extension: string | null
-  /** Its extension wants its rows in dumps. */
+  /** The table's extension has registered it with `pg_extension_config_dump`, so dumps have its rows. */
   readonly isConfiguration: boolean
 }
 
-/** Their tables describe the schema. Those of others may have jobs that would run twice, keys, or data of tenants. */
+/**
+ * Extensions whose rows are copied, because they describe the schema. The tables of other extensions may hold jobs that
+ * would run twice, secret keys, or data of tenants.
+ */
 const DESCRIBING = ['postgis', 'postgis_tiger_geocoder', 'address_standardizer_data_us', 'pointcloud', 'pg_partman']
 
 const TABLES = `
@@ -40,7 +47,7 @@ const OUR_TRIGGERS = `
 select array(select t.oid from (select oid, tgfoid from pg_trigger union all select oid, evtfoid from pg_event_trigger) t
              join pg_proc p on p.oid = tgfoid where pronamespace = to_regnamespace('meridian'))`
 
-/** A refresh would fetch the rows of another server. */
+/** Finds the materialized views that read foreign tables. Refreshing them in the copy would fetch the rows of another server. */
 const FOREIGN_VIEWS = `
 with recursive reading (oid) as (
   select ftrelid from pg_foreign_table union select pg_partition_root(ftrelid) from pg_foreign_table
@@ -57,7 +64,9 @@ select (select count(*)::int from pg_largeobject_metadata) as "large object", (s
           and subdbid = (select oid from pg_database where datname = current_database())) as subscription`
 
 /**
- * @param file for another region, which gets only the shared rows. Default: all rows
+ * Reads from the source what its copy will contain.
+ *
+ * @param file the tables file, if the copy is for another region and gets only the shared rows. Default: all rows
  * @throws MeridianError CONFIG_INVALID if shared rows refer to rows that the other region will never have
  */
 export async function readContents(db: Database, file?: Tables): Promise<Contents> {
@@ -84,7 +93,7 @@ export async function readContents(db: Database, file?: Tables): Promise<Content
     schemas: (await value<string[]>(db, 'select array_agg(nspname::text) from pg_namespace')) ?? [],
     chosen: file && chosen,
     excepted: [...((await value<number[]>(db, OUR_TRIGGERS)) ?? []), ...views.map(({ oid }) => oid)],
-    // Without being told, pg_dump reads no other table of an extension.
+    // pg_dump skips the other tables of extensions anyway.
     empty: empty.filter(({ extension, isConfiguration }) => extension === null || isConfiguration),
     refersAhead: references.length > 0,
     leftBehind: [
@@ -94,7 +103,7 @@ export async function readContents(db: Database, file?: Tables): Promise<Content
   }
 }
 
-/** The foreign keys by which a row of these tables refers to another table. */
+/** The foreign keys by which at least one row of the `chosen` tables refers to a table that is not chosen. */
 async function referencesOut(
   db: Database,
   tables: readonly Table[],

@@ -3,21 +3,28 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 
-/** What a database has beside its contents. A dump leaves it out. */
+// Creates the database of a new region with the owner, locale, grants and settings of the application's existing database,
+// the source. `meridian postgres adopt` does this before it copies the schema.
+
+/** The properties of a database itself, which a dump of its contents leaves out. */
 export interface DatabaseTraits {
   readonly owner: string
   /** Encoding and locale, as `CREATE DATABASE` takes them. */
   readonly locale: string
-  /** Empty if it has the default ones. A null role is `PUBLIC`. */
+  /** The privileges on the database, or none if it has the default ACL. A null role is `PUBLIC`. */
   readonly grants: readonly { readonly role: string | null; readonly right: string }[]
-  /** A null role is every role. */
+  /** The values of `ALTER DATABASE ... SET` and `ALTER ROLE ... SET`. A null role is every role. */
   readonly settings: readonly { readonly role: string | null; readonly name: string; readonly text: string }[]
 }
 
-/** Tablespaces are not copied. */
-const OF_THE_SERVER = ['default_tablespace', 'temp_tablespaces']
+/** These settings are left out, because tablespaces are not copied. */
+const TABLESPACE_SETTINGS = ['default_tablespace', 'temp_tablespaces']
 
-/** @param roles whose settings for the whole server count too. Default: all */
+/**
+ * Reads the traits of the connected database.
+ *
+ * @param roles the roles whose server-wide settings are included. Default: all
+ */
 export async function readTraits(db: Database, roles?: readonly { readonly name: string }[]): Promise<DatabaseTraits> {
   const [traits] = await rows<DatabaseTraits>(
     db,
@@ -33,7 +40,7 @@ export async function readTraits(db: Database, roles?: readonly { readonly name:
           and (setdatabase = d.oid or setdatabase = 0 and (setrole = 0 or coalesce(pg_get_userbyid(setrole) = any($1), true)))) as settings
      from pg_database d, quote_literal(coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale')) locale
      where datname = current_database()`,
-    [roles?.map(({ name }) => name), OF_THE_SERVER],
+    [roles?.map(({ name }) => name), TABLESPACE_SETTINGS],
   )
   if (traits === undefined) throw new Error('assertion: the database is not in its catalog')
   return traits
@@ -82,7 +89,7 @@ export async function applyTraits(db: Database, { grants, settings }: DatabaseTr
 
 type Setting = DatabaseTraits['settings'][number]
 
-/** One for the database comes after one for the whole server, and replaces it. */
+/** Keeps one setting for each role and name. A setting for the database is sorted after a server-wide one, and so replaces it. */
 const lastOfEach = (settings: readonly Setting[]): Map<string, Setting> =>
   new Map(settings.map((setting) => [JSON.stringify([setting.role, setting.name]), setting]))
 

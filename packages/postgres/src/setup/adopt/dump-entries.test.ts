@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
 import { selectEntries } from './dump-entries.ts'
 
+// Tests which entries of a pg_dump archive are restored in the database of a new region.
+
 const LIST = `; Selected TOC Entries:
 ;
 1; 1259 10 TABLE public plans app

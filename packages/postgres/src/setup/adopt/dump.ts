@@ -13,10 +13,14 @@ import { readContents } from './contents.ts'
 import { selectEntries } from './dump-entries.ts'
 import type { Entry } from './dump-entries.ts'
 
+// Copies a database with pg_dump, pg_restore and psql. `meridian postgres adopt` uses it to give a new region the schema
+// and the rows of shared tables (reference data that is not replicated). The lab, a trial cluster on one machine, copies
+// all rows.
+
 export interface CopyOptions {
   /** The folder of a pg_dump that is at least as new as the source's server. Empty: on PATH. */
   readonly bin: string
-  /** For another region, which gets only the shared rows. Default: all rows. */
+  /** The tables file, if the copy is for another region and gets only the shared rows. Default: all rows. */
   readonly tables?: Tables
   /** This role gets all objects, and grants are left out. Default: owners and grants as in the source. */
   readonly owner?: string
@@ -25,7 +29,10 @@ export interface CopyOptions {
 
 const ERROR_CHARS_MAX = 2_000
 
-/** A copy holds it, also one that outlives a command that was killed. */
+/**
+ * Takes the advisory lock that a restore holds in its target. The next run waits for it, because psql can outlive a killed
+ * command.
+ */
 export const COPY_LOCK = `pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('meridian adopt', 0))`
 
 /** The folder of the oldest pg_dump that can read a server of this version. Empty if only PATH may have one. */
@@ -72,7 +79,8 @@ export async function copyDatabase(from: DatabaseAddress, to: DatabaseAddress, o
       await withoutNewSetting(script)
       return `--file=${script}`
     }
-    // Such rows come as those of a stream do. A key that is NOT VALID would make the schemas of the regions differ.
+    // If copied rows refer to rows that replication brings later, they are loaded without foreign key checks, as by an
+    // apply worker. Making the foreign key NOT VALID instead would let the schemas of the regions differ.
     const scripts = contents.refersAhead
       ? [
           await scriptOf('before rows'),
@@ -89,14 +97,14 @@ export async function copyDatabase(from: DatabaseAddress, to: DatabaseAddress, o
   }
 }
 
-/** From 17 on, scripts begin with a setting that older servers refuse. */
+/** Comments out `SET transaction_timeout`, which pg_restore writes from version 17 on, and which older servers refuse. */
 async function withoutNewSetting(script: string): Promise<void> {
   await using file = await open(script, 'r+')
   const at = (await file.read()).buffer.indexOf('\nSET transaction_timeout = 0;')
   if (at >= 0) await file.write('--', at + 1)
 }
 
-/** @returns what it prints */
+/** Runs a client program of PostgreSQL against this address, and returns its standard output. */
 async function runProgram(
   program: string,
   args: readonly string[],
@@ -117,7 +125,7 @@ async function runProgram(
     PGTARGETSESSIONATTRS: hosts.length > 1 ? 'primary' : 'any',
     PGOPTIONS: `-c default_transaction_read_only=${isReadOnly ? 'on' : 'off'}`,
     PGSSLMODE: sslmode,
-    // As our own connections do. libpq knows this word from 16 on.
+    // Trust the system's CAs, as Meridian's own connections do. libpq knows the value `system` from version 16 on.
     PGSSLROOTCERT: address.sslrootcert ?? (sslmode === 'verify-full' ? 'system' : undefined),
     PGSSLCERT: address.sslcert,
     PGSSLKEY: address.sslkey,
@@ -135,6 +143,6 @@ async function runProgram(
   const verb = isReadOnly ? 'read' : 'fill'
   throw new MeridianError(
     'CONFIG_INVALID',
-    `cannot ${verb} ${formatAddress(address)}. Mend this, and run the command again:\n${failure}`,
+    `cannot ${verb} ${formatAddress(address)}. Correct this error, and run the command again:\n${failure}`,
   )
 }

@@ -5,6 +5,10 @@ import type { Database } from '../../db/connection.ts'
 import type { Finding } from '../check/finding.ts'
 import type { Adoption, Member } from './members.ts'
 
+// Chooses and runs the fixes that `meridian postgres adopt` applies by itself. A finding is a problem that `check` has
+// found in a database, and its fix is a list of SQL statements. A `refused` finding blocks the installation. A fix that
+// needs a person's `review` runs only in a throwaway database (`isScratch`).
+
 /** Writers queue behind a lock that we wait for, so this is their longest delay. */
 const LOCK_TIMEOUT = '100ms'
 const PAUSE_MS = 200
@@ -20,7 +24,7 @@ export function sortFindings(
   const mayRun = ({ fix, fixNeeds }: Finding): boolean =>
     fix.length > 0 && (isScratch || !fixNeeds.includes('review')) && (isAdministered || !fixNeeds.includes('superuser'))
   const refused = findings.filter(({ severity }) => severity === 'refused')
-  // One restart should do, so the advised settings come along.
+  // If the server must restart anyway, the settings that are only advised are changed too, so that one restart is enough.
   const restarts = refused.some(needsRestart)
   const fixes = findings.filter((each) => mayRun(each) && (refused.includes(each) || (restarts && needsRestart(each))))
   return {
@@ -33,11 +37,11 @@ export function sortFindings(
 /** Runs the statements of a fix without holding up writers. @throws MeridianError UNAVAILABLE if a lock stays taken */
 export async function runFix(db: Database, { subject, fix }: Finding, timeoutMs = 60_000): Promise<void> {
   for (const statement of fix) {
-    // Nobody queues behind such a build, and a timeout would leave an invalid index.
+    // No writer queues behind CREATE or DROP INDEX CONCURRENTLY, and a timeout would leave an invalid index.
     const isConcurrent = /^(create (unique )?|drop )index concurrently /.test(statement)
     await db.query(`set lock_timeout = '${isConcurrent ? 0 : LOCK_TIMEOUT}'`)
     const deadline = performance.now() + timeoutMs
-    while (!(await isRun(db, statement))) {
+    while (!(await tryStatement(db, statement))) {
       if (performance.now() >= deadline)
         throw new MeridianError(
           'UNAVAILABLE',
@@ -49,7 +53,8 @@ export async function runFix(db: Database, { subject, fix }: Finding, timeoutMs 
   await db.query('set lock_timeout = 0')
 }
 
-async function isRun(db: Database, statement: string): Promise<boolean> {
+/** Runs a statement, and returns false if it has timed out on a lock. */
+async function tryStatement(db: Database, statement: string): Promise<boolean> {
   try {
     await db.query(statement)
     return true

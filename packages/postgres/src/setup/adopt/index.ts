@@ -1,3 +1,6 @@
+// What the CLI and the lab (a trial cluster on one machine) need to bring an existing database under Meridian. `inspect`
+// proposes how each table is distributed, and `adopt` prepares one database for each region. None of this is public API.
+
 /** @internal */
 export { withUser } from '../../db/address.ts'
 /** @internal */

@@ -9,47 +9,55 @@ import type { Finding, OnProgress } from '../check/finding.ts'
 import { hasDatabase } from './database.ts'
 import { COPY_LOCK } from './dump.ts'
 
+// The input of `meridian postgres adopt`, and its connections. The command prepares one database in each region for
+// Meridian. These are the members, and the source is the member whose schema the others get. Each is reached with two
+// roles: that of an administrator, and that of the agent, the process that will manage the database.
+
 type Login = Pick<DatabaseAddress, 'user' | 'passwordFile'>
 
 /** What `adopt` works on. It records nothing: each run finds out what is left to do. */
 export interface Adoption {
+  /** The tables file, which says how each table is distributed. */
   readonly tables: Tables
-  /** One for each region, with the agent's role. */
+  /** The database of each region, with the agent's role. */
   readonly addresses: readonly DatabaseAddress[]
   /** Who creates roles and databases, and runs the fixes that the agent may not. Default: the agent's role. */
   readonly admin?: Login | undefined
   /**
-   * Those of `addresses` that are in service already, each with its own administrator if one is known. The first is the source.
-   * `admin` is not sent to them, and their fences are left alone.
+   * The entries of `addresses` that are in service already, each with its own administrator if one is known. The first is
+   * the source. The login `admin` is not sent to them, and Meridian is not installed in them again.
    */
   readonly serving?: ReadonlyMap<DatabaseAddress, Login | undefined>
   /** The passwords, or SCRAM secrets, of roles whose secret the source does not show. */
   readonly secrets?: ReadonlyMap<string, string>
-  /** Roles that are not copied: the agents of other node pools, which get theirs when their database joins. */
+  /**
+   * Roles that are not copied: the agents of other node pools (groups of databases), which are created when their database joins.
+   */
   readonly foreignRoles?: readonly string[]
-  /** Also run the fixes that need a person's decision. */
+  /** The databases are throwaway copies, so the fixes that need a person's decision run too. */
   readonly isScratch?: boolean
+  /** Whether to test logical replication between the databases before installing. */
   readonly triesStreams: boolean
   readonly connecting?: ConnectOptions
-  /** How long it tries to lock one table. */
+  /** How long `adopt` tries to lock one table. */
   readonly lockTimeoutMs?: number
   readonly onProgress?: OnProgress
   readonly signal: AbortSignal
 }
 
-/** A finding that `adopt` cannot fix. */
+/** A problem that `check` has found, and that `adopt` cannot fix. */
 export type Obstacle = Finding & { readonly database: string }
 
-/** A database of the keyspace, as it is now. */
+/** The database of one region, as it is now. */
 export interface Member {
   readonly name: string
   readonly agent: DatabaseAddress
   readonly admin: DatabaseAddress
-  /** As the administrator. While the database is missing, it is to `postgres`. */
+  /** The administrator's connection. While the database is missing, it goes to the database `postgres`. */
   readonly db: Database
-  /** `empty`: it has no table of the file. */
+  /** `empty` means that the database exists, but has none of the tenant tables in the tables file. */
   readonly state: 'missing' | 'empty' | 'filled'
-  /** It may run the fixes that need a superuser. */
+  /** Whether `db` may run the fixes that need a superuser. */
   readonly isAdministered: boolean
 }
 
@@ -72,7 +80,7 @@ export class Connections implements Disposable {
     if (signal.aborted) close()
     signal.throwIfAborted()
     this.#open.defer(close)
-    // So the server also ends a running statement when we go away. Some systems lack this setting.
+    // With this setting, the server ends a running statement when the client is gone. Some operating systems do not support it.
     await db.query(`set client_connection_check_interval = '1s'`).catch(() => {})
     return db
   }
@@ -82,7 +90,11 @@ export class Connections implements Disposable {
   }
 }
 
-/** @throws MeridianError INVALID_ARGUMENT unless one of them has the tables */
+/**
+ * Connects to each database, and finds out its state. It waits for any restore that an earlier run has left running.
+ *
+ * @throws MeridianError INVALID_ARGUMENT if a database is named twice, or none has the tables
+ */
 export async function findMembers(adoption: Adoption, connections: Connections): Promise<Member[]> {
   const members: Member[] = []
   for (const agent of adoption.addresses) {

@@ -12,25 +12,34 @@ import { Connections, findMembers } from './members.ts'
 import type { Adoption, Member, Obstacle } from './members.ts'
 import { preparations } from './preparation.ts'
 
+// The preview that `meridian postgres adopt` shows before it changes anything. The command prepares one database in each
+// region (the members): it copies the schema, runs the SQL fixes for the findings of `check`, and installs the fence, the
+// triggers that refuse writes to tenants that a database does not own. The agent is the process that will manage a
+// database, under its own role.
+
 export interface AdoptionPlan {
   /** The database whose schema and rows the others get. */
   readonly source: string
   readonly databases: readonly {
     readonly database: string
-    /** A step of which there may be one for each table has a `code`: that of the finding that it fixes, or `via`. */
+    /**
+     * A step that may occur once for each table has a `code`: that of the finding that it fixes, or `via` if it adds the
+     * tenant column to a child table.
+     */
     readonly steps: readonly { readonly title: string; readonly sql: readonly string[]; readonly code?: string }[]
     /** Settings that will need a restart of its server. */
     readonly restart: readonly string[]
   }[]
+  /** The findings that block the installation, and that `adopt` cannot fix. */
   readonly obstacles: readonly Obstacle[]
   readonly warnings: number
-  /** Those warnings. They are of the source. */
+  /** The findings that `warnings` counts. All are about the source. */
   readonly findings: readonly Finding[]
-  /** What works now, and no longer afterwards, although one database owns everything. */
+  /** What the application can no longer do after `adopt`, even while one database owns all tenants. */
   readonly limits: readonly string[]
 }
 
-/** What depends on the role that looks. */
+/** Whether a finding depends on the role that has run the check. */
 const isOfRole = ({ code }: Finding): boolean =>
   ['rights', 'row-security', 'function', 'password-logged'].includes(code)
 
@@ -39,7 +48,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   using connections = new Connections(adoption)
   const members = await findMembers(adoption, connections)
   const filled = members.filter(({ state }) => state === 'filled')
-  // The administrator sees all rows, also before the agent may.
+  // The check runs as the administrator, who sees all rows even before the agent has its privileges.
   const { databases: checked } = await check(
     filled.map(({ db }) => db),
     adoption.tables,
@@ -99,12 +108,12 @@ function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): s
     ...(children === 0
       ? []
       : [
-          `the rows of ${counted(children, 'child table')} keep the tenant of their parent, in a column that SELECT * and COPY meet`,
+          `the rows of ${counted(children, 'child table')} keep the tenant of their parent, in a column that SELECT * and COPY include`,
         ]),
   ]
 }
 
-/** Undefined while the role is missing. */
+/** The findings about the privileges of the agent's role. Undefined while that role is missing, or may not connect. */
 async function rightsOfAgent(
   { tables, onProgress }: Adoption,
   { db, agent, admin }: Member,
@@ -119,7 +128,7 @@ async function rightsOfAgent(
   )
 }
 
-/** Of a server whose database has no tables yet. */
+/** The findings about the settings of a server whose database has no tables yet. */
 async function settingsOf({ db }: Member): Promise<Finding[]> {
   const unusable = await unusableServer(db)
   return unusable === undefined ? (await serverFindings(db)).filter(({ code }) => code === 'setting') : [unusable]

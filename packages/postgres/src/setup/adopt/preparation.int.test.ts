@@ -12,6 +12,8 @@ import type { Adoption } from './members.ts'
 import { planAdoption } from './plan.ts'
 import { preparations } from './preparation.ts'
 
+// Tests the roles, settings, schema and rows that `meridian postgres adopt` copies from an existing database to a new region.
+
 const adoptionOf = (databases: readonly TestDatabase[], lists: object = {}, admin = 'postgres'): Adoption => ({
   tables: tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['orders'], ...lists }),
   addresses: databases.map((each) => each.address()),

@@ -12,13 +12,19 @@ import type { Adoption, Member } from './members.ts'
 import { createRolesSql, missingRoles, readRoles, scramSecret, withoutWidening } from './roles.ts'
 import type { Role } from './roles.ts'
 
+// The first phase of `meridian postgres adopt`: gives each region's database (a member) the roles and schema of the
+// application's existing database (the source), and a role for the agent, the process that will manage it. The preview
+// prints the titles of these steps, and the real run executes them.
+
 /** Something that a database needs before it can be checked. */
 export interface Preparation {
   readonly title: string
   readonly run: () => Promise<void>
 }
 
-/** Roles, the database and its schema, as far as they are missing. Each is made whole or not at all. */
+/**
+ * The steps that create the roles, the database and its schema, as far as they are missing. Each is created whole or not at all.
+ */
 export async function preparations(adoption: Adoption, member: Member, source: Member): Promise<Preparation[]> {
   const { db, admin, state } = member
   if (state === 'filled') return rolePreparations(member, [])
@@ -51,7 +57,10 @@ export async function preparations(adoption: Adoption, member: Member, source: M
   return steps
 }
 
-/** A restore has an empty search path, as a stream has. It calls the functions of all tables, also of empty ones. */
+/**
+ * The step that pins the `search_path` of the source's functions that need one. A restore runs with an empty search path,
+ * as an apply worker does, and it calls the functions of all tables, even of empty ones.
+ */
 async function pathPreparations({ lockTimeoutMs }: Adoption, { db, name }: Member): Promise<Preparation[]> {
   const found = [...(await eventTriggerFindings(db, [])), ...(await pathFindings(db, await readRelations(db)))]
   const fixes = found.filter(({ fix, fixNeeds }) => fix.length > 0 && !fixNeeds.includes('review'))

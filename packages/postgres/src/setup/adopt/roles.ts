@@ -3,7 +3,13 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 
-/** Before PostgreSQL 16, every member may `SET ROLE`, and its own attribute says whether it inherits. */
+// Copies roles from the server of the application's existing database (the source) to the server of a new region.
+// `meridian postgres adopt` does this before it restores the schema, because pg_dump leaves roles out.
+
+/**
+ * A role's membership in a group. Before PostgreSQL 16, every member may `SET ROLE`, and its `rolinherit` decides about
+ * `inherit`.
+ */
 interface Membership {
   readonly group: string
   readonly admin: boolean
@@ -16,11 +22,11 @@ interface Membership {
 /** A role that a database needs. */
 export interface Role {
   readonly name: string
-  /** As `CREATE ROLE` takes them. */
+  /** The role's options, as `CREATE ROLE` takes them. */
   readonly attributes: string
   readonly canLogin: boolean
   readonly inherits: boolean
-  /** Its password as the server stores it. Null if it has none, or if only a superuser could tell. */
+  /** The password as the server stores it. Null if the role has none, or if the connected role may not read `pg_authid`. */
   readonly secret: string | null
   readonly memberOf: readonly Membership[]
 }
@@ -30,7 +36,9 @@ const SCRAM_ROUNDS = 4096
 const leadsToSuperuser = (role: string): string =>
   `exists (select from pg_roles s where s.rolsuper and pg_has_role(${role}, s.oid, 'member'))`
 
-/** What PostgreSQL stores of a password. Sent in its place, it keeps the password out of the server's log. */
+/**
+ * Computes the SCRAM secret that PostgreSQL stores for a password. Sending it instead keeps the password out of the server's log.
+ */
 export function scramSecret(password: string, salt: Buffer = randomBytes(16)): string {
   const salted = pbkdf2Sync(password.normalize('NFKC'), salt, SCRAM_ROUNDS, 32, 'sha256')
   const key = (name: string): Buffer => createHmac('sha256', salted).update(name).digest()
@@ -67,15 +75,15 @@ export async function readRoles(db: Database): Promise<Role[]> {
   )
 }
 
-/** Those that the server lacks. */
+/** The given roles that the connected server lacks. */
 export async function missingRoles(db: Database, roles: readonly Role[]): Promise<Role[]> {
   const present = (await value<string[]>(db, 'select array_agg(rolname::text) from pg_roles')) ?? []
   return roles.filter(({ name }) => !present.includes(name))
 }
 
 /**
- * Withholds the memberships that would give more on this server than in the source: its role of that name is a superuser, or
- * its version lacks the options.
+ * Withholds the memberships that would give more privileges on this server than in the source. That happens if the group of
+ * that name leads to a superuser only here, or if this version lacks the options `SET FALSE` and `INHERIT FALSE`.
  */
 export async function withoutWidening(
   db: Database,
@@ -83,17 +91,17 @@ export async function withoutWidening(
   roles: readonly Role[],
 ): Promise<(Role & { readonly withheld: readonly string[] })[]> {
   const sql = `select array_agg(rolname::text) from pg_roles r where ${leadsToSuperuser('r.oid')}`
-  const mighty = (await value<string[]>(db, sql)) ?? []
+  const superuserGroups = (await value<string[]>(db, sql)) ?? []
   return roles.map((role) => {
     const widens = (each: Membership): boolean =>
-      (mighty.includes(each.group) && !each.leadsToSuperuser) ||
+      (superuserGroups.includes(each.group) && !each.leadsToSuperuser) ||
       (major < 16 && (!each.set || (role.inherits && !each.inherit)))
     const withheld = role.memberOf.filter(widens).map(({ group }) => group)
     return { ...role, memberOf: role.memberOf.filter((each) => !widens(each)), withheld }
   })
 }
 
-/** For one transaction on a server of that version. It holds secrets. */
+/** SQL that creates the roles and their memberships, for one transaction on a server of that version. The text contains secrets. */
 export function createRolesSql(roles: readonly Role[], major: number): string {
   const options = ({ admin, inherit, set }: Membership): string =>
     major >= 16 ? ` with admin ${admin}, inherit ${inherit}, set ${set}` : admin ? ' with admin option' : ''

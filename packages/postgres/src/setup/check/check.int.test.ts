@@ -10,6 +10,8 @@ import { install } from '../install/install.ts'
 import { check } from './check.ts'
 import type { Finding } from './finding.ts'
 
+// Tests what `meridian postgres check` finds in databases that are to be sharded, and that its SQL fixes work.
+
 const file = (tables: readonly unknown[], shared: readonly string[] = []): Tables =>
   tablesFile.parse({ keyspace: 'shop', column: 't', tables, shared })
 const named = (findings: readonly Finding[] = [], wanted = 'refused'): string[] =>
@@ -112,20 +114,20 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
     const schema = 'create table a (t int, id bigint generated always as identity, n bigserial, primary key (t, id))'
     const databases = [await server.createDatabase('one', schema), await server.createDatabase('two', schema)]
     const all = await Promise.all(databases.map((each) => each.connect()))
-    const draw = (db?: Database): Promise<unknown> | undefined =>
+    const generateIds = (db?: Database): Promise<unknown> | undefined =>
       db?.query('insert into public.a (t) select 1 from generate_series(1, 100)')
-    await draw(all[0])
+    await generateIds(all[0])
     const before = (await check(all, file(['a']))).databases
     expect(before.map(({ findings }) => named(findings))).toEqual(
       Array(2).fill(['sequence a_id_seq', 'sequence a_n_seq']),
     )
     // The application goes on between the check and the fix.
-    await draw(all[0])
+    await generateIds(all[0])
     for (const [at, db] of all.entries()) await fix(db, before[at]?.findings)
     expect((await check(all, file(['a']))).databases.flatMap(({ findings }) => findings)).toEqual([])
     const ids: number[] = []
     for (const db of all) {
-      await draw(db)
+      await generateIds(db)
       ids.push(...((await value<number[]>(db, 'select array_agg(id::int) from public.a')) ?? []))
     }
     expect(new Set(ids).size).toBe(400)

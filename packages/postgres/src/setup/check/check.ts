@@ -30,6 +30,14 @@ import type { StreamTrial } from './stream-findings.ts'
 import { findCopied, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
 
+// The entry point of `meridian postgres check`, which `install` and `adopt` also run first. It examines each region's
+// database, and then compares them. The result is a list of findings: warnings, and refusals that block the installation,
+// often with SQL fixes.
+//
+// The tables file gives each table a kind. Tenant ("sharded") tables and global tables are "copied", that is, replicated by
+// logical replication ("streams"). The user fills shared tables alike in every region, and local tables have each region's
+// own rows. A keyspace is the set of tenants that these databases serve, and a key is a value of the tenant column.
+
 /** What `check` says of one database. */
 export interface Checked {
   readonly installed: boolean
@@ -37,23 +45,26 @@ export interface Checked {
   readonly hasRows: boolean
   /** Undefined if no table can be sharded. */
   readonly keyType: KeyType | undefined
-  /** Their fixes work in this order. */
+  /** The findings, in the order in which their fixes must run. */
   readonly findings: readonly Finding[]
 }
 
 interface Inspected extends WithTables, Omit<Checked, 'findings'> {
-  /** The same for two connections to one database. */
+  /** A text that is equal for two connections to the same database. */
   readonly identity: string | undefined
   readonly hasTenants?: boolean
-  /** It takes writes to keys that no range has claimed. */
+  /** The database is the application's original one: it takes the writes of all tenants that have no assigned owner yet. */
   readonly isAdopted?: boolean
-  /** Nothing about its server, role or event triggers is refused. */
+  /** No finding refuses the server, the role or an event trigger, so replication can be tried. */
   readonly mayStream?: boolean
   readonly encoding?: string | undefined
 }
 
 const NAMES_MAX = 10
-/** Earlier releases have accepted these, and no agent serves until the upgrade is done. */
+/**
+ * Findings that are only warnings in an upgrade. Earlier releases accepted them, and the database's agent (its managing
+ * process) does not serve until the upgrade is done.
+ */
 const PASSED_BY_UPGRADES = ['function-path', 'password-logged']
 
 /**
@@ -113,7 +124,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const unread = { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [] }
   if (unusable !== undefined) return { ...unread, findings: [unusable] }
   const replicated = [...file.tables, ...(file.global ?? [])]
-  // Event triggers also run for the other fixes, so theirs come first.
+  // Event triggers also fire for the other fixes, so their own fixes come first.
   const findings = [...(await eventTriggerFindings(db, replicated)), ...(await serverFindings(db))]
   const mayStream = findings.every(({ severity }) => severity !== 'refused')
   const read = [...replicated, ...file.shared]
@@ -190,6 +201,7 @@ async function haveRows(db: Database, tables: readonly Relation[]): Promise<bool
   return false
 }
 
+/** Findings about the tables that are not replicated: shared, local and unlisted ones. */
 function otherTables(
   relations: readonly Relation[],
   { shared, local = [] }: Tables,
@@ -221,6 +233,7 @@ function otherTables(
   ]
 }
 
+/** Compares the database `own`, which has the index `at` in `all`, with the other databases. */
 function differences(own: Inspected, all: readonly Inspected[], at: number): Finding[] {
   const same = all.findIndex(({ identity }) => identity === own.identity)
   if (same < at)

@@ -8,7 +8,13 @@ import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** What `install` will do to a child table, and what would stop it. */
+/**
+ * Reports, for `meridian postgres check`, what `install` will do to a child table, and what would stop it. A child table
+ * gets its tenant from a parent row, through the foreign key `via`. Until `install` has filled its tenant column, it is
+ * pending.
+ *
+ * @param listed the table's entry in the user's tables file
+ */
 export async function childFindings(
   db: Database,
   table: Sharded,

@@ -5,6 +5,10 @@ import { quoteName } from '../../db/quoting.ts'
 import { needing, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// The part of `meridian postgres check` that makes sure that applications cannot use up the connections of the agent. The
+// agent is the process that manages this database, and renews its lease: the time-limited right to take writes. The check
+// runs as its role.
+
 export const WITHOUT_CONNECTION = 'If the agent cannot connect, its lease ends, and the database refuses all writes.'
 
 interface Limits {
@@ -16,7 +20,7 @@ interface Limits {
   readonly mayUseReserve: boolean | null
 }
 
-/** It returns no row for a superuser, to whom none of these limits applies. */
+/** Reads the connection limits of this role and database. It returns no row for a superuser, to whom they do not apply. */
 const LIMITS = `
 select rolname as role, datname as database, rolconnlimit as "roleLimit", datconnlimit as "databaseLimit",
   pg_has_role(to_regrole('${RESERVED_ROLE}')::oid, 'usage') as "mayUseReserve"

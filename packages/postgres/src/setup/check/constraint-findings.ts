@@ -10,16 +10,21 @@ import { asWarning, inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from './unique-rules.ts'
 
-/** Unique indexes and exclusion constraints that two regions can break together. */
+// The part of `meridian postgres check` about the constraints of a replicated table. Each region writes its own tenants,
+// and replicates them to other regions, their standbys. So with `UNIQUE (email)`, two regions can each accept the same
+// address, and then cannot apply each other's row.
+
+/** Warns of the unique indexes and exclusion constraints that writes in two regions can violate together. */
 export async function uniqueFindings(db: Database, table: Copied): Promise<Finding[]> {
   const { tenant } = table
-  // One region writes a global table.
+  // A table without a tenant column is global, and only one region writes it.
   if (tenant === undefined) return []
   return (await readUniqueRules(db, table)).flatMap((rule) => {
     const equal = table.columns.filter(({ name }) => rule.equalColumns.includes(name))
-    // Any other uuid may come from a client, or from another system.
+    // Sequences get another offset in each region. A uuid counts only as a generated primary key: any other may come from a
+    // client, or from another system.
     const isDistinct = equal.some(
-      (column) => column === tenant || column.sequence !== null || (rule.isPrimary && column.drawsUuid),
+      (column) => column === tenant || column.sequence !== null || (rule.isPrimary && column.generatesUuid),
     )
     const isOfOneParent = table.via?.key.columns.every((name) => rule.equalColumns.includes(name)) === true
     if (isDistinct || isOfOneParent || rule.isInherited) return []
@@ -34,7 +39,10 @@ export async function uniqueFindings(db: Database, table: Copied): Promise<Findi
   })
 }
 
-/** Rows that break a constraint of their table. They do not stop an upgrade, without which no agent serves. */
+/**
+ * Refuses stored rows that violate a deferrable or NOT VALID constraint. In an upgrade of Meridian these are only warnings,
+ * because the database's agent (its managing process) does not serve until the upgrade is done.
+ */
 export async function rowFindings(db: Database, table: Copied): Promise<Finding[]> {
   const [subject, tenant] = [formatTable(table), (table.via ? table.via.present : table.tenant)?.name ?? NO_TENANT]
   const found = (await findDuplicates(db, table, tenant, 1)).map(({ constraint, keys }) =>

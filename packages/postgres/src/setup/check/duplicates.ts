@@ -13,7 +13,14 @@ export interface Duplicate {
   readonly keys: readonly string[]
 }
 
-/** PostgreSQL does not check deferrable constraints for copied rows, so two regions can break them. @param limit for each constraint */
+/**
+ * Finds pairs of rows that violate a deferrable unique or exclusion constraint, for the commands `check` and `verify`.
+ * Apply workers do not check deferrable constraints, so conflicting rows from two regions can end up in one table. That
+ * cannot happen within one tenant or in a global table, because only one region writes those rows.
+ *
+ * @param tenant the name of the tenant column, or `NO_TENANT` for a global table
+ * @param limit the most pairs to return for each constraint
+ */
 export async function findDuplicates(
   db: Database,
   table: Relation,

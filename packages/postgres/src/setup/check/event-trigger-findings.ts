@@ -9,6 +9,10 @@ import type { Finding } from './finding.ts'
 import { applicationPath, forOwnerOf, HAS_OWN_PATH, pathSql, pinPathSql, ROUTINE } from './search-path.ts'
 import type { Routine } from './search-path.ts'
 
+// The part of `meridian postgres check` that finds event triggers that would break Meridian's own DDL. For example, an
+// audit trigger that inserts into `ddl_log` without a schema fails, because Meridian has only pg_catalog on its search
+// path. Then no replication could be set up, and no tenant could move to another region.
+
 interface EventTrigger extends Routine {
   readonly name: string
   readonly functionName: string
@@ -21,7 +25,7 @@ interface Outcome {
   readonly written: readonly QualifiedName[]
 }
 
-/** The commands of `install`, the agent and `uninstall`. A role that has no rights yet can still run the first. */
+/** Samples of the DDL that Meridian runs. A role that has no privileges yet can still run the first statement. */
 const trialOf = (name: string): string[] => [
   `create temporary table ${name} ()`,
   `create schema ${name}`,
@@ -51,10 +55,11 @@ const trialOf = (name: string): string[] => [
 const EXEMPT = `Begin its function with: if current_setting('meridian.ddl', true) = 'on' then return; end if;`
 
 /**
- * The application's event triggers also run for our DDL, which agents need for every stream and move. They are not switched off
- * for it, because they may be an audit. So such DDL is tried, and taken back.
+ * Runs sample DDL, rolls it back, and reports the event triggers that fail or write to a replicated table. Meridian does
+ * not switch the application's event triggers off for its DDL, because they may keep an audit log.
  *
- * @param fenced tables that take no write in a region that does not own the row
+ * @param fenced the replicated tables. Meridian's triggers (the fence) refuse a write to them in a region that does not own
+ *   the row
  */
 export async function eventTriggerFindings(db: Database, fenced: readonly QualifiedName[]): Promise<Finding[]> {
   const triggers = await rows<EventTrigger>(
@@ -72,7 +77,7 @@ export async function eventTriggerFindings(db: Database, fenced: readonly Qualif
     const message = `writes ${formatTable(table)} for the DDL of Meridian, which the fence would refuse. List that table under "local".`
     return [refuse(triggers, `${message} Or: ${EXEMPT}`)]
   }
-  // It has its schema there, unless its first call had that on the path.
+  // The error's context names a function with its schema, unless that schema was on the search path at the function's first call.
   const running = triggers.filter(({ functionName }) =>
     [' ', '.'].some((before) => failure.where.includes(`${before}${functionName}()`)),
   )
@@ -99,7 +104,7 @@ async function tryDdl(db: Database, path?: readonly string[]): Promise<Outcome> 
         await db.query(`savepoint trial; ${statement}`)
       } catch (error) {
         if (!(error instanceof pg.DatabaseError)) throw error
-        // Without a context it is the statement's own, as for a right that other findings name.
+        // An error without a context comes from the statement itself, as for a missing privilege, which other findings report.
         if (error.where !== undefined) return { failure: { message: error.message, where: error.where }, written: [] }
         await db.query('rollback to trial')
       }

@@ -7,7 +7,13 @@ import type { Copied } from '../catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** Extensions that change the tables by themselves. */
+/**
+ * Reports, for `meridian postgres check`, the tables that pg_partman or TimescaleDB partition by themselves. Logical
+ * replication does not carry such DDL to the other regions.
+ *
+ * @param keyspace Meridian's name for the sharded database, for the command in the advice
+ * @param copied the tables that Meridian replicates
+ */
 export async function extensionFindings(db: Database, keyspace: string, copied: readonly Copied[]): Promise<Finding[]> {
   return [...(await partmanFindings(db, keyspace, copied)), ...(await hypertableFindings(db, copied))]
 }
@@ -38,7 +44,7 @@ async function partmanFindings(db: Database, keyspace: string, copied: readonly 
     .map((table) => warning('partition-manager', formatTable(table), message))
 }
 
-/** An empty one has no chunk yet, so nothing inherits from it. */
+/** Refuses hypertables. The general check for INHERITS misses an empty hypertable, which has no chunk yet. */
 async function hypertableFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
   if (!(await isReadable(db, { schema: '_timescaledb_catalog', name: 'hypertable' }))) return []
   const hypertables = await rows<QualifiedName>(

@@ -1,12 +1,15 @@
-/** Is told what begins now and may take long, for people. */
+// Findings are the results of `meridian postgres check`, which examines a database before Meridian is installed in it. The
+// CLI prints them, and `adopt` runs their fixes. The agent is the process that manages a database, under its own role.
+
+/** Receives a line for the user whenever a step begins that may take long. */
 export type OnProgress = (text: string) => void
 
 /**
  * What a fix needs besides the agent's login.
  *
- * - `superuser`: or the administrator of a managed service
- * - `restart`: of PostgreSQL, after the statements
- * - `review`: a person's decision. It deletes rows, blocks a table for long, or changes what the application does
+ * - `superuser`: a superuser, or the administrator of a managed service
+ * - `restart`: a restart of PostgreSQL after the statements
+ * - `review`: a person's decision, because the fix deletes rows, locks a table for long, or affects the application
  */
 type FixNeed = 'superuser' | 'restart' | 'review'
 
@@ -14,12 +17,12 @@ type FixNeed = 'superuser' | 'restart' | 'review'
 export interface Finding {
   /** `refused` stops `install`. */
   readonly severity: 'refused' | 'warning'
-  /** For programs, such as `replica-identity`. */
+  /** The kind of finding, for programs, such as `replica-identity`. */
   readonly code: string
   /** The table, constraint, sequence, setting or role. */
   readonly subject: string
   readonly message: string
-  /** Statements that fix it. Each runs in a transaction of its own. */
+  /** The SQL statements that fix the problem. Each runs in a transaction of its own. */
   readonly fix: readonly string[]
   /** Empty if a program may run the fix with the agent's login, while the application runs. */
   readonly fixNeeds: readonly FixNeed[]
@@ -39,6 +42,7 @@ const finding =
 export const refused = finding('refused')
 export const warning = finding('warning')
 
+/** Adds requirements to a finding's fix. A finding without a fix stays as it is. */
 export const needing = (found: Finding, ...needs: FixNeed[]): Finding =>
   found.fix.length === 0 ? found : { ...found, fixNeeds: [...found.fixNeeds, ...needs] }
 
@@ -51,10 +55,10 @@ interface General {
   readonly detail?: string
 }
 
-/** A symbol, so JSON does not have it. */
+/** The key of a finding's general form. It is a symbol, so that JSON output leaves it out. */
 const GENERAL = Symbol('general')
 
-/** For a message that names something of its subject. */
+/** Attaches a general form to a finding whose message names a detail, so that a report can group it with similar findings. */
 export const inGeneral = (found: Finding, message: string, detail: string): Finding =>
   Object.assign({ [GENERAL]: { message, detail } }, found)
 

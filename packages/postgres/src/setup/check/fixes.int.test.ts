@@ -17,6 +17,9 @@ import { install } from '../install/install.ts'
 import { check } from './check.ts'
 import type { Finding } from './finding.ts'
 
+// Runs the SQL fixes that `meridian postgres check` prints, on many kinds of schemas, and tests that the databases work
+// afterwards.
+
 const file = (tables: readonly string[], shared: readonly string[] = []): Tables =>
   tablesFile.parse({ keyspace: 'shop', column: 't', tables, shared })
 const findingsOf = async (db: Database, tables: Tables): Promise<readonly Finding[]> =>
@@ -26,7 +29,11 @@ const said = (findings: readonly Finding[], wanted: string): string[] =>
     code === wanted ? `${severity} ${subject}: ${message}` : [],
   )
 
-/** Runs each printed line with the rights that it asks for, and checks again, until none is printed. @returns their codes, and what is still refused */
+/**
+ * Runs each printed fix with the privileges that it asks for, and checks again, until no fix is printed.
+ *
+ * @returns the codes of the fixed findings, and what is still refused
+ */
 async function followAdvice(
   databases: readonly TestDatabase[],
   tables: Tables,
@@ -51,7 +58,7 @@ async function followAdvice(
   throw new Error('the fixes do not remove their findings')
 }
 
-// `@` is the table's name. Each has a sequence, and gets FAULTS.
+// In these definitions, `@` stands for the table's name. Each table has a sequence, and gets FAULTS.
 const COLUMNS = 't int not null, id serial, n int'
 const partitioned = (key: string): string => `create table "@" (${COLUMNS}${key}) partition by hash (id);
   create unlogged table "@0" partition of "@" for values with (modulus 2, remainder 0);
@@ -154,7 +161,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     const owner = await databases[0].connect()
     await publish(owner, 'p', [{ start: EMPTY_KEY, end: keyOfTenant('bigint', '10') }])
     await createSlot(owner, 's')
-    // The guard admits the rows of a stream that the copy names.
+    // Meridian's replica trigger applies rows only from the subscription that `meridian.copy` names.
     const stream = 'meridian_000000000000_000000000000'
     await standby.query('select meridian.put_copy($1, $1, $2, meridian.next_version())', [
       '',
@@ -528,7 +535,7 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     )
     const [db, tables] = [await database.connect(), file(['a', 'b', 'c'])]
     await install(db, tables, { keyType: 'bigint' })
-    // As a stream writes them.
+    // Insert the rows as an apply worker does, which checks no deferrable constraint.
     await db.query(`set session_replication_role = replica; insert into public.c values
       (1, 1, 'Ann', '[1,5)', 1), (2, 1, 'ann', null, 2), (3, 1, null, '[4,6)', null), (4, 0, null, '[1,9)', null)`)
     const findings = await findingsOf(db, tables)

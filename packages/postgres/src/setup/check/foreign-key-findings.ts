@@ -10,6 +10,17 @@ import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding, OnProgress } from './finding.ts'
 
+// Checks foreign keys, for `meridian postgres check` and for tables that a schema change adds. A tenant moves between
+// regions alone. So if an order of tenant 1 refers to a product of tenant 2, the reference points to nothing after a move.
+
+/**
+ * A table's kind in the user's tables file.
+ *
+ * - `tenant`: rows move with their tenant, and are replicated to its standby regions
+ * - `global`: one region, the home, writes the rows, and all regions replicate them
+ * - `local`: each region has its own rows
+ * - `shared`: the user fills the table alike in every region
+ */
 type Kind = 'tenant' | 'global' | 'local' | 'shared' | 'unlisted'
 
 const DANGLING = 'After a move, the reference points to nothing.'
@@ -25,7 +36,10 @@ const WITH_PERIOD =
 interface KeyFacts {
   readonly isEnforced: boolean
   readonly hasPeriod: boolean
-  /** For each column, between the target's value and its own. Those of extensions are not on the search path. */
+  /**
+   * For each column, the operator that compares the referenced value with the referring one. It has its schema, because the
+   * operators of extensions are not on the search path.
+   */
   readonly operators: readonly string[]
 }
 
@@ -39,10 +53,10 @@ const factsOf = async (db: Database, { schema, name }: QualifiedName, key: Forei
   (await rows<KeyFacts>(db, KEY_FACTS, [schema, name, key.name]))[0]
 
 /**
- * By the kinds of a table and of its target. Streams check no foreign key, so none stops them. A key is refused if rows
- * would be left behind and the tables file does not say so.
+ * The severity and advice for a foreign key, by the kinds of its table and its target. Apply workers check no foreign keys,
+ * so none stops replication. A key is refused if rows would be left behind and the tables file does not say so.
  */
-const VERDICTS: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string) => [typeof refused, string]>> = {
+const KIND_RULES: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string) => [typeof refused, string]>> = {
   'shared tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
   'unlisted tenant': (table) => [refused, `whose rows move away. List ${table} under "tables".`],
   'tenant unlisted': () => [refused, 'which other regions lack. List that under "tables", "global" or "shared".'],
@@ -64,7 +78,10 @@ const VERDICTS: Partial<Record<`${Kind} ${Kind}`, (table: string, target: string
   ],
 }
 
-/** A tenant moves alone. So a foreign key should stay within one tenant, or point to a table that every region has. */
+/**
+ * Reports the foreign keys that may leave their tenant, point to a table that some region lacks, or hinder deletes of
+ * global rows.
+ */
 export async function foreignKeyFindings(
   db: Database,
   relations: readonly Relation[],
@@ -92,10 +109,10 @@ export async function foreignKeyFindings(
         return finding('foreign-key', subject, `${key.name} ${message} Or drop the constraint: ${drop}`)
       }
       const kinds = `${kindOf(table)} ${kindOf(key.target)}` as const
-      const verdictOn = VERDICTS[kinds]
-      if (verdictOn !== undefined) {
-        const [[finding, verdict], [, general]] = [verdictOn(subject, target), verdictOn('this table', 'the target')]
-        add(orDrop(finding, `points to ${target}, ${verdict}`), `to a table ${general} Or drop the constraint.`)
+      const rule = KIND_RULES[kinds]
+      if (rule !== undefined) {
+        const [[finding, advice], [, general]] = [rule(subject, target), rule('this table', 'the target')]
+        add(orDrop(finding, `points to ${target}, ${advice}`), `to a table ${general} Or drop the constraint.`)
       }
       if (['tenant global', 'local global'].includes(kinds) && !key.hasDeleteAction) {
         const { isEnforced = true, hasPeriod = false } = (await factsOf(db, table, key)) ?? {}
@@ -115,7 +132,7 @@ export async function foreignKeyFindings(
       onProgress(`checking the foreign keys of ${subject}`)
       const crossing = await crossingTenant(db, table, key, from, to)
       if (crossing === undefined) {
-        // Our trigger keeps that one within the tenant.
+        // A child table gets its tenant through the key `via`, and Meridian's trigger keeps that key within the tenant.
         if (key === from.via?.key) continue
         const lack = `lacks ${from.tenant.name}. ${KEEP_WITHIN}`
         add(warning('foreign-key', subject, `${key.name} ${lack}`), `that ${lack}`)
@@ -128,6 +145,7 @@ export async function foreignKeyFindings(
   return found
 }
 
+/** Finds a tenant with a row that refers by this key to a row of another tenant. */
 async function crossingTenant(
   db: Database,
   table: Relation,
@@ -135,7 +153,7 @@ async function crossingTenant(
   from: Sharded,
   to: Sharded,
 ): Promise<string | undefined> {
-  // These are refused already, and could not be read.
+  // Tables that cannot be read have been refused by another finding.
   if (!table.isReadable || ![from, to].every(hasReadableTenant)) return undefined
   const { operators = [] } = (await factsOf(db, table, key)) ?? {}
   const on = key.columns.map(

@@ -7,16 +7,24 @@ import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import type { Publication } from './publications.ts'
 
-/** A standby cannot look for a row by a value of these types. */
+// Checks the replica identity of a replicated table, and writes the SQL that corrects it. `check`, `install`, schema
+// changes and the agent (the process that manages a database) all use it.
+//
+// Meridian's publications filter rows by the tenant column, and PostgreSQL refuses updates and deletes if a filter's column
+// is not in the replica identity. So a table with `PRIMARY KEY (id)` needs a unique index on `(tenant_id, id)` as its
+// identity, or REPLICA IDENTITY FULL. A standby here is a logical subscriber in another region.
+
+/** Types without a usable equality operator. An apply worker cannot find a row by their values. */
 const WITHOUT_EQUALITY = /^_?(json|xml|point|line|lseg|box|path|polygon|circle)$/
-/** So much of a table's name fits into that of its index. */
+/** The most bytes of a table's name that go into the name of its new index. */
 const STEM_BYTES_MAX = 40
 
 /**
- * Without the tenant in the replica identity, a row filter makes every update of the table fail. A global table needs
- * any identity. No index with a nullable column can be one.
+ * Reports a replica identity that lacks the tenant column, or that a subscriber cannot use well. A global table has no
+ * tenant column, so any identity will do. An index with a nullable column cannot be the identity.
  *
- * @param isFixable false while the table has a fault that no printed fix removes, and that this one's would meet
+ * @param publications the application's own publications of the table
+ * @param isFixable false if the fix would fail because of another problem of the table, for which no fix is printed
  */
 export async function identityFindings(
   db: Database,
@@ -62,7 +70,9 @@ export async function identityFindings(
         : lacking.map((part) => `alter table ${quoteTable(part)} replica identity full`)
       found.push(refused('replica-identity', subject, message, ...fix))
     } else
-      found.push(refused('replica-identity', subject, `${message} Mend the table's other faults, and check again.`))
+      found.push(
+        refused('replica-identity', subject, `${message} Correct the table's other problems, and check again.`),
+      )
   }
   const hasTenantKey = indexes.some((index) => index.primary && index.usable && hasTenant(table, index))
   if (table.kind === 'p' && !hasTenantKey) {
@@ -97,7 +107,10 @@ const withTenant = ({ tenant }: Copied, { columns }: UniqueIndex): string[] => [
   ...new Set([...(tenant ? [tenant.name] : []), ...columns]),
 ]
 
-/** The index whose columns, with the tenant, make the best identity. Readers and row filters of a publication need the present ones. */
+/**
+ * Chooses the index whose columns, with the tenant column, make the best replica identity. If the application publishes the
+ * table, the present identity's columns must stay, because its subscribers and row filters need them.
+ */
 function keyOf(table: Copied, isPublished: boolean): UniqueIndex | undefined {
   const { tenant } = table
   const kept = (isPublished ? identityOf(table)?.columns : undefined) ?? []
@@ -110,8 +123,9 @@ function keyOf(table: Copied, isPublished: boolean): UniqueIndex | undefined {
 }
 
 /**
- * A second unique index would make `INSERT ... ON CONFLICT (key)` fail with 23505 when two sessions insert one key at once.
- * Applications do that with natural keys, and hardly with generated ids. With `FULL`, a standby still uses the primary key.
+ * Whether REPLICA IDENTITY FULL is better than a new index. A second unique index would make `INSERT ... ON CONFLICT (key)`
+ * fail with 23505 when two sessions insert one key at once. Applications do that with natural keys, and hardly with
+ * generated ids. With `FULL`, a standby still uses the primary key.
  */
 function isBetterFull(table: Copied, key: UniqueIndex): boolean {
   if (!key.primary || hasTenant(table, key) || table.columns.some(({ generated }) => generated !== null)) return false
@@ -143,7 +157,7 @@ async function indexFix(db: Database, table: Copied, key: UniqueIndex): Promise<
   }
 }
 
-/** Long names may begin alike. */
+/** Shortens a table's name for use in an index name. A hash distinguishes long names that begin alike. */
 function stemOf(name: string): string {
   if (Buffer.byteLength(name) <= STEM_BYTES_MAX) return name
   const digest = `_${createHash('sha256').update(name).digest('hex').slice(0, 7)}`

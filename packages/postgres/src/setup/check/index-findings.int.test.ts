@@ -5,7 +5,7 @@ import { startPostgres } from '../../testing/index.ts'
 import { check } from './check.ts'
 import { readUniqueRules } from './unique-rules.ts'
 
-it('warns of a large table in which no index finds a tenant, until the fix has run, and tells what it reads', async () => {
+it('warns of a large table in which no index finds a tenant, until the fix has run, and reports what it reads', async () => {
   await using server = await startPostgres()
   const columns = 'tenant text not null, id serial, body text'
   const fill = (table: string): string => `insert into ${table} select 'a', generate_series(1, 1100), repeat('x', 800)`

@@ -7,7 +7,7 @@ import type { Copied } from '../catalog.ts'
 import { warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** Reading less takes no time worth an index. */
+/** A table below this size is scanned so quickly that it needs no index. */
 const BYTES_MIN = 8 * 2 ** 20
 
 const UNINDEXED = `
@@ -17,7 +17,10 @@ where c.oid = any(array${WITH_PARTITIONS}) and relkind = 'r' and not exists (sel
   where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and indcollation[0] in (attcollation, '"C"'::regcollation))
 order by 1, 2`
 
-/** A large table in which no index finds the rows of one tenant. */
+/**
+ * Warns, for `meridian postgres check`, of a large table or its partitions without an index that begins with the tenant
+ * column. Moving a tenant to another region would scan all their rows.
+ */
 export async function indexFindings(db: Database, table: Copied): Promise<Finding[]> {
   const column = table.tenant?.name
   if (column === undefined) return []

@@ -14,7 +14,11 @@ import { hasDdlGuard } from '../install/ddl-guard.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** Where the tables file or the triggers differ from what was installed. */
+// The part of `meridian postgres check` for a database in which Meridian is installed already. The tables file is the
+// user's list of how each table is distributed. The fence is the set of triggers that refuse writes to tenants that the
+// database does not own.
+
+/** Reports where the tables file, or the triggers of the replicated (`copied`) tables, differ from what was installed. */
 export function installedFindings(
   installation: Installation,
   file: Tables,
@@ -51,6 +55,7 @@ export function installedFindings(
   return found
 }
 
+/** Warns if the database replicates, but lacks the event triggers that refuse DDL in a single region. */
 export async function ddlGuardFindings(db: Database): Promise<Finding[]> {
   if ((await countStreams(db)) === 0 || (await hasDdlGuard(db))) return []
   const message =

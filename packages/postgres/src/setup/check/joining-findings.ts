@@ -14,7 +14,14 @@ import { needing, refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 import type { WithTables } from './sequence-findings.ts'
 
-/** So many digests of rows go from one database to another at once. */
+// The part of `meridian postgres check` for tables that are about to be replicated. Such a table may have rows only in the
+// database that owns them, because any other row would stop the initial copy. For example, `plans` was filled by hand in
+// every region, and now becomes global: copying it would fail with duplicate keys.
+//
+// A database owns ranges of tenants. The owner of the first range is the home, which also owns the rows of global tables.
+// Shared and local tables are not replicated.
+
+/** About this many row hashes are sent from one database to another in one query. */
 const SLICE_ROWS = 500_000
 
 interface Joined extends WithTables {
@@ -23,7 +30,7 @@ interface Joined extends WithTables {
   readonly hasTenants?: boolean
 }
 
-/** A table that joins the streams may have rows only where they are owned. Any other row would stop its first copy. */
+/** Adds a finding to each database for the tables in which it has rows that it does not own. */
 export async function addJoiningFindings(all: readonly Joined[]): Promise<void> {
   const databases = []
   for (const each of all.filter(({ copied }) => copied.length > 0)) {
@@ -41,7 +48,7 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
     for (const table of each.copied.filter(hasReadableTenant)) {
       if (table.tenant !== undefined) {
         if (installation !== undefined && !installation.isFirstRelease)
-          findings.push(...(await strangerFindings(db, installation, table, owned)))
+          findings.push(...(await unownedRowFindings(db, installation, table, owned)))
       } else if (each !== home && !installation?.global?.some((global) => isSame(global, table)))
         findings.push(...(await secondCopyFindings(db, table, home)))
     }
@@ -53,8 +60,8 @@ async function ownedRanges(db: Database): Promise<KeyRange[]> {
   return [...open.map(({ range }) => range), ...(await unclaimedRanges(db))]
 }
 
-/** Of a shared or local table that becomes a tenant table. */
-async function strangerFindings(
+/** Refuses the rows of other databases' tenants in a shared or local table that becomes a tenant table. */
+async function unownedRowFindings(
   db: Database,
   { keyType, shared, local = [] }: Installation,
   table: Copied,
@@ -70,11 +77,11 @@ async function strangerFindings(
   return [refused('rows-twice', formatTable(table), message)]
 }
 
-/** As a replica, so that no foreign key cascades. */
+/** SQL that deletes rows with `session_replication_role = replica`, so that no foreign key cascades. */
 const deletion = (from: string, first = ''): string =>
   `begin; ${first}set local session_replication_role = replica; delete from ${from}; commit`
 
-/** Of a table that becomes global, away from the home. Only rows that the home has too are deleted by a fix. */
+/** Refuses rows outside the home in a table that becomes global. A fix deletes them only if the home has them all too. */
 async function secondCopyFindings(db: Database, table: Copied, home: WithTables | undefined): Promise<Finding[]> {
   const name = quoteTable(table)
   const count = Number(await value(db, `select count(*) from ${name}`))

@@ -12,6 +12,10 @@ import { findRefusedObjects } from '../objects/refused-objects.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// The part of `meridian postgres check` about what logical replication does not carry between the regions' databases: large
+// objects, the rows of materialized views, and definitions such as functions, privileges and settings. The agent is the
+// process that manages a database, and the home is the region that writes the rows that belong to no tenant.
+
 const LOCK_TIMEOUT = '500ms'
 const NAMED_MAX = 100
 

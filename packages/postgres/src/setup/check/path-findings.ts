@@ -10,23 +10,27 @@ import type { Routine } from './search-path.ts'
 import { namesIn } from './unqualified-names.ts'
 import type { Names } from './unqualified-names.ts'
 
-/** One that looks names up on the path of its caller. */
-interface Borrower extends Routine, QualifiedName {
+// The part of `meridian postgres check` that finds functions that depend on the caller's `search_path`. Apply workers
+// ("streams") and restores run with an empty one. So an index on a function that calls `unaccent(x)` without a schema works
+// for the application, but stops replication. The fix is ALTER FUNCTION ... SET search_path.
+
+/** A function without a `search_path` of its own, which resolves names on its caller's path. */
+interface UnpinnedFunction extends Routine, QualifiedName {
   readonly oid: number
-  /** Empty if PostgreSQL has parsed it for good. */
+  /** The source text. It is empty for an SQL-standard body, which PostgreSQL has parsed at its creation. */
   readonly body: string
-  /** The functions in such a parsed body. */
+  /** The OIDs of the functions that an SQL-standard body calls. */
   readonly calls: readonly number[]
-  /** The types of its arguments, and those that they are made of. */
+  /** The OIDs of the argument types, and of their base and element types. */
   readonly types: readonly number[]
   readonly ofExtension: boolean
 }
 
-/** Something that only a search path finds. */
+/** An object outside pg_catalog, which an unqualified name finds only through the search path. */
 interface Named extends QualifiedName {
-  /** Where a body would have its name. */
+  /** The syntactic positions in which a function body would name this object. */
   readonly among: readonly Exclude<keyof Names, 'qualified'>[]
-  /** If PostgreSQL has one of the same name: the types for which this one is chosen. */
+  /** If a built-in object has the same name: the argument types for which this object is chosen instead. */
   readonly overloads: readonly { readonly oid: number; readonly name: string }[] | null
 }
 
@@ -59,7 +63,7 @@ select distinct on (id) id as oid, nspname as schema, relname as name
 from used join pg_class c on c.oid = top join pg_namespace n on n.oid = relnamespace
 where class = 'pg_proc'::regclass order by id, nspname, relname`
 
-const BORROWERS = `
+const UNPINNED_FUNCTIONS = `
 select p.oid, nspname as schema, proname as name, ${ROUTINE}, prosrc as body,
        array(select coalesce(oprcode::oid, refobjid) from pg_depend left join pg_operator o on o.tableoid = refclassid and o.oid = refobjid
              where classid = p.tableoid and objid = p.oid and refclassid in (p.tableoid, 'pg_operator'::regclass)) as calls,
@@ -68,7 +72,7 @@ select p.oid, nspname as schema, proname as name, ${ROUTINE}, prosrc as body,
 from pg_proc p join pg_namespace n on n.oid = pronamespace join pg_language l on l.oid = prolang
 where ${IS_USERS} and lanname not in ('c', 'internal') and not ${HAS_OWN_PATH}`
 
-/** Of the names `$1`. */
+/** A query for the {@link Named} objects whose names are in `$1`. */
 const NAMED = `
 with objects (among, name, space, types) as (
   select '{called}', proname, pronamespace, proargtypes::oid[] from pg_proc
@@ -94,12 +98,12 @@ const EFFECT = 'Streams and restores have an empty search path, so they would fa
  */
 export async function pathFindings(db: Database, tables: readonly QualifiedName[]): Promise<Finding[]> {
   const called = await rows<QualifiedName & { oid: number }>(db, CALLED, [tables.map(quoteTable)])
-  const borrowers = called.length === 0 ? [] : await rows<Borrower>(db, BORROWERS)
+  const unpinned = called.length === 0 ? [] : await rows<UnpinnedFunction>(db, UNPINNED_FUNCTIONS)
   const found: Finding[] = []
   for (const table of called) {
-    const routine = borrowers.find(({ oid }) => oid === table.oid)
+    const routine = unpinned.find(({ oid }) => oid === table.oid)
     if (routine === undefined) continue
-    const needed = await neededBy(db, routine, borrowers)
+    const needed = await neededBy(db, routine, unpinned)
     const [first] = needed
     if (first === undefined) continue
     const path = await applicationPath(db, routine.owner)
@@ -117,22 +121,25 @@ export async function pathFindings(db: Database, tables: readonly QualifiedName[
   return found
 }
 
-/** The planner expands such functions in indexes and partitions. Then no query of ours can read the table. */
+/**
+ * Whether planning a query of one of the tables fails. The planner inlines the functions of indexes and partition keys, so
+ * one that needs a search path keeps Meridian from reading the table at all.
+ */
 export async function failsWithoutPath(db: Database, tables: readonly QualifiedName[]): Promise<boolean> {
   for (const table of tables) {
     try {
       await db.query(`explain select from ${quoteTable(table)} where ctid > '(0,0)'`)
     } catch (error) {
       if (!(error instanceof pg.DatabaseError)) throw error
-      // Without a context it is a missing table or right, which other findings name.
+      // An error without a context means a missing table or privilege, which other findings report.
       if (error.where !== undefined) return true
     }
   }
   return false
 }
 
-/** What it names without a schema, or a function that it calls. */
-async function neededBy(db: Database, routine: Borrower, all: readonly Borrower[]): Promise<Named[]> {
+/** The objects that a function names without a schema, itself or in the functions that it calls. */
+async function neededBy(db: Database, routine: UnpinnedFunction, all: readonly UnpinnedFunction[]): Promise<Named[]> {
   const needed: Named[] = []
   const reached = new Set([routine])
   for (const { body, calls, types } of reached) {

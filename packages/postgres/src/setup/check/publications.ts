@@ -6,15 +6,21 @@ import { WITH_PARTITIONS } from '../catalog.ts'
 import { warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// Finds the application's own publications of a table that Meridian replicates. Their column lists restrict the choice of a
+// replica identity. `meridian postgres check` also warns that their subscribers see a tenant's move between regions as
+// inserts or deletes.
+
 /** A publication of the application, such as one for change data capture. */
 export interface Publication {
   readonly name: string
   readonly hasAllTables: boolean
-  /** Its column list, if it publishes updates or deletes. These fail unless the list covers the replica identity. */
+  /** The table's column list, if updates or deletes are published. These fail unless the list covers the replica identity. */
   readonly columns: readonly string[] | null
 }
 
-/** Those that have the table or one of its partitions. One may come once for each column list. */
+/**
+ * Reads the publications that have the table or one of its partitions. A publication appears once for each distinct column list.
+ */
 export function readPublications(db: Database, table: QualifiedName): Promise<Publication[]> {
   return rows<Publication>(
     db,

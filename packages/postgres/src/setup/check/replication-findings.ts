@@ -8,10 +8,14 @@ import { COPY_ORIGIN_PREFIX, grantOriginsSql, MAY_USE_ORIGINS } from '../../stor
 import { asWarning, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// Finds the user's logical replication where it conflicts with Meridian's own subscriptions ("streams"). From PostgreSQL 16
+// on, these use `origin = none`, so rows that a user's subscription writes would reach no other region.
+// `meridian postgres check` reports this, and so does the agent, the process that manages the database.
+
 /** Reports the user's own logical replication into and out of the replicated tables. */
 export async function replicationFindings(db: Database, tables: readonly QualifiedName[]): Promise<Finding[]> {
   const writers = await writerFindings(db, tables)
-  // A finding must not stop an upgrade, because only the upgraded fence keeps these writers from losing rows.
+  // A finding must not stop an upgrade, because only the upgraded triggers of Meridian keep these writers from losing rows.
   const isInstalled = (await findInstallation(db)) !== undefined
   return [...(isInstalled ? writers.map(asWarning) : writers), ...(await captureFindings(db, tables))]
 }
@@ -35,7 +39,7 @@ interface Writer {
   readonly name: string
   /** One of the tables that a subscription writes. Null for a replication origin, which can write any table of the server. */
   readonly table: string | null
-  /** Streams from this server skip its rows. */
+  /** Streams from this server skip the rows of this writer. */
   readonly isSkipped: boolean
 }
 

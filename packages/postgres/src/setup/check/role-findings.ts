@@ -12,7 +12,12 @@ import { agentRights } from '../install/agent-role.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-/** Calls of the agent that a service may have removed or forbidden. With null, only the right is tested. */
+// The part of `meridian postgres check` about roles. It runs as the role of the agent, the process that manages the
+// database and its logical replication ("streams"). It reports the privileges that this role lacks, and the ways in which
+// others could get its password or privileges. A provider is a managed service such as Amazon RDS, which gives no
+// superuser.
+
+/** Functions that the agent calls, and that a provider may have removed or forbidden. A null argument tests only the privilege. */
 const CALLS = [
   'pg_walfile_name(pg_current_wal_insert_lsn())',
   'pg_current_wal_lsn()',
@@ -28,7 +33,7 @@ const CALLS = [
   "pg_replication_slot_advance((select null::name), '0/0')",
 ]
 
-/** Runs statements and takes them back. @returns the server's refusal */
+/** Runs statements and rolls them back. Returns the server's error message, or undefined if they succeed. */
 async function refusalOf(db: Database, sql: string): Promise<string | undefined> {
   try {
     await db.query(`begin; ${sql}; rollback`)
@@ -40,7 +45,7 @@ async function refusalOf(db: Database, sql: string): Promise<string | undefined>
   }
 }
 
-/** Whether the connected role can do all that the agent does. */
+/** Reports what keeps the connected role from doing the agent's work. */
 export async function roleFindings(db: Database, major: number, provider: Provider | undefined): Promise<Finding[]> {
   const [{ role, database } = { role: '', database: '' }] = await rows<{ role: string; database: string }>(
     db,
@@ -83,7 +88,7 @@ export async function roleFindings(db: Database, major: number, provider: Provid
   ]
 }
 
-/** Where the role cannot keep its password out of the logs by itself. */
+/** Reports the settings that can log the password of a subscription, and that the role may not switch off by itself. */
 async function passwordFindings(db: Database, role: string, database: string): Promise<Finding[]> {
   return (await readPasswordLogs(db))
     .filter(({ isSettable }) => !isSettable)
@@ -111,6 +116,7 @@ async function functionFindings(db: Database): Promise<Finding[]> {
   return found
 }
 
+/** Warns of a role named `meridian`, for which `$user` in the default search path means Meridian's schema. */
 async function nameFindings(db: Database): Promise<Finding[]> {
   const isShadowed = await value(
     db,
@@ -146,7 +152,10 @@ export async function exposureFindings(db: Database, owners: readonly string[]):
   })
 }
 
-/** Logins that read all these tables and write none, as for backups. `install` lets only the owners read ours. */
+/**
+ * Warns of likely backup roles (logins that read all these tables and write none) whose pg_dump would fail. `install` lets
+ * only owners read the tables in the schema `meridian`.
+ */
 export async function dumpFindings(db: Database, tables: readonly QualifiedName[]): Promise<Finding[]> {
   const readers = await rows<{ name: string }>(
     db,
@@ -175,7 +184,10 @@ export async function dumpFindings(db: Database, tables: readonly QualifiedName[
   })
 }
 
-/** After `install` by another role, the agent cannot use what is in our schema. The guard and `end_blocker` belong to a superuser on purpose. */
+/**
+ * Refuses objects in the schema `meridian` that the agent cannot use, because another role has run `install`. The event
+ * trigger function and `end_blocker` belong to a superuser on purpose.
+ */
 export async function ownerFinding(db: Database): Promise<Finding | undefined> {
   const foreign = await rows<{ owner: string; sql: string }>(
     db,

@@ -19,7 +19,11 @@ from users join pg_depend using (classid, objid), pg_identify_object(refclassid,
   join pg_namespace n on quote_ident(nspname) = used.schema
 where refclassid <> all('{pg_class,pg_constraint}'::regclass[]) and nspname <> $1 and not has_schema_privilege(n.oid, 'usage') order by 1`
 
-/** The agent names a table's types and functions in its own statements, which needs USAGE on their schemas. */
+/**
+ * Reports, for `meridian postgres check`, the schemas that a table depends on and on which `role` lacks USAGE. That is the
+ * role of the agent, the process that manages the database, which names the table's types and functions in its own
+ * statements.
+ */
 export async function schemaUsageFindings(db: Database, table: Relation, role: string): Promise<Finding[]> {
   // Earlier releases have installed tables without this right, and their upgrade must go on working.
   const report = table.triggers.some(({ isOurs }) => isOurs) ? warning : refused

@@ -4,9 +4,13 @@ import { quoteName } from '../../db/quoting.ts'
 import { needing } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// Helpers for the fixes of `meridian postgres check` that pin a function's `search_path`. Apply workers and Meridian's
+// sessions lack the application's search path, so a function with unqualified names fails there unless it has a path of its
+// own.
+
 /** A function of the application. */
 export interface Routine {
-  /** With its schema and the types of its arguments, as SQL takes it. */
+  /** The function's name with its schema and argument types, as SQL takes it. */
   readonly signature: string
   readonly owner: string
   /** The connected role has the rights of the owner. */
@@ -36,10 +40,11 @@ export async function applicationPath(db: Database, role: string): Promise<strin
   return found.map(({ name }) => name)
 }
 
-/** Temporary tables come last, so no caller can slip one in. */
+/** SQL for a search path of these schemas. `pg_temp` comes last, so that no caller can shadow a table with a temporary one. */
 export const pathSql = (schemas: readonly string[]): string => [...schemas.map(quoteName), 'pg_temp'].join(', ')
 
 export const pinPathSql = ({ signature }: Routine, schemas: readonly string[]): string =>
   `alter function ${signature} set search_path = ${pathSql(schemas)}`
 
+/** Marks a finding's fix as needing a superuser, unless the connected role has the privileges of the function's owner. */
 export const forOwnerOf = ({ owned }: Routine, found: Finding): Finding => (owned ? found : needing(found, 'superuser'))

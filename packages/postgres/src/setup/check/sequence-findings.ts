@@ -16,6 +16,14 @@ import { readSequences, readState, readStoredIds } from './sequence-states.ts'
 import type { CatalogSequence, SequenceUse } from './sequence-states.ts'
 import { readUncopiedTables } from './uncopied-tables.ts'
 
+// The part of `meridian postgres check` that keeps two regions from generating the same id. Sequences are not replicated,
+// so two databases would both give out order 101, and could not apply each other's row. The fix interleaves the sequence:
+// all databases get an increment of 16 (or a multiple), and each its own offset. `planSequence` chooses the numbers, and
+// this file reads the databases and words the findings.
+//
+// "Copied" tables are replicated. The user fills shared tables alike in every region, and local tables have each region's
+// own rows.
+
 export { SEQUENCE_STEP }
 
 /** A fix must leave each database this many values, in all or in one cycle. */
@@ -31,6 +39,7 @@ const FAULTS: Readonly<Record<Exclude<SequenceFault, 'increment'>, string>> = {
 /** Version 0.6.0 refused these faults in a column's sequence. No other finding may stop an upgrade. */
 const REFUSED_IN_UPGRADES: readonly SequenceFault[] = ['increment', 'offset', 'behind-rows']
 
+/** One database under check, with its replicated tables. */
 export interface WithTables {
   readonly db: Database
   readonly copied: readonly Copied[]
@@ -43,7 +52,7 @@ type Inspected = WithTables & Pick<SequenceInstance, 'installed' | 'hasRows'>
 /** A sequence of one database whose values must differ from those of the other databases. */
 interface Candidate extends Inspected {
   readonly sequence: CatalogSequence
-  /** Empty if only a function, a trigger or the application calls `nextval`. */
+  /** The columns that the sequence fills. Empty if only a function, a trigger or the application calls `nextval`. */
   readonly uses: readonly SequenceUse[]
 }
 
@@ -95,7 +104,10 @@ export async function addSequenceFindings(
 const includes = (list: readonly QualifiedName[], name: QualifiedName): boolean =>
   list.some((each) => isSame(each, name))
 
-/** Also reports the tables that cannot be read, and the local sequences that a function uses. */
+/**
+ * Finds the sequences of one database that must be interleaved. Also reports unreadable tables, and local sequences that a
+ * function uses.
+ */
 async function findCandidates(
   database: Inspected,
   file: Tables,

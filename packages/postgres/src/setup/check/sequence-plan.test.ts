@@ -2,6 +2,8 @@ import { expect, it } from 'vitest'
 import { planSequence } from './sequence-plan.ts'
 import type { SequenceInstance } from './sequence-plan.ts'
 
+// Tests the increments and offsets that keep one sequence from generating the same id in two databases.
+
 const at = (step: bigint, last: bigint, more: Partial<SequenceInstance> = {}): SequenceInstance => ({
   state: { step, last, next: last + step, min: -(2n ** 63n), max: 2n ** 63n - 1n, cycles: false },
   storedIds: [],

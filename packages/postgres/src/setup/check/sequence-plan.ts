@@ -1,6 +1,10 @@
 // Plans the changes after which no database generates a value that another has generated or will generate. For example, a
 // database is at 100 with INCREMENT 1, and another is its fresh copy. Both get INCREMENT 16: the first continues with 128,
 // and the copy gets the next offset, far enough ahead that the first cannot get there before its own change.
+//
+// Such a sequence is "interleaved". `step` is its increment, and its offset is the remainder of its values. If the
+// application takes a block of ids for each value, as Hibernate does, the increment is a multiple of 16 that leaves room
+// for the blocks. `meridian postgres check` turns the planned changes into SQL.
 import {
   blockSizeOf,
   directionOf,
@@ -21,6 +25,7 @@ export interface SequenceInstance {
   readonly state: SequenceState
   /** The furthest ids in the columns that the sequence fills. */
   readonly storedIds: readonly bigint[]
+  /** Meridian is installed in this database. */
   readonly installed: boolean
   readonly hasRows: boolean
 }
@@ -31,6 +36,7 @@ export type SequenceFault = 'increment' | 'offset' | 'behind-rows' | 'behind-pee
 export interface SequenceChange {
   readonly fault: SequenceFault
   /** Undefined if the other databases leave no offset free. */
+  /** The new increment, and a value with the new offset. Undefined if the other databases leave no offset free. */
   readonly wanted: Progression | undefined
   /** The sequence must continue beyond this value. */
   readonly floor: bigint
@@ -55,7 +61,8 @@ export function planSequence<T extends SequenceInstance>(all: readonly T[]): Map
     else faults.set(own, fault)
   }
   const changes = new Map<T, SequenceChange>()
-  // An agent holds its sequence at the present offset unless that overlaps another, so such sequences choose first.
+  // A database's agent (its managing process) holds an interleaved sequence at the present offset unless that overlaps
+  // another, so such sequences choose first.
   const mayStay = ([own]: [T, SequenceFault]): number => Number(isInterleaved(own, all))
   for (const [own, fault] of [...faults].toSorted((a, b) => mayStay(b) - mayStay(a))) {
     const step = commonStep(own, all)
@@ -103,6 +110,7 @@ function faultOf(
   return cycles && (next - (step < 0n ? max : min)) % step !== 0n ? 'cycle' : undefined
 }
 
+/** The value beyond which a changed sequence must continue. Any headroom takes at most 1% of the remaining values. */
 function floorOf(own: SequenceInstance, all: readonly SequenceInstance[]): bigint {
   const { step, last, min, max } = own.state
   const [top, direction] = [furthestValue(all, step), directionOf(step)]

@@ -9,6 +9,9 @@ import { oidsOf } from '../catalog.ts'
 import type { Column, Relation } from '../catalog.ts'
 import type { OnProgress } from './finding.ts'
 
+// Reads the sequences of one database, and the ids that its tables hold. From these, `meridian postgres check` plans how to
+// give each region's sequence its own offset modulo 16, so that no two regions generate the same id.
+
 const TYPE_MAX = new Map([
   ['int2', 2n ** 15n - 1n],
   ['int4', 2n ** 31n - 1n],
@@ -16,7 +19,7 @@ const TYPE_MAX = new Map([
 
 /** A sequence as the catalog shows it to any role. */
 export interface CatalogSequence extends QualifiedName {
-  /** The sequence belongs to an extension, or to a table that is neither replicated nor shared. */
+  /** The sequence belongs to an extension, or to a table that is neither replicated nor shared (filled alike in every region). */
   readonly isLocal: boolean
   /** A function of the application that passes the name of this local sequence to `nextval`. */
   readonly caller: string | null

@@ -9,7 +9,14 @@ import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { ownerFinding, roleFindings } from './role-findings.ts'
 
-/** Each stream takes one of each, and two more while it copies. */
+// The part of `meridian postgres check` about a server's version and settings. A setting's fix is ALTER SYSTEM, unless a
+// managed service (provider), another tool or the command line controls it.
+//
+// A stream is logical replication between two regions' databases, and the agent is the process that manages a database. The
+// fence is the set of triggers that admit a write only for the database's own tenants, and only while its lease lasts. A
+// freeze is a short pause of writes, as for a tenant's move.
+
+/** Limits that replication uses up. Each stream takes one of each, and two more during its initial copy. */
 const CAPACITIES = [
   'max_replication_slots',
   'max_wal_senders',
@@ -17,14 +24,15 @@ const CAPACITIES = [
   'max_worker_processes',
   'max_active_replication_origins',
 ]
+/** A limit below `least` is refused, and one below `wanted` gets a warning. The fix sets it to `advised`. */
 const CAPACITY = { least: 4, wanted: 32, advised: 40 }
-/** The right value depends on the disk, or on what else uses the server. */
+/** Settings whose fix a person must review, because the right value depends on the disk, or on what else uses the server. */
 const REVIEWED = ['max_slot_wal_keep_size', 'idle_replication_slot_timeout', 'session_replication_role']
 /** The latest version that the tests have run on. */
 const MAJOR_TESTED = 18
 const RELOAD = 'select pg_reload_conf()'
 
-/** Why nothing else can be checked, if so. */
+/** Finds a problem that makes all further checks of this database pointless, if there is one. */
 export async function unusableServer(db: Database): Promise<Finding | undefined> {
   const major = await majorOf(db)
   if (major < MAJOR_MIN)
@@ -160,7 +168,10 @@ async function settingFindings(db: Database, major: number, provider: Provider |
   return found
 }
 
-/** Ordinary triggers do not fire in such sessions, so they pass the fence. */
+/**
+ * Reports roles and databases with a stored `session_replication_role = replica`. Ordinary triggers do not fire in their
+ * sessions, so their writes bypass the fence.
+ */
 async function replicaFindings(db: Database): Promise<Finding[]> {
   const name = 'session_replication_role'
   const stored = await rows<{ role: string | null; sql: string }>(

@@ -21,6 +21,8 @@ import type { Finding } from './finding.ts'
 import { versionFindings } from './server-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 
+// Tests `meridian postgres check` on servers, roles and managed services, and its trial of logical replication ("streams").
+
 const FILE = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['a'] })
 const SCHEMA = 'create table a (t int primary key)'
 const { signal } = new AbortController()

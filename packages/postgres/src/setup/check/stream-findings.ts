@@ -12,8 +12,12 @@ import { majorOf } from './server-findings.ts'
 import { openTrialSession } from './trial-session.ts'
 import type { TrialSession } from './trial-session.ts'
 
+// The part of `meridian postgres check` that tries real logical replication (a "stream") between each pair of databases. A
+// URL that works from this machine may fail from another server, because of a firewall, pg_hba.conf or a certificate. The
+// trial's publications, replication slots and subscriptions are dropped when each `TrialSession` ends.
+
 export interface StreamTrial {
-  /** In the order of the databases. */
+  /** The address of each database, in the order in which they are checked. */
   readonly addresses: readonly DatabaseAddress[]
   readonly signal: AbortSignal
   /** How long a stream may take to start, beyond `wal_retrieve_retry_interval`. Default 20 s. */
@@ -24,7 +28,7 @@ const START_MS_MAX = 20_000
 const POLL_MS = 50
 const OPEN_TRANSACTIONS_WAIT = '3s'
 
-/** By the words of libpq and PostgreSQL, which have one code for most of these. */
+/** Advice for a failure, chosen by the message of libpq or PostgreSQL, because most of these errors have the same SQLSTATE. */
 const ADVICE = [
   [
     /certificate|SSL|private key/,
@@ -62,14 +66,14 @@ export async function streamFindings({
         if (offered?.status !== 'fulfilled') throw offered?.reason
         await subscribe(pair)
         const message = 'can log in, but was not started: a write transaction stays open there. Check again later.'
-        if (offered.value) await arrival(pair, startMsMax)
+        if (offered.value) await awaitFirstLsn(pair, startMsMax)
         else found[at]?.push(warning('stream', subject, message))
       } catch (error) {
         const [reason = ''] = messageOf(error).split('\n')
         const advice = ADVICE.find(([words]) => words.test(reason))?.[1] ?? "See PostgreSQL's log at both ends."
         found[at]?.push(refused('stream', subject, `does not start: ${reason}. ${advice}`))
       }
-      // This frees its worker. It may not exist.
+      // Disabling the subscription frees its apply worker. After a failure, the subscription may not exist.
       await pair.to.db.query(`alter subscription ${pair.to.name}_${round} disable`).catch(() => {})
     })
     await Promise.all(receiving)
@@ -104,11 +108,14 @@ async function subscribe({ from, to: { db, name }, round }: Pair): Promise<void>
   const conninfo = conninfoOf(from.address, await passwordOf(from.address), await majorOf(db))
   await withoutPasswordLogs(db, () => setConnection(db, subscription, conninfo))
   await db.query(`alter subscription ${subscription} enable`)
-  // It logs in as the worker does. The worker tells its errors only to the log.
+  // The refresh logs in as the apply worker does, and returns any error. The worker reports its errors only to the server's log.
   await db.query(`alter subscription ${subscription} refresh publication`)
 }
 
-/** As `meridian.secretly` does, which may not be installed yet. */
+/**
+ * Sets a subscription's connection string, and keeps the password out of the statement's text and an error's context.
+ * `meridian.secretly` does the same, but may not be installed yet.
+ */
 async function setConnection(db: Database, subscription: string, conninfo: string): Promise<void> {
   await db.query(`select set_config('meridian.conninfo', $1, false) is null`, [conninfo])
   await db.query(`do $$ begin
@@ -118,7 +125,8 @@ async function setConnection(db: Database, subscription: string, conninfo: strin
     end $$`)
 }
 
-async function arrival({ to: { db, name }, round }: Pair, startMsMax: number): Promise<void> {
+/** Waits until the subscription has received its first LSN. */
+async function awaitFirstLsn({ to: { db, name }, round }: Pair, startMsMax: number): Promise<void> {
   const retryMs = await value<number>(
     db,
     `select setting::int from pg_settings where name = 'wal_retrieve_retry_interval'`,

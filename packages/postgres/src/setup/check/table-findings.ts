@@ -15,6 +15,14 @@ import { indexFindings } from './index-findings.ts'
 import { publicationFindings, readPublications } from './publications.ts'
 import { schemaUsageFindings } from './schema-usage-findings.ts'
 
+// Decides whether one table can be replicated ("copied") and sharded by its tenant column. `meridian postgres check` and
+// schema changes call it for the tables in the user's tables file. A finding is a refusal or a warning, often with an SQL
+// fix.
+//
+// The agent is the process that manages the database. The fence is the set of triggers that refuse writes to tenants that
+// the database does not own, and the guard triggers skip replicated rows from a wrong source. Global rows have no tenant:
+// every region has them, and only one region, the home, writes them.
+
 const KEY_TYPES = new Map<string | null, KeyType>([
   ['int2', 'bigint'],
   ['int4', 'bigint'],
@@ -76,6 +84,7 @@ export function findSharded(relations: readonly Relation[], table: ShardedTable)
   return { ...found, tenant, keyType }
 }
 
+/** Runs all checks of one replicated table and its partitions. `role` is the connected role, which the agent will use. */
 export async function tableFindings(db: Database, table: Copied, role: string): Promise<Finding[]> {
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
@@ -92,7 +101,7 @@ export async function tableFindings(db: Database, table: Copied, role: string): 
     ...found,
     ...nullableFindings(table),
     ...(isReadable && !isPending ? await negativeFindings(db, table) : []),
-    // For a child, install runs these fixes.
+    // If `install` has yet to fill the tenant column from a parent table, it runs these fixes itself afterwards.
     ...ofIdentity.filter(({ fix }) => !isPending || fix.length === 0),
     ...(isReadable && !getsIndex ? await indexFindings(db, table) : []),
     ...publicationFindings(table, publications),
@@ -131,7 +140,7 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
       )
     else if (enabled === 'A' || enabled === 'R') {
       const risk = 'runs for copied rows, so regions may differ.'
-      // One that ran only for copied rows must not begin to run for the application.
+      // A trigger that fired only for replicated rows must not begin to fire for the application.
       const verb = enabled === 'A' ? 'enable' : 'disable'
       const finding = warning('replica-trigger', subject, `the trigger ${name} ${risk}`, fix(verb))
       found.push(needing(inGeneral(finding, `a trigger ${risk}`, name), 'review'))
@@ -140,7 +149,7 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
   return found
 }
 
-/** What keeps the agent's role from the rows of a table. */
+/** Reports what keeps the agent's role from the rows of a table. */
 export async function accessFindings(db: Database, table: Relation, role: string): Promise<Finding[]> {
   const [subject, agent] = [formatTable(table), quoteName(role)]
   const found: Finding[] = []
@@ -195,7 +204,10 @@ async function unloggedFinding(db: Database, table: Relation): Promise<Finding> 
   return refuse('', ...new Set(order.map((each) => `alter table ${quoteTable(each)} set logged`)))
 }
 
-/** A logged table may refer only to logged ones, so those come first. Undefined if there is no such order. */
+/**
+ * The order in which to run SET LOGGED: referenced tables first, because a logged table may refer only to logged ones.
+ * Undefined if the foreign keys form a cycle.
+ */
 function loggingOrder(
   relations: readonly Relation[],
   table: Relation,

@@ -6,12 +6,18 @@ import type { Database } from '../../db/connection.ts'
 import { connectUntil } from '../../db/connections.ts'
 import { BASE_LOCKS } from '../../stored/fence/fence-sql.ts'
 
-/** The second key is the number in the names of a session's objects. */
+// Cleans up after `meridian postgres check`, which tries logical replication between the databases. If the command were
+// killed and left a replication slot behind, the slot's WAL would fill the disk.
+
+/** The first key of the advisory lock that each trial session holds. The second key is the number in its objects' names. */
 const TRIAL_LOCKS = BASE_LOCKS - 1
 const STATEMENT_MS_MAX = 30_000
 const applicationName = 'meridian check'
 
-/** Waits until the session has ended. Then it drops the objects of all that have, also by a crash of the server. */
+/**
+ * SQL that waits until the trial session `key` has ended. It then drops the objects of all trial sessions that have ended,
+ * including those that a crash of the server has left.
+ */
 const sweepSql = (key: number): string => `do $$
 declare
   each record;
@@ -47,13 +53,14 @@ end $$`
 export interface TrialSession extends AsyncDisposable {
   readonly address: DatabaseAddress
   readonly db: Database
-  /** For its subscriptions, slots and publications. `_` and a number may follow. */
+  /** The name for the session's subscriptions, replication slots and publications. `_` and a number may follow. */
   readonly name: string
 }
 
 /**
- * A connection whose objects end with it. A forgotten slot would fill the disk. So the statement that drops them waits
- * in the server from the start, and also runs if this process is killed.
+ * Opens a connection whose replication objects are dropped when it ends. A second connection sends the cleanup statement at
+ * once. That statement waits in the server for the first connection's advisory lock, so it also runs if this process is
+ * killed.
  */
 export async function openTrialSession(address: DatabaseAddress, signal: AbortSignal): Promise<TrialSession> {
   const key = randomInt(1e9)

@@ -7,12 +7,20 @@ import type { Copied, Relation } from '../catalog.ts'
 import { refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+// The part of `meridian postgres check` that finds rows that logical replication has never seen. For example, ATTACH
+// PARTITION adds a filled table without any insert, so the standbys (the regions that replicate this database) lack its
+// rows.
+
 const ADVICE =
   'Logical replication does not copy such rows. Remove all standbys with `meridian range standbys`, run install, and add them again.'
 
+/** Whether Meridian has set this relation up. A new partition inherits the row triggers, but not the TRUNCATE trigger. */
 const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
-/** Rows that came into the tables of an installed database by DDL. Until `install` has passed, no transfer ends. */
+/**
+ * Refuses rows that DDL has brought into the replicated (`copied`) tables. Until `install` has passed, no transfer of
+ * tenants to another region completes.
+ */
 export async function uncopiedFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
   if ((await countStreams(db)) === 0) return []
   const isOneGone = await value(
@@ -38,8 +46,8 @@ export async function uncopiedFindings(db: Database, copied: readonly Copied[]):
 }
 
 /**
- * A partition that was created by the transaction that attached it can have had only rows of that transaction. Of any other,
- * each row counts: an update hides when a row first came.
+ * Whether a partition may have had rows when it was attached. If one transaction created and attached it, only rows of that
+ * transaction count. Otherwise every row counts, because an update hides when a row was inserted.
  */
 async function wasAttachedWithRows(db: Database, part: Relation): Promise<boolean> {
   const sql = `select true from pg_inherits i join pg_type y on y.typrelid = i.inhrelid

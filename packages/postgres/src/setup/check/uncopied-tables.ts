@@ -9,6 +9,9 @@ import { asWarning, needing, refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
 
+// A helper for the check of sequences in `meridian postgres check`. The user fills shared tables alike in every region, and
+// local tables have each region's own rows. The check runs as the role of the agent, the process that manages the database.
+
 /**
  * Reads the tables that are not replicated, but whose ids matter in every region: the shared tables, and the local tables to which
  * a replicated table refers. The findings name the rights that the agent lacks on them, and on the schemas of all local tables.

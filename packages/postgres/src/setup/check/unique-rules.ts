@@ -6,26 +6,30 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import { WITH_PARTITIONS } from '../catalog.ts'
 import type { Relation } from '../catalog.ts'
 
+// Reads a table's unique indexes and exclusion constraints as SQL fragments, and formats row keys for messages. `check`,
+// `verify` and the diagnosis of stalled replication use these to find and name conflicting rows that different regions have
+// written.
+
 /** A unique index or an exclusion constraint. Two rows conflict if the operators of all its parts hold. */
 export interface UniqueRule {
   readonly name: string
-  /** The table or partition that has it. */
+  /** The table or partition that has the index. */
   readonly table: QualifiedName
   readonly isPrimary: boolean
   readonly isExclusion: boolean
-  /** PostgreSQL checks such a rule with a trigger, which does not run for copied rows. */
+  /** The constraint is DEFERRABLE. PostgreSQL checks it with a trigger, which does not fire for replicated rows. */
   readonly isDeferrable: boolean
-  /** It is a partition's share of a rule of the parent. */
+  /** The index is a partition of an index on the parent table. */
   readonly isInherited: boolean
   readonly nullsConflict: boolean
-  /** SQL for the rows that it covers. */
+  /** The condition of a partial index, or `true`. */
   readonly predicate: string
   readonly parts: readonly { readonly sql: string; readonly operator: string }[]
   /** The plain columns that are equal in rows that conflict. */
   readonly equalColumns: readonly string[]
 }
 
-/** Of the table and its partitions. An index whose build has failed may be in force too. */
+/** Reads the rules of a table and its partitions. That includes an index whose build has failed, if PostgreSQL enforces it. */
 export function readUniqueRules(db: Database, table: QualifiedName): Promise<UniqueRule[]> {
   return rows<UniqueRule>(
     db,
@@ -64,7 +68,7 @@ export const textsSql = (columns: readonly string[]): string =>
 
 const VALUE_CHARS_MAX = 80
 
-/** `(tenant, id)=(7, 12)`, on one line. */
+/** Formats a row's key on one line, as `(tenant, id)=(7, 12)`. */
 export function formatRow(columns: readonly string[], values: readonly (string | null | undefined)[]): string {
   const shown = values.map((text) => {
     if (typeof text !== 'string') return '?'

@@ -1,14 +1,17 @@
-/** What the text of a function says, as far as its words tell. It works for any language that embeds SQL. */
+// Finds the names in a function's source text that may depend on the search path. `meridian postgres check` matches them
+// against the catalog, because such a function would fail in an apply worker, whose search path is empty.
+
+/** The names in a function body, guessed from neighbouring tokens without a parser. This works for any language that embeds SQL. */
 export interface Names {
-  /** Functions that it calls without a schema, and its operators. */
+  /** The functions that the body calls without a schema, and its operators. */
   readonly called: ReadonlySet<string>
   /** Words without a schema that stand where a table would. */
   readonly read: ReadonlySet<string>
   /** Words without a schema that stand where a type or a collation would. */
   readonly typed: ReadonlySet<string>
-  /** Constants that are one name, as for a sequence or a text search configuration. */
+  /** The string constants, each read as a name, as of a sequence or a text search configuration. */
   readonly constants: ReadonlySet<string>
-  /** As `schema.name`. */
+  /** The names that have a qualifier, as `schema.name`. */
   readonly qualified: ReadonlySet<string>
 }
 
@@ -29,7 +32,7 @@ const tokensOf = (text: string): string[] => (text.match(TOKEN) ?? []).filter((t
 export function namesIn(body: string): Names {
   const own = tokensOf(body)
   const constants = own.filter((token) => CONSTANT.test(token)).map(textOf)
-  // Its constants may be statements.
+  // In a body with dynamic SQL, the string constants may be statements.
   const isDynamic = own.some((token) => /^(execute|prepare|spi_\w+)$/i.test(token))
   const tokens = [...own, ...(isDynamic ? constants.flatMap((text) => [';', ...tokensOf(text)]) : [])]
   const names = {

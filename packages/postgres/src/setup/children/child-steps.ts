@@ -14,18 +14,27 @@ import type { Step } from '../install/steps.ts'
 import { findTenantTables, withInstalledVia } from './find-children.ts'
 import { ofParent } from './tenant-of.ts'
 
-/** One transaction fills so many pages: 256 kB. Writers of these rows wait for it. */
+// Plans how `install` and schema changes give a child table its tenant column while the application runs. A child, such as
+// `order_items`, belongs to a tenant only through a foreign key (`via`) to its parent, but a publication's row filter needs
+// the tenant in the row itself. One large UPDATE would block writers. So the steps add the column with triggers that
+// maintain it, fill it in batches, make it NOT NULL, and put it into the replica identity.
+
+/** The number of pages that one transaction fills: 256 kB. Writers of these rows wait for that transaction. */
 const BATCH_PAGES = 32
 
-/** What comes before the fence of a child table. */
+/** The steps that a child table needs before it gets the fence: the triggers that refuse writes in the wrong region. */
 export interface ChildPlan {
   readonly table: ShardedTable
   readonly steps: readonly Step[]
-  /** Of its tenant column, after the steps. */
+  /** Whether the tenant column allows NULL after the steps. */
   readonly isNullable: boolean
 }
 
-/** Parents first. Steps that are done are left out. @throws MeridianError CONFIG_INVALID if `check` would refuse a table */
+/**
+ * Plans the steps of each child table, with parents first. Steps that are done are left out.
+ *
+ * @throws MeridianError CONFIG_INVALID if `check` would refuse a table
+ */
 export async function childPlans(db: Database, listed: readonly ShardedTable[]): Promise<ChildPlan[]> {
   const tables = await withInstalledVia(db, listed)
   if (tables.every(({ via }) => via === undefined)) return []
@@ -47,7 +56,11 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
   return plans
 }
 
-/** The column comes with its triggers, so every row that is written afterwards has a tenant. */
+/**
+ * Adds the column and its triggers in one transaction, so every row that is written afterwards has a tenant.
+ *
+ * @param hasCopy whether the table already has its own compiled copy of the trigger function
+ */
 function linkStep(table: Sharded, via: Via, hasCopy: boolean): Step {
   const [name, { tenant }, { parent }] = [quoteTable(table), table, via]
   const changes = [
@@ -75,7 +88,10 @@ ${compileChildSql(table)};`
   }
 }
 
-/** It goes by pages, which needs no index. As a replica, it fires none of the application's triggers. */
+/**
+ * Fills the tenant column of existing rows by ranges of `ctid`, which needs no index. With
+ * `session_replication_role = replica`, the application's ordinary triggers do not fire.
+ */
 function fillStep({ tenant }: Sharded, via: Via, leaf: Relation): Step {
   const [name, column] = [quoteTable(leaf), quoteName(tenant.name)]
   const inherited = ofParent(via, 'c', `c_.${quoteName(via.parent.tenant.name)}`)
@@ -88,7 +104,7 @@ update ${name} c set ${column} = ${inherited}
     title,
     sql: `-- In transactions of ${BATCH_PAGES} pages.\n${update};`,
     async *parts(db) {
-      // A rewrite, as by VACUUM FULL, moves rows to pages that are done.
+      // A rewrite, as by VACUUM FULL, moves rows to pages that are done. So the pass is repeated if the filenode has changed.
       for (let done = 0; ;) {
         const [{ file, pages } = { file: done, pages: 0 }] = await rows<{ file: number; pages: number }>(
           db,
@@ -109,7 +125,7 @@ update ${name} c set ${column} = ${inherited}
   }
 }
 
-/** A valid check spares SET NOT NULL its scan, and validating blocks no writes. */
+/** Makes the tenant column NOT NULL. A validated CHECK constraint spares SET NOT NULL its scan, and validating blocks no writes. */
 function notNullSteps(table: Sharded): Step[] {
   const [locks, column] = [quoteTable(table), quoteName(table.tenant.name)]
   const [alter, subject] = [`alter table ${locks}`, `${formatTable(table)}.${table.tenant.name}`]

@@ -10,9 +10,11 @@ import { check } from '../check/check.ts'
 import { install, installSteps } from '../install/install.ts'
 import { uninstall } from '../install/uninstall.ts'
 
+// Tests child tables: `install` gives them a tenant column, which triggers fill from the parent row of the foreign key `via`.
+
 const file = (tables: readonly unknown[]): Tables =>
   tablesFile.parse({ keyspace: 'shop', column: 't', tables, setting: 'app.tenant' })
-/** The tests choose their own ids, which two regions could take. */
+/** The findings of `check`, without the warning that two regions could take the same id: these tests choose their own ids. */
 const found = async (db: Database, tables?: Tables): Promise<string[]> =>
   ((await check([db], tables)).databases[0]?.findings ?? [])
     .filter(({ code }) => code !== 'unique-across-tenants')
@@ -61,7 +63,7 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
     await app.query(childFirst(8, 1, `set local meridian.key = '2';`))
     await app.query(`update lines set order_id = 9 where id = 1; insert into orders values (9, 2);
       update notes set line = 1 where id = 2`)
-    // A row of a restricted tenant must not travel as that of another.
+    // A row of a tenant that some region may not hold must not be replicated under another tenant.
     await db.query(`insert into meridian.filter values ('f', 'eu', '[{"start":"","end":"1"}]', '[]', 1)`)
     for (const [sql, code, hint] of [
       [childFirst(10, 1), '23503', /name its tenant/],

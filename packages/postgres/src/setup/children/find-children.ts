@@ -11,7 +11,11 @@ import { refused } from '../check/finding.ts'
 import type { Finding } from '../check/finding.ts'
 import { findCopied, findSharded } from '../check/table-findings.ts'
 
-/** The listed tables, each child with the `via` that is installed, unless the file has one. */
+// Resolves the tenant tables that the user's tables file lists, for `check` and `install`. A child table, such as
+// `order_items`, names a foreign key column as `via`. `install` gives it a tenant column, which is filled from the parent
+// row. The parent may be a child too.
+
+/** Adds to each listed table the `via` that is recorded in the database, unless the tables file gives one. */
 export async function withInstalledVia(
   db: Database,
   tables: readonly ShardedTable[],
@@ -46,7 +50,7 @@ export async function findTenantTables(
     const { via } = listed
     const table = findCopied(relations, listed)
     if (via === undefined || 'severity' in table) return findSharded(relations, listed)
-    // A migration may have dropped the key or the parent since.
+    // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
     const refuse = (message: string): Sharded | Finding =>
       isFenced(table) ? findSharded(relations, listed) : refused('child', formatTable(table), message)
     if (via === listed.column) return refuse(`has ${via} as its tenant column, so it needs no "via".`)
@@ -70,8 +74,10 @@ export async function findTenantTables(
   return [...found.values()]
 }
 
+/** Whether `install` has finished this table, and given it the triggers that refuse writes in the wrong region. */
 const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
+/** Describes a child table with the tenant column that it will have. A column comment marks a column that `install` has added. */
 async function childOf(
   db: Database,
   table: Copied,
@@ -98,7 +104,7 @@ async function childOf(
     name: listed.column,
     notNull,
     isFixed: false,
-    drawsUuid: false,
+    generatesUuid: false,
     sequence: null,
   }
   // A column of the application stays as it is.

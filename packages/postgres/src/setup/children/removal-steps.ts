@@ -6,7 +6,11 @@ import { ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, HAS_TENANT, OUR_COLUMN } from '../../stored/sql/child-sql.ts'
 import type { Step } from '../install/steps.ts'
 
-/** Children come before their parents, whose column they read. No publication of ours may filter by the columns any more. */
+/**
+ * The steps of `meridian postgres uninstall` for child tables: those whose tenant column Meridian fills from a parent row.
+ * Each step drops the triggers that do so, and the column if `install` has added it. Children come before their parents,
+ * whose column they read. Meridian's publications filter by these columns, so they must be dropped before the steps run.
+ */
 export async function childRemovalSteps(db: Database): Promise<Step[]> {
   if (!(await value(db, `select to_regclass('meridian.child_table')`))) return []
   const children = await rows<QualifiedName & { column: string | null }>(
@@ -32,7 +36,10 @@ export async function childRemovalSteps(db: Database): Promise<Step[]> {
   }))
 }
 
-/** A column that an index, view or policy of the application uses stays, and becomes nullable. */
+/**
+ * PL/pgSQL that drops the tenant column. If an index, view or policy of the application uses the column, it only becomes
+ * nullable. A column in the primary key stays as it is.
+ */
 function dropColumn(table: QualifiedName, column: string): string {
   const [alter, oid] = [`alter table ${quoteTable(table)}`, `${quoteText(quoteTable(table))}::regclass`]
   const indexed = `select from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey)

@@ -6,10 +6,15 @@ import type { Link, SchemaGraph } from './schema-graph.ts'
 import { tenantColumns } from './tenant.ts'
 import type { Tenant } from './tenant.ts'
 
-/** A table in its schema. */
+// `meridian postgres inspect` guesses how each table should be distributed. This file words its doubts: the REVIEW comments
+// that ask the user to confirm a guess. If a table really holds tenants' data, making it local (never replicated) can lose
+// that data, and making it global (replicated everywhere) can break data residency. The home is the region that writes
+// global rows.
+
+/** A table with what is known about the schema around it. */
 export interface Place {
   readonly table: Relation
-  /** Its own foreign keys. */
+  /** The table's own foreign keys. */
   readonly links: readonly Link[]
   readonly tenant: Tenant
   /** The tables whose rows belong to tenants. */
@@ -17,7 +22,9 @@ export interface Place {
   readonly graph: SchemaGraph
 }
 
-/** What a kind does to rows. A doubt that says more has a sign that they belong to tenants. */
+/**
+ * The risks of a local and of a global table. A doubt has more than this text if there is a sign that the rows belong to tenants.
+ */
 export const LOSES = 'no standby has its rows: they stay behind in a move, and are lost with their region'
 export const SPREADS = 'its rows are copied to every region, whatever the residency of a tenant'
 
@@ -29,7 +36,7 @@ export function localDoubt(place: Place): string {
   return sign === undefined ? LOSES : `${sign}, but ${LOSES}`
 }
 
-/** The catalog cannot show that rows belong to nobody. So only reference data passes without a doubt. */
+/** The doubt about a global table. The catalog cannot show that rows belong to nobody, so only reference data has none. */
 export function globalDoubt(place: Place): string | undefined {
   const { table, graph, links } = place
   const sign = signOfTenants(place) ?? signOfRecords(place)
@@ -39,8 +46,9 @@ export function globalDoubt(place: Place): string | undefined {
   return isReferenceData(table) && links.every(({ to }) => isReferenceData(to)) ? undefined : SPREADS
 }
 
+/** A phrase that says why the table's rows may belong to tenants, if its columns or foreign keys suggest that. */
 function signOfTenants({ table, links, tenant, ofTenants }: Place): string | undefined {
-  if (table === tenant.home?.table) return 'each row describes a tenant'
+  if (table === tenant.registry?.table) return 'each row describes a tenant'
   const [column] = tenantColumns(table, links, tenant)
   if (column !== undefined) return `${column} names a tenant`
   const link = links.find(({ to }) => ofTenants.includes(to))
@@ -54,7 +62,7 @@ function signOfTenants({ table, links, tenant, ofTenants }: Place): string | und
   return polymorphic && `${polymorphic} can name a row of a tenant`
 }
 
-/** Attachments and audit rows often have no key to the rows that they are about. */
+/** A phrase that says why the table may hold attachments or audit rows, which often have no foreign key to their subjects. */
 function signOfRecords({ table, graph }: Place): string | undefined {
   if (holdsFilesOrRecords(table)) return 'by its name it may hold files or records of tenants'
   const referrer = graph.links.find(({ from, to }) => to === table && polymorphicColumn(from) !== undefined)?.from
@@ -63,7 +71,10 @@ function signOfRecords({ table, graph }: Place): string | undefined {
     : undefined
 }
 
-/** `item_id` does not name `order_items`, unless both tables have that prefix, as in one Django app. */
+/**
+ * Whether a column's name suggests a reference to `parent`. `item_id` does not name `order_items`, unless both tables have
+ * the prefix `order`, as in one Django app.
+ */
 function isParentByName(table: Relation, column: string, parent: Relation): boolean {
   if (!isNamedAfter(column, parent.name)) return false
   const [prefix] = snakeCase(table.name).split('_')

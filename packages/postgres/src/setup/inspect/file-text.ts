@@ -2,6 +2,10 @@ import { formatTable } from '../../db/quoting.ts'
 import type { Inspection } from './inspect.ts'
 import type { TableKind } from './table-kinds.ts'
 
+// Prints the result of `meridian postgres inspect` as a tables file: the YAML file that says how each table is distributed
+// over the regions. The user edits it, and passes it to `meridian postgres adopt`, which asks about any REVIEW comment that
+// is left.
+
 const SECTIONS = [
   ['tenant', 'tables', 'Rows move with their tenant. With "via", the column is added, and filled from the parent.'],
   ['global', 'global', 'One region writes them, and every region has a copy.'],
@@ -47,7 +51,7 @@ function entryOf(table: TableKind, usual: string): string {
   return `{ ${pairs.join(', ')} }`
 }
 
-/** Other characters could end a line, or control the terminal. */
+/** Escapes the characters that could end a line, or control the terminal. */
 const visible = (text: string): string =>
   text.replaceAll(/[\p{C}\u2028\u2029]/gu, (char) => {
     const code = (char.codePointAt(0) ?? 0).toString(16)
@@ -56,6 +60,6 @@ const visible = (text: string): string =>
 
 const comment = (text: string): string => `# ${visible(text)}`
 
-/** Without quotes only if every YAML reader takes it as text. */
+/** Writes a YAML string. It has no quotes only if every YAML reader takes it as text. */
 const scalar = (text: string): string =>
   /^(?!(true|false|null|yes|no|on|off|y|n)$)[a-z_][\w.-]*$/i.test(text) ? text : visible(JSON.stringify(text))

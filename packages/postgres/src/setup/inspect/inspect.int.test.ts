@@ -11,6 +11,8 @@ import { inspect, proposeTenants } from './inspect.ts'
 import type { Inspection } from './inspect.ts'
 import { reviewsIn } from './reviews.ts'
 
+// Tests how `meridian postgres inspect` guesses from a schema what a tenant is, and how each table is distributed.
+
 let server: PostgresServer
 let databases = 0
 beforeAll(async () => {

@@ -8,6 +8,11 @@ import type { TableKind } from './table-kinds.ts'
 import { findTenant, tenantCandidates } from './tenant.ts'
 import type { Candidate } from './tenant.ts'
 
+// The entry point of `meridian postgres inspect`, which proposes a tables file for an existing database. That file gives
+// each table a kind: tenant (rows move between regions with their tenant), global (replicated everywhere), local (each
+// region has its own rows) or shared (filled alike everywhere by the user). The keyspace is Meridian's name for the sharded
+// database.
+
 /** A tables file with its reasons. */
 export interface Inspection {
   readonly keyspace: string
@@ -19,7 +24,7 @@ export interface Inspection {
 
 const KEYSPACE_CHARS_MAX = 30
 
-/** What `--tenant` could be. It reads only the catalog. */
+/** Proposes values for `--tenant`, from the catalog alone. `isClear` is true if the first candidate is far ahead. */
 export async function proposeTenants(db: Database): Promise<{ candidates: Candidate[]; isClear: boolean }> {
   return tenantCandidates(await readSchemaGraph(db))
 }
@@ -27,8 +32,8 @@ export async function proposeTenants(db: Database): Promise<{ candidates: Candid
 /**
  * Gives every table a kind. It reads only the catalog.
  *
- * @param name of the tenants' table or of the tenant column
- * @param keyspace default: after the database
+ * @param name the name of the tenants' table or of the tenant column
+ * @param keyspace default: derived from the database's name
  * @throws MeridianError INVALID_ARGUMENT if no table would belong to tenants
  */
 export async function inspect(db: Database, name: string, keyspace?: string): Promise<Inspection> {
@@ -42,7 +47,7 @@ export async function inspect(db: Database, name: string, keyspace?: string): Pr
   }
   return {
     keyspace: keyspace ?? keyspaceOf((await value<string>(db, 'select current_database()')) ?? ''),
-    tenant: tenant.home === undefined ? tenant.column : formatTable(tenant.home.table),
+    tenant: tenant.registry === undefined ? tenant.column : formatTable(tenant.registry.table),
     column: tenant.column,
     tables,
   }
@@ -54,6 +59,6 @@ function keyspaceOf(database: string): string {
     .replace(/^[^a-z]+/, '')
     .slice(0, KEYSPACE_CHARS_MAX)
     .replace(/-$/, '')
-  // The lab names its databases after the keyspace, and each server has one named postgres.
+  // The lab (a local trial cluster) names its databases after the keyspace, and each server already has one named postgres.
   return name === '' || name === 'postgres' ? 'app' : name
 }

@@ -1,7 +1,11 @@
 import type { Relation } from '../catalog.ts'
 import { snakeCase } from './schema-graph.ts'
 
-/** What the names of tables tell. All are matched in lower case with underscores. */
+// Recognizes common kinds of tables by the names that frameworks and applications give them. `meridian postgres inspect`
+// and `meridian schema run` use these guesses to decide how a table is distributed over the regions. Names are matched in
+// snake case.
+
+/** The tables in which migration tools record what they have applied. */
 const HISTORY = new RegExp(
   '^(_*(schema|data|django|prisma|drizzle|sqlx|diesel_schema|gorp|knex|kysely|mikro_orm|seaql)_migrations?(_lock)?|(pg)?migrations|' +
     'ar_internal_metadata|alembic_version|goose_db_version|flyway_schema_history|databasechangelog(lock)?|schema_version|' +
@@ -24,13 +28,13 @@ const TENANTS =
 
 export const isHistory = ({ name }: Pick<Relation, 'name'>): boolean => HISTORY.test(snakeCase(name))
 
-/** An application may have a table of such a name for its own purposes. */
+/** Whether a migration history's name is so general that an application may use it for a table of its own. */
 export const hasPlainHistoryName = ({ name }: Relation): boolean => /^(data_)?migrations?$/.test(snakeCase(name))
 
 export const isOfQueueLibrary = ({ schema, name }: Relation): boolean =>
   QUEUE_SCHEMA.test(schema) || QUEUE_LIBRARY.test(snakeCase(name))
 
-/** A table `jobs` may also list vacancies, so its columns count too. */
+/** Whether the table seems to be a job queue. A table `jobs` may also list vacancies, so its columns count too. */
 export const isJobQueue = ({ name, columns }: Relation): boolean =>
   JOBS.test(snakeCase(name)) && columns.some((column) => JOB_COLUMN.test(snakeCase(column.name)))
 
@@ -39,10 +43,10 @@ export const mayBeQueue = ({ name }: Relation): boolean =>
 
 export const isQueueOrCache = (table: Relation): boolean => CACHE.test(snakeCase(table.name)) || isJobQueue(table)
 
-/** Such rows are mostly about other rows, often without a foreign key. */
+/** Whether the name suggests attachments, logs or the like. Such rows are mostly about other rows, often without a foreign key. */
 export const holdsFilesOrRecords = ({ name }: Relation): boolean => FILES_OR_RECORDS.test(snakeCase(name))
 
-/** Its rows are nobody's data. */
+/** Whether the table seems to hold reference data, such as countries, which belongs to no tenant or person. */
 export const isReferenceData = ({ name }: Relation): boolean => REFERENCE_DATA.test(snakeCase(name))
 
 /** The column that can refer to a row of any table, as `record_id` beside `record_type`. */
@@ -55,15 +59,15 @@ export function polymorphicColumn({ columns }: Relation): string | undefined {
   })?.name
 }
 
-/** Applications read such a table before they know the tenant. */
+/** Whether the table seems to serve logins. Applications read such a table before they know the tenant. */
 export const isForLogins = ({ name }: Relation): boolean => LOGIN.test(snakeCase(name))
 
-/** A table `sessions` may also list talks or visits, so its columns count too. */
+/** Whether the table seems to hold login sessions. A table `sessions` may also list talks or visits, so its columns count too. */
 export const isLoginSessions = ({ name, columns }: Relation): boolean =>
   /(^|_)sessions?$/.test(snakeCase(name)) &&
   columns.some((column) => /(^|_)(secret|token|session_(key|data)|payload)(_|$)/.test(snakeCase(column.name)))
 
-/** `team_users` with a column `user_id` lists members. */
+/** Whether the table seems to hold user accounts. `team_users` with a column `user_id` does not: it lists members. */
 export const isUsers = ({ name, columns }: Relation): boolean =>
   USERS.test(snakeCase(name)) &&
   (/^users?$/i.test(name) || !columns.some((column) => snakeCase(column.name) === 'user_id'))

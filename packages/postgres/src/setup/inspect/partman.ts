@@ -6,7 +6,11 @@ import type { Relation } from '../catalog.ts'
 /** pg_partman cuts the names that it makes to this length. */
 const NAME_CHARS_MAX = 63
 
-/** The templates of pg_partman: those in its settings, or, for a role that may not read these, those with its default name. */
+/**
+ * Finds the template tables of pg_partman. They have the columns of a partitioned table but no rows, so
+ * `meridian postgres inspect` proposes not to replicate them. If the role may not read `part_config`, they are recognized
+ * by their default names.
+ */
 export async function partmanTemplates(db: Database, tables: readonly Relation[]): Promise<Relation[]> {
   const [partman] = await rows<{ schema: string; isReadable: boolean | null }>(
     db,

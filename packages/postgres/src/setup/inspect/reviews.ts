@@ -1,12 +1,16 @@
 import { LOSES, SPREADS } from './doubts.ts'
 
+// `meridian postgres inspect` writes a tables file (YAML that says how each table is distributed), and marks its uncertain
+// guesses with `# REVIEW:`. This file finds the marks that the user has not deleted, so that `meridian postgres adopt` can
+// ask about them.
+
 /** A comment `REVIEW` that is still in a tables file. */
 export interface Review {
-  /** From 1. */
+  /** The line number, counted from 1. */
   readonly line: number
   /** The key of the list, such as `global`. */
   readonly list: string
-  /** The entry that it stands beside or below. */
+  /** The table whose entry the comment stands beside or below. */
   readonly table: string
   readonly doubt: string
 }
@@ -15,7 +19,11 @@ const QUOTED = String.raw`"(?:[^"\\]|\\.)*"|'[^']*'`
 const fieldOf = (entry: string, key: string): string | undefined =>
   new RegExp(String.raw`(?<![\w"])${key}:\s*(${QUOTED}|[^\s,}]+)`).exec(entry)?.[1]
 
-/** Rows of tenants that get lost, then such as are spread, then what only may be so. */
+/**
+ * Ranks a mark by its danger. First come tenants' rows that would be lost in a local table, which is never replicated. Next
+ * come those that a global table would spread to every region. A doubt that is only the standard text `LOSES` or `SPREADS`
+ * has no sign that the rows belong to tenants, and ranks lower.
+ */
 function rankOf({ list, doubt }: Review): number {
   const hasSign = doubt !== LOSES && doubt !== SPREADS
   if (list === 'local') return hasSign ? 0 : 2

@@ -5,28 +5,31 @@ import { isSame, readRelations } from '../catalog.ts'
 import type { Column, ForeignKey, Relation } from '../catalog.ts'
 import { partmanTemplates } from './partman.ts'
 
+// The application's tables as a graph of foreign keys, with helpers for their names. From this graph,
+// `meridian postgres inspect` guesses what a tenant is, and which tables belong to tenants.
+
 /** A foreign key. Partitions count as their root. */
 export interface Link {
   readonly from: Relation
   readonly to: Relation
   readonly key: ForeignKey
-  /** Every row has a parent. */
+  /** All columns of the key are NOT NULL, so every row has a parent. */
   readonly isRequired: boolean
 }
 
 /** The tables of an application, and how they refer to each other. */
 export interface SchemaGraph {
-  /** With views and partitions. */
+  /** All relations, including views and partitions. */
   readonly relations: readonly Relation[]
-  /** Those that need a kind. */
+  /** The tables that `inspect` must classify: all but partitions and the tables of extensions. */
   readonly tables: readonly Relation[]
-  /** Those of them from which pg_partman copies the properties of new partitions. */
+  /** The tables from which pg_partman copies the properties of new partitions. */
   readonly templates: readonly Relation[]
-  /** Without those of a table to itself. */
+  /** The foreign keys, except those from a table to itself. */
   readonly links: readonly Link[]
 }
 
-/** It reads only the catalog, and the settings of pg_partman. */
+/** Builds the graph. It reads only the catalog and the settings of pg_partman. */
 export async function readSchemaGraph(db: Database): Promise<SchemaGraph> {
   const relations = await transaction(db, () => readRelations(db), { transaction_read_only: 'on' })
   const tables = relations.filter(({ kind, root, ofExtension }) => 'rp'.includes(kind) && root === null && !ofExtension)
@@ -46,7 +49,7 @@ export async function readSchemaGraph(db: Database): Promise<SchemaGraph> {
 export const columnOf = ({ columns }: Relation, name: string | undefined): Column | undefined =>
   columns.find((each) => each.name === name)
 
-/** The column of its primary key, if that has only one. */
+/** The column of a table's primary key, if that key has only one. */
 export function idOf({ indexes }: Relation): string | undefined {
   const columns = indexes.find(({ primary }) => primary)?.columns
   return columns?.length === 1 ? columns[0] : undefined
@@ -63,7 +66,7 @@ export function isNamedAfter(column: string, table: string): boolean {
   return forms.some((form) => `_${snakeCase(table)}`.endsWith(`_${form}`))
 }
 
-/** Of equally frequent ones, the first. */
+/** The most frequent value. In a tie, the one that occurs first wins. */
 export function mostFrequent<T>(all: readonly T[]): T | undefined {
   return [...Map.groupBy(all, (each) => each)].toSorted(([, a], [, b]) => b.length - a.length)[0]?.[0]
 }

@@ -21,18 +21,28 @@ import type { Link, SchemaGraph } from './schema-graph.ts'
 import { tenantColumns } from './tenant.ts'
 import type { Tenant } from './tenant.ts'
 
+// The guesses of `meridian postgres inspect`: from names and foreign keys alone, each table gets one of four kinds.
+// - tenant: its rows move between regions with their tenant. A child gets its tenant column from a parent table.
+// - global: one region, the home, writes it, and every region replicates it. Rows whose tenant is NULL are global too.
+// - local: each region has its own rows, which are never replicated.
+// - shared: the user fills it alike in every region.
+//
+// A wrong guess can lose data: a tenant's `tasks`, taken for a local job queue, would stay behind in a move. So a name
+// alone never takes rows from their tenant, and a guess that can lose rows or spread them to all regions has a doubt.
+
 interface Kind {
   readonly kind: 'tenant' | 'global' | 'local' | 'shared'
-  /** Of a tenant table. */
+  /** The tenant column of a tenant table. */
   readonly column?: string
+  /** For a child table, the column of the foreign key to its parent. */
   readonly via?: string
   readonly reason: string
-  /** What the catalog cannot tell, and a person should look at. */
+  /** What the catalog cannot show, and a person should review. */
   readonly doubt?: string | undefined
 }
 
 export interface TableKind extends QualifiedName, Kind {
-  /** Why it cannot fit as it is. */
+  /** Why the table cannot have this kind until its definition is changed. */
   readonly problem?: string
 }
 
@@ -40,7 +50,7 @@ type Kinds = Map<Relation, Kind>
 
 const TEMPLATE: Kind = { kind: 'local', reason: 'a template of pg_partman, which has no rows' }
 
-/** Gives every table a kind. A name alone never takes rows from their tenant, and a guess that can lose rows or spread them has a doubt. */
+/** Gives every table a kind. `tenant.registry` is the table with one row for each tenant. */
 export function tableKinds(graph: SchemaGraph, tenant: Tenant): TableKind[] {
   const linksFrom = Map.groupBy(graph.links, ({ from }) => from)
   const kinds: Kinds = new Map()
@@ -73,23 +83,26 @@ function doubtOf({ kind }: Kind, place: Place): string | undefined {
     : undefined
 }
 
-/** Copied rows must find what they refer to in every region. */
-function addReferred({ links }: SchemaGraph, { home }: Tenant, kinds: Kinds): void {
+/**
+ * Makes a table global if replicated rows would otherwise not find it in every region: a local table that they refer to, or
+ * the tenants' table if a global table refers to it.
+ */
+function addReferred({ links }: SchemaGraph, { registry }: Tenant, kinds: Kinds): void {
   const isOpen = ({ from, to }: Link): boolean =>
     /^(global|tenant) local$/.test(`${kinds.get(from)?.kind} ${kinds.get(to)?.kind}`) ||
-    (to === home?.table && kinds.get(from)?.kind === 'global' && kinds.get(to)?.kind === 'tenant')
+    (to === registry?.table && kinds.get(from)?.kind === 'global' && kinds.get(to)?.kind === 'tenant')
   for (let link = links.find(isOpen); link !== undefined; link = links.find(isOpen)) {
     const referrer = `the ${kinds.get(link.from)?.kind} table ${formatTable(link.from)} refers to`
-    const reason = link.to === home?.table ? `the tenants; ${referrer} them` : `${referrer} it`
+    const reason = link.to === registry?.table ? `the tenants; ${referrer} them` : `${referrer} it`
     kinds.set(link.to, { kind: 'global', reason })
   }
 }
 
-/** What a table's name, its columns and its own foreign keys say. */
+/** The kind that follows from a table's name, columns and own foreign keys. Undefined if these do not decide it. */
 function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind | undefined {
-  if (table === tenant.home?.table) return tenantsKind(table, tenant.home.key)
+  if (table === tenant.registry?.table) return tenantsKind(table, tenant.registry.key)
   if (table.unlogged) return { kind: 'local', reason: 'is unlogged' }
-  // `install` has given it the column.
+  // The table is a child, whose tenant column `install` has added. `addChildren` finds its parent again.
   if (table.triggers.some(({ name }) => name === CHILD_TRIGGERS[0])) return undefined
   const [column, ...others] = tenantColumns(table, links, tenant)
   if (column === undefined) return isUsers(table) ? { kind: 'global', reason: 'users belong to no tenant' } : undefined
@@ -101,9 +114,9 @@ function ownKind(table: Relation, links: readonly Link[], tenant: Tenant): Kind 
   if (links.some(({ key }) => key.nulled.includes(column)) && !isRequired)
     return { kind: 'global', reason: `rows outlive their tenant: a delete sets ${column} to NULL` }
   const how =
-    snakeCase(column) === snakeCase(tenant.column) || tenant.home === undefined
+    snakeCase(column) === snakeCase(tenant.column) || tenant.registry === undefined
       ? `has ${column}`
-      : `${column} refers to ${formatTable(tenant.home.table)}`
+      : `${column} refers to ${formatTable(tenant.registry.table)}`
   const lookup = isForLogins(table) ? uniqueText(table, column) : undefined
   const doubt =
     others.length > 0
@@ -121,12 +134,12 @@ function tenantsKind(table: Relation, key: string): Kind {
     : { kind: 'global', reason: `the tenants; ${slug} must be unique in all regions` }
 }
 
-/** A value that people or clients choose, and that is unique across tenants. */
+/** Names a unique key across tenants whose values people or clients choose, such as a slug. */
 function uniqueText(table: Relation, tenantColumn: string): string | undefined {
   const isChosen = (name: string): boolean => {
     const column = columnOf(table, name)
     const isLink = table.foreignKeys.some(({ columns }) => columns.includes(name))
-    return column?.sequence === null && !column.drawsUuid && !isLink && name !== idOf(table)
+    return column?.sequence === null && !column.generatesUuid && !isLink && name !== idOf(table)
   }
   const names = table.indexes
     .filter(({ primary, columns }) => !primary && !columns.includes(tenantColumn) && columns.every(isChosen))
@@ -134,7 +147,10 @@ function uniqueText(table: Relation, tenantColumn: string): string | undefined {
   return names.find((name) => /slug|name|domain|url/i.test(name)) ?? names[0]
 }
 
-/** Level by level, so each child takes its nearest parent. Optional parents count only when no required one is left. */
+/**
+ * Makes children of the undecided tables that refer to tenant tables. It goes level by level, so each child takes its
+ * nearest parent. Nullable foreign keys count only when no required one is left.
+ */
 function addChildren({ links }: SchemaGraph, tenant: Tenant, kinds: Kinds): void {
   for (;;) {
     const open = links.filter(({ from, to }) => !kinds.has(from) && kinds.get(to)?.kind === 'tenant')
@@ -180,20 +196,20 @@ function kindWithoutTenant({ links }: SchemaGraph, table: Relation, kinds: Kinds
   return { kind: 'global', reason }
 }
 
-function withProblems({ relations, tables }: SchemaGraph, { home }: Tenant, kinds: Kinds): TableKind[] {
+function withProblems({ relations, tables }: SchemaGraph, { registry }: Tenant, kinds: Kinds): TableKind[] {
   const keyTypeOf = (table: Relation, column: string): KeyType | undefined => {
     const found = findSharded(relations, { ...table, column })
     return 'severity' in found ? undefined : found.keyType
   }
-  const homeType = home && keyTypeOf(home.table, home.key)
+  const registryType = registry && keyTypeOf(registry.table, registry.key)
   const problemOf = (table: Relation, { kind, column = '', via }: Kind): string | undefined => {
     if (kind === 'local' || kind === 'shared') return undefined
     if (table.inherits) return 'uses INHERITS, which is not supported. Use declarative partitioning.'
     if (kind === 'global' || via !== undefined) return undefined
     const found = findSharded(relations, { ...table, column })
     if ('severity' in found) return found.message
-    if (homeType === undefined || homeType === found.keyType) return undefined
-    return `${column} has the type ${found.tenant.type}, and the tenants have keys of ${homeType}. Use one type.`
+    if (registryType === undefined || registryType === found.keyType) return undefined
+    return `${column} has the type ${found.tenant.type}, and the tenants have keys of ${registryType}. Use one type.`
   }
   return tables.flatMap((table) => {
     const kind = kinds.get(table)

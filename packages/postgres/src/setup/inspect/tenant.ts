@@ -5,16 +5,19 @@ import { isHistory, isUsers, soundsLikeTenants } from './known-tables.ts'
 import { columnOf, idOf, isNamedAfter, mostFrequent, snakeCase } from './schema-graph.ts'
 import type { Link, SchemaGraph } from './schema-graph.ts'
 
+// Finds out what a tenant is in an application's schema, such as a row of `companies` that other tables name in
+// `company_id`. `meridian postgres inspect` uses this to resolve its option `--tenant`, and to propose values for it.
+
 /** What a tenant is in a schema. */
 export interface Tenant {
   /** The usual name of the tenant column. */
   readonly column: string
   /** The table with one row for each tenant, and the column that others refer to. */
-  readonly home?: { readonly table: Relation; readonly key: string }
+  readonly registry?: { readonly table: Relation; readonly key: string }
 }
 
 export interface Candidate {
-  /** For `--tenant`. */
+  /** The table or column, as `--tenant` takes it. */
   readonly name: string
   readonly column: string
   /** How many tables name such a tenant in a column. */
@@ -22,10 +25,14 @@ export interface Candidate {
 }
 
 const CANDIDATES_MAX = 5
-/** The first candidate is taken if its score is so many times that of the second. */
+/** The first candidate is a clear choice if its score is at least this multiple of the second one's. */
 const LEAD = 1.5
 
-/** @param name of a table or a column. @throws MeridianError INVALID_ARGUMENT */
+/**
+ * Resolves the name of the tenants' table, or of the tenant column.
+ *
+ * @throws MeridianError INVALID_ARGUMENT if the name is unknown or ambiguous, or the table has no key of one column
+ */
 export function findTenant(graph: SchemaGraph, name: string): Tenant {
   const exact = graph.tables.filter((each) => formatTable(each) === name)
   const hasColumn = graph.tables.some((each) => columnOf(each, name))
@@ -52,7 +59,7 @@ function ofTable(graph: SchemaGraph, table: Relation): Tenant | undefined {
       ...referring.filter((name) => name !== 'id'),
       ...others.filter((name) => isNamedAfter(name, table.name)),
     ]) ?? 'tenant_id'
-  return { column, home: { table, key } }
+  return { column, registry: { table, key } }
 }
 
 function ofColumn(graph: SchemaGraph, column: string): Tenant {
@@ -60,23 +67,23 @@ function ofColumn(graph: SchemaGraph, column: string): Tenant {
   const named = graph.tables.filter((each) => isNamedAfter(column, each.name) && idOf(each) !== undefined)
   const table = mostFrequent(links.map(({ to }) => to)) ?? named.toSorted((a, b) => a.name.length - b.name.length)[0]
   const key = table && (links.find(({ to }) => to === table)?.key.targetColumns[0] ?? idOf(table))
-  return table === undefined || key === undefined ? { column } : { column, home: { table, key } }
+  return table === undefined || key === undefined ? { column } : { column, registry: { table, key } }
 }
 
 /** The columns of a table that name a tenant, the most likely first. */
-export function tenantColumns(table: Relation, links: readonly Link[], { column, home }: Tenant): string[] {
-  const toHome = links
-    .filter(({ to }) => to === home?.table)
-    .flatMap(({ key }) => key.columns.filter((_, at) => key.targetColumns[at] === home?.key))
+export function tenantColumns(table: Relation, links: readonly Link[], { column, registry }: Tenant): string[] {
+  const toRegistry = links
+    .filter(({ to }) => to === registry?.table)
+    .flatMap(({ key }) => key.columns.filter((_, at) => key.targetColumns[at] === registry?.key))
   const spelled = table.columns.map(({ name }) => name).filter((name) => snakeCase(name) === snakeCase(column))
   const rank = (name: string): number =>
     4 * Number(spelled.includes(name)) +
     2 * Number(columnOf(table, name)?.notNull) +
-    Number(isNamedAfter(name, home?.table.name ?? ''))
-  return [...new Set([...spelled, ...toHome])].toSorted((a, b) => rank(b) - rank(a))
+    Number(isNamedAfter(name, registry?.table.name ?? ''))
+  return [...new Set([...spelled, ...toRegistry])].toSorted((a, b) => rank(b) - rank(a))
 }
 
-/** The likeliest first. `isClear` if that one is far ahead. */
+/** The possible tenants, with the likeliest first. `isClear` is true if the first is far ahead. */
 export function tenantCandidates(graph: SchemaGraph): { candidates: Candidate[]; isClear: boolean } {
   const tables = graph.tables.filter((each) => !isHistory(each))
   const columns = new Set(tables.flatMap((table) => table.columns.map(({ name }) => name)))
@@ -85,19 +92,19 @@ export function tenantCandidates(graph: SchemaGraph): { candidates: Candidate[];
     ...[...columns]
       .filter(soundsLikeTenants)
       .map((column) => ofColumn(graph, column))
-      .filter(({ home }) => home === undefined),
+      .filter(({ registry }) => registry === undefined),
   ]
   const linksFrom = Map.groupBy(graph.links, ({ from }) => from)
   const scored = tenants.map((tenant) => {
-    const { column, home } = tenant
-    // Its column may be that of another table with a like name.
-    const isOwn = ofColumn(graph, column).home?.table === home?.table
+    const { column, registry } = tenant
+    // The guessed column may really refer to another table with a similar name.
+    const isOwn = ofColumn(graph, column).registry?.table === registry?.table
     const count = tables.filter(
-      (each) => isOwn && each !== home?.table && tenantColumns(each, linksFrom.get(each) ?? [], tenant).length > 0,
+      (each) => isOwn && each !== registry?.table && tenantColumns(each, linksFrom.get(each) ?? [], tenant).length > 0,
     ).length
-    const name = home === undefined ? column : formatTable(home.table)
-    // Many tables refer to their authors.
-    const weight = soundsLikeTenants(home?.table.name ?? column) ? 2 : home && isUsers(home.table) ? 0.8 : 1
+    const name = registry === undefined ? column : formatTable(registry.table)
+    // A table of users weighs less, because many tables refer to it only for their authors.
+    const weight = soundsLikeTenants(registry?.table.name ?? column) ? 2 : registry && isUsers(registry.table) ? 0.8 : 1
     return { name, column, tables: count, score: count * weight }
   })
   const best = scored.filter(({ score }) => score > 0).toSorted((a, b) => b.score - a.score)

@@ -3,18 +3,22 @@ import type { Provider } from '../../db/providers.ts'
 import { quoteName } from '../../db/quoting.ts'
 import { grantOriginsSql } from '../../stored/own-writes.ts'
 
+// The privileges of the agent, the process that manages one database and its logical replication. `meridian postgres check`
+// tests them and prints the missing grants. A provider is a managed service such as Amazon RDS.
+
 export interface Right {
-  /** An expression that is true if the connected role has it. */
+  /** An SQL expression that is true if the connected role has the privilege. */
   readonly held: string
-  /** A superuser runs this in the database. */
+  /** The statement that grants the privilege. A superuser runs it in the database. */
   readonly grant: string
   /** A statement that succeeds if a service gives the right in a way of its own. */
   readonly trial?: string
-  /** What it allows, if the administrator of a managed service cannot grant it. */
+  /** Set if the administrator of a managed service cannot grant the privilege: what it allows, as a phrase after "may not". */
   readonly reserved?: string
 }
 
 const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'
+/** SQL conditions for the two ways to read a replication origin's progress. The agent needs one of them. */
 export const MAY_READ_ORIGIN = {
   progress: `has_function_privilege('${ORIGIN_PROGRESS}', 'execute')`,
   status: `has_function_privilege('pg_show_replication_origin_status()', 'execute')`,

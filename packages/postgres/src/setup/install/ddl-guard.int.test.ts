@@ -8,6 +8,8 @@ import { check } from '../check/check.ts'
 import { install } from './install.ts'
 import { uninstall } from './uninstall.ts'
 
+// Tests the event triggers that refuse DDL in a single region if it could stop logical replication (a "stream").
+
 const SCHEMA = `create type mood as enum ('ok'); create type unused as enum ('ok'); create domain moods as mood[];
   create schema billing; create table billing.orders (t int primary key, n int check (n > 0), m moods);
   create table events (t int primary key) partition by list (t); create table events1 partition of events for values in (1);

@@ -6,7 +6,14 @@ import { END_BLOCKER_SQL } from '../../stored/sql/blocker-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import type { Step } from './steps.ts'
 
-/** PostgreSQL gives it to a new partition at once. */
+// The DDL guard: event triggers that refuse DDL on replicated tables in a single region. Logical replication (a "stream")
+// carries no DDL, so after ADD COLUMN in one database, the apply workers of the others would fail at the table's next row.
+//
+// `install` creates the guard. It acts only while the database has streams, and `SET meridian.ddl = on` bypasses it.
+// Replicated tables are recognized by the fence: Meridian's triggers that refuse writes to tenants that the database does
+// not own.
+
+/** The name of a row trigger of the fence, as an SQL literal. PostgreSQL clones that trigger to a new partition at once. */
 const FENCE = `'${ROW_TRIGGERS[0]}'`
 
 const HAS_STREAMS = `exists (
@@ -49,7 +56,10 @@ const IDENTITY = `select indexrelid from pg_index where indrelid = c.oid and ind
 const FENCED = `pg_trigger t join pg_class c on c.oid = tgrelid and tgname = ${FENCE}`
 const HAS_IDENTITY = `(c.relreplident = 'f' or exists (${IDENTITY}))`
 
-/** What is compared after a statement: the shapes, the tables whose updates work, and our triggers that run for copied rows. */
+/**
+ * SQL for the state that is saved before a statement, and compared after it: the tables' digests, the tables with a usable
+ * replica identity, and the modes of Meridian's triggers that fire for replicated rows.
+ */
 const BEFORE = `jsonb_build_object('shapes', ${SHAPES},
   'identities', (select coalesce(jsonb_object_agg(c.oid, true), '{}') from ${FENCED} where ${HAS_IDENTITY}),
   'modes', (select coalesce(jsonb_object_agg(t.oid, tgenabled), '{}') from pg_trigger t join pg_proc p on p.oid = tgfoid
@@ -58,12 +68,15 @@ const BEFORE = `jsonb_build_object('shapes', ${SHAPES},
 /** The reasons of a rewrite, as PostgreSQL numbers them. */
 const REWRITE = { persistence: 1, newValues: 2 | 4 }
 
-/** These are compared before and after. Others are too frequent for that, as on temporary tables. */
+/** The commands for which the state is compared. Other commands are too frequent for that, as on temporary tables. */
 const ALTERS = `'ALTER TABLE', 'ALTER TYPE', 'ALTER DOMAIN', 'ALTER SCHEMA', 'DROP INDEX'`
 
 const EVENTS = ['start', 'end', 'drop', 'rewrite']
 
-/** Superusers run it, so it belongs to one, and reads nothing that the agent's role could replace. */
+/**
+ * SQL that creates the guard. Its function also runs in superusers' sessions. So it belongs to a superuser, and reads
+ * nothing that Meridian's own role could replace.
+ */
 const guardSql = (keyspace: string): string => `
 create function meridian.guard_ddl() returns event_trigger language plpgsql
   set search_path = pg_catalog, pg_temp set jit = off as $guard$
@@ -76,7 +89,7 @@ begin
   if tg_event = 'ddl_command_start' then
     if not ${HAS_STREAMS} then return; end if;
     perform set_config('meridian.shapes', ${BEFORE}::text, true);
-    -- It commits the end of the index before any later event, and this one does not name the index.
+    -- DROP INDEX CONCURRENTLY commits before any later event fires, and this event does not name the index.
     if tg_tag = 'DROP INDEX' and current_query() ~* 'drop[[:space:]]+index[[:space:]]+concurrently' then
       select min(c.oid::regclass::text) into changed from ${FENCED} join pg_class x on x.oid in (${IDENTITY})
       where strpos(current_query(), '"' || x.relname || '"') > 0 or x.relname = any(regexp_split_to_array(lower(current_query()), '[[:space:].;]+'));
@@ -97,7 +110,7 @@ begin
     select min(key) into changed from jsonb_each(before -> 'shapes') a full join jsonb_each(${SHAPES}) b using (key)
     where a.value is distinct from b.value;
     changed := coalesce(changed, (select min(c.oid::regclass::text) from ${FENCED} where before -> 'identities' ? c.oid::text and not ${HAS_IDENTITY}));
-    -- DISABLE TRIGGER USER is meant for the application's. Those that guard the streams stay as they are.
+    -- DISABLE TRIGGER USER is meant for the triggers of the application, so those for replicated rows are enabled again.
     for statement in select format('alter table %s enable %s trigger %I', tgrelid::regclass, case value when 'R' then 'replica' else 'always' end, tgname)
         from jsonb_each_text(before -> 'modes') join pg_trigger on oid = key::oid where tgenabled::text <> value loop
       perform set_config('meridian.ddl', 'on', true);
@@ -120,10 +133,13 @@ create event trigger meridian_ddl_rewrite on table_rewrite execute function meri
 -- Bulk loads set session_replication_role.
 ${EVENTS.map((event) => `alter event trigger meridian_ddl_${event} enable always;`).join('\n')}`
 
-/** The owner of the schema may run it, though a superuser owns the function and its event triggers. */
+/** Drops the guard. The owner of the schema may do so, though a superuser owns the function and its event triggers. */
 export const DROP_DDL_GUARD = 'drop function if exists meridian.guard_ddl() cascade;'
 
-/** Makes the database refuse DDL that would stop a stream. Without the right to create event triggers, it changes nothing. */
+/**
+ * The step that creates the guard, and `meridian.end_blocker`, which ends a session that blocks a stream. Without the
+ * privilege to create event triggers, the step changes nothing.
+ */
 export const ddlGuardStep = (keyspace: string): Step => ({
   title: 'guard against DDL by hand',
   sql: `do $try$ begin

@@ -1,7 +1,10 @@
 /**
- * `pg_dump` locks and reads every table, so whoever dumped the database must be able to read ours. These hold rows of tenants, as
- * lost transactions. So only the owners of the replicated tables get them, who can act as the agent anyway, and the owner
- * of the database if it reads all those rows. It needs the list of tables, and can be applied again.
+ * Keeps the user's backups working after `meridian postgres install`. `pg_dump` locks and reads every table, so a role that
+ * dumped the database before now needs SELECT in the schema `meridian`.
+ *
+ * That schema holds tenants' data, such as the transactions that a failover has lost. So only two kinds of roles get the
+ * grant: the owners of the replicated tables, who can act as Meridian's role (the agent) anyway, and the owner of the
+ * database, if it can read all their rows. The SQL must run after `meridian.listed_table` is filled, and can be repeated.
  */
 export const DUMP_RIGHTS_SQL = `
 do $$

@@ -27,9 +27,20 @@ import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
 
+// Plans and runs `meridian postgres install` in one database, while the application keeps running. It creates or upgrades:
+// - the schema `meridian`, with the state of the agent, the process that manages the database;
+// - on each replicated table the fence: triggers that refuse writes to tenants ("keys") that this database does not own;
+// - the guard triggers, which skip replicated rows from a wrong source;
+// - the tenant column of child tables, which is filled from their parent rows.
+//
+// Rows without a tenant are global: one region writes them, and all regions replicate them.
+
 export interface InstallOptions extends StepOptions {
   readonly keyType: KeyType
-  /** Admit writes to every key until a shard claims it. Only the first installation decides this. */
+  /**
+   * Admit writes to every tenant until a shard (a range of tenants with an owner) claims it. Only the first installation
+   * decides this.
+   */
   readonly adopt?: boolean
 }
 
@@ -38,7 +49,10 @@ export async function install(db: Database, tables: Tables, options: InstallOpti
   await runSteps(db, await installSteps(db, tables, options), options)
 }
 
-/** Each table has its own transaction. One for all would hold the first lock while it waits for the next. */
+/**
+ * Plans the installation. Each table has its own transaction, because a single one would hold one lock while it waits for
+ * the next.
+ */
 export async function installSteps(db: Database, file: Tables, { keyType, adopt }: InstallOptions): Promise<Step[]> {
   const before = await findInstallation(db)
   if (before !== undefined && (before.keyspace !== file.keyspace || before.keyType !== keyType)) {
@@ -62,7 +76,8 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     title,
     sql: [...(asOwner ? [asOwner] : []), ...sql].join('\n'),
   })
-  // Running agents wait for the locked fence while they read their own tables. One transaction would hardly get both.
+  // An upgrade takes two transactions. A running agent waits for the fence's tables while it has locks on its own tables,
+  // so one transaction would seldom get the locks on both.
   const steps = before?.isOutdated
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
     : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
@@ -94,7 +109,11 @@ update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${
   return steps
 }
 
-/** None if the table and its partitions have all their triggers. @param planned its tenant column after earlier steps */
+/**
+ * The step that adds the missing triggers to a table and its partitions, or no step if they have all.
+ *
+ * @param planned the tenant column as earlier steps will leave it
+ */
 export async function fenceSteps(
   db: Database,
   keyType: KeyType,
@@ -126,9 +145,9 @@ async function missingTriggerSql(
     ))
   const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
   const present = parts[0]?.triggers ?? []
-  // The column has become nullable since.
+  // The tenant column has become nullable since the triggers were created, so they must now admit global rows.
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
-  // Those of 0.5.0 know no change of the tenant.
+  // The triggers of release 0.5.0 do not handle an update that changes a row's tenant.
   const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
     (name) => (lacksGlobal || isOld) && present.includes(name),
@@ -140,7 +159,7 @@ async function missingTriggerSql(
       .filter((name) => !kept.includes(name))
       .flatMap((name) => triggers[name] ?? []),
     ...(await deleteTriggerSql(db, keyType, table, kept)),
-    // The table of tombstones may be made by an earlier step.
+    // `parts` is empty for a table that an earlier step has yet to create, such as Meridian's table of deleted global rows.
     ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
       truncateTriggerSql,
     ),

@@ -7,7 +7,7 @@ import { tablesFile } from '../../db/tables-file.ts'
 import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import { install } from './install.ts'
 
-/** Each version prints a schema a little differently. */
+/** The version that writes schema.sql. Each version of pg_dump prints a schema a little differently. */
 const MAJOR = 18
 const programs = findPostgres().find(({ major }) => major === MAJOR)
 const REGENERATE = 'node_modules/.bin/vitest run schema-file --update'
@@ -42,7 +42,7 @@ it.skipIf(programs === undefined)(`schema.sql shows what an installation has on 
   const statements = stdout
     .slice(stdout.indexOf('CREATE SCHEMA'), stdout.indexOf('--\n-- PostgreSQL database dump complete'))
     .replaceAll(/\n+--\n-- Name: .*\n--\n/g, '\n')
-    // OIDs, and a digest that depends on their order.
+    // Mask the OIDs, and a digest that depends on their order.
     .replace(/^ {2}if root = '.*?^ {2}end if;/ms, (part) => part.replaceAll(/-?\d{5,}/g, 'N'))
     .trimEnd()
   await expect(`${HEADER}\n${statements}\n`, `schema.sql is out of date. Run: ${REGENERATE}`).toMatchFileSnapshot(

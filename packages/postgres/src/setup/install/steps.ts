@@ -4,15 +4,19 @@ import { isLockTimeout, rows, transaction } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { awaitVacuumSql } from '../../stored/table-locks.ts'
 
+// Runs the DDL of `meridian postgres install` and `uninstall` without stalling the application. An ALTER TABLE that waits
+// behind a long transaction would block all later writers. So each step waits only briefly for its locks, and is retried
+// until a deadline.
+
 /** One transaction of `install` or `uninstall`, unless it says otherwise. */
 export interface Step {
   readonly title: string
   readonly sql: string
-  /** The quoted name of the application's table that it locks. */
+  /** The quoted name of the application's table that the step locks. */
   readonly locks?: string
-  /** It runs outside a transaction, and its waits block no writes. */
+  /** The step runs outside a transaction, and its waits block no writes, as with CREATE INDEX CONCURRENTLY. */
   readonly isConcurrent?: boolean
-  /** These run in its place. Its own SQL then only shows what they do. */
+  /** Generates smaller steps that run instead of this one. `sql` then only shows the user what they do. */
   readonly parts?: (db: Database) => AsyncIterable<Step>
 }
 
@@ -25,11 +29,18 @@ export interface StepOptions {
 const TIMEOUT_MS = 60_000
 /** Writers queue behind a lock that we wait for, so this is their longest delay. It is far below `deadlock_timeout`. */
 const LOCK_TIMEOUT = '100ms'
-/** Longer than `deadlock_timeout`, after which autovacuum gives way. Reads and writes do not queue behind this lock. */
+/**
+ * How long a step first waits for the lock that autovacuum holds. This is longer than `deadlock_timeout`, after which
+ * autovacuum gives way. Reads and writes do not queue behind this lock mode.
+ */
 const VACUUM_WAIT_MS = 3_000
 const PAUSE_MS = 200
 
-/** @throws MeridianError UNAVAILABLE if a table stays locked. The steps before it are done. */
+/**
+ * Runs the steps in order.
+ *
+ * @throws MeridianError UNAVAILABLE if a table stays locked. The earlier steps stay committed
+ */
 export async function runSteps(db: Database, steps: readonly Step[], options: StepOptions = {}): Promise<void> {
   const { timeoutMs = TIMEOUT_MS, onStep } = options
   for (const step of steps) {

@@ -20,10 +20,19 @@ import { DROP_DDL_GUARD } from './ddl-guard.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
 
+// `meridian postgres uninstall` turns a database back into a plain one. It removes the fence (the triggers that refuse
+// writes to tenants that the database does not own), the streams (logical replication with other regions), the tenant
+// columns that were added to child tables, and the schema `meridian`. It also disconnects the agent, the process that
+// manages the database.
+
 const AGENT_END_MS = 5_000
+/** Matches the names of the sequences in which the fence keeps its state. */
 const GATE = /^((open|until|lease)_\d+|layout_floor)$/
 
-/** Why the database should keep its fence: without it, it takes writes for all the rows that it has. */
+/**
+ * The reasons not to uninstall, which `--force` overrides. Without its fence, a database takes writes for all the rows that
+ * it has.
+ */
 export async function uninstallObjections(db: Database): Promise<string[]> {
   const installation = await findInstallation(db)
   // An interrupted uninstall has passed these checks, and an interrupted install has served nothing.
@@ -41,12 +50,12 @@ export async function uninstallObjections(db: Database): Promise<string[]> {
   const own = [...open, ...(await unclaimedRanges(db))]
   for (const table of copiedTables(installation)) {
     const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
-    const [stranger] = await rows<{ tenant: string | null }>(
+    const [unowned] = await rows<{ tenant: string | null }>(
       db,
       `select ${table.column === NO_TENANT ? 'null' : quoteName(table.column)}::text as tenant from ${quoteTable(table)} where (${within([EVERY_KEY])}) and ${within(own)} is not true limit 1`,
     )
-    if (stranger === undefined) continue
-    const what = stranger.tenant === null ? 'global rows' : `rows of tenant ${stranger.tenant}`
+    if (unowned === undefined) continue
+    const what = unowned.tenant === null ? 'global rows' : `rows of tenant ${unowned.tenant}`
     objections.push(`${formatTable(table)} has ${what}, which this database does not own now`)
     break
   }
@@ -67,15 +76,18 @@ export async function uninstall(db: Database, options: StepOptions = {}): Promis
   if (steps.length === 0) return
   const children = await childRemovalSteps(db)
   await runSteps(db, steps.slice(0, -1 - children.length), options)
-  // The agent would make new streams. It cannot begin again, because the installation is incomplete.
+  // A connected agent would create new streams. It cannot start again, because the installation is now marked incomplete.
   await db.query(`select pg_terminate_backend(pid, ${AGENT_END_MS}) from pg_stat_activity
     where datname = current_database() and application_name = 'meridian agent'`)
   await removeStreams(db)
-  // The agent may have added a fence row meanwhile.
+  // The last step is planned again, because the agent may have added a range to the fence meanwhile, with new sequences.
   await runSteps(db, [...children, await dropSchema(db)], options)
 }
 
-/** None if nothing is installed. Streams are removed before the steps of child tables, and the last one. */
+/**
+ * Plans the removal, or no steps if nothing is installed. Streams must be removed before the steps of child tables and the
+ * last step.
+ */
 export async function uninstallSteps(db: Database): Promise<Step[]> {
   if ((await value(db, `select to_regclass('meridian.installation')`)) === undefined) return []
   const keyType = (await findInstallation(db))?.keyType
@@ -102,7 +114,10 @@ export async function uninstallSteps(db: Database): Promise<Step[]> {
   ]
 }
 
-/** Without CASCADE: a user's table in the schema, or a view on ours, stops it instead of vanishing. */
+/**
+ * Drops Meridian's objects by name, without CASCADE. So a user's table in the schema, or a view on one of Meridian's
+ * tables, makes the step fail instead of vanishing.
+ */
 async function dropSchema(db: Database): Promise<Step> {
   const ours = new Set(
     [

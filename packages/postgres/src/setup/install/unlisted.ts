@@ -5,9 +5,13 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { readInstallation } from '../../stored/installation.ts'
 
+// Finds the tables that are missing from the tables file, in which the user says how each table is distributed. Meridian
+// does not replicate them. `check`, `verify` and status reports name them, and one that seems to hold tenants' rows blocks
+// moves.
+
 /**
- * The tables of no kind, by name. Their rows stay behind when a tenant moves. Partitions, temporary tables and those of
- * extensions need no kind.
+ * The unlisted tables, sorted by name. Their rows stay behind when a tenant moves to another region. Partitions, temporary
+ * tables and the tables of extensions need not be listed.
  *
  * @param listed a tables file, or what is installed
  */
@@ -28,14 +32,18 @@ export function unlistedTables(db: Database, listed: Tables): Promise<QualifiedN
 
 const NAMES_MAX = 5
 
-/** The table of tenants calls its tenant column `id`, as any table calls its key. New tables of `schema apply` are hidden. */
+/**
+ * Selects those of the given tables that have a tenant column, or a foreign key to a tenant table. The name `id` does not
+ * count: it is the tenant column of the tenants' own table, but any table has it. Tables that `schema apply` is still
+ * adding are skipped.
+ */
 const OF_TENANTS = `select nspname as schema, relname as name from pg_class given join pg_namespace n on n.oid = relnamespace
   where (nspname, relname) in (select * from unnest($1::name[], $2::name[])) and given.oid not in (select relation from meridian.hidden) and (
     exists (select from pg_attribute join meridian.listed_table on tenant_column = attname where attrelid = given.oid and attname <> 'id')
     or exists (select from pg_constraint join meridian.listed_table on relation = confrelid where conrelid = given.oid and tenant_column <> ''))
   order by 1, 2`
 
-/** Why no tenant may move: a table of no kind has the tenant column, or refers to a tenant table. Undefined: none does. */
+/** Why no tenant may move: an unlisted table has the tenant column, or refers to a tenant table. Undefined if there is none. */
 export async function whyRowsStayBehind(db: Database): Promise<string | undefined> {
   const all = await unlistedTables(db, await readInstallation(db))
   if (all.length === 0) return undefined

@@ -11,7 +11,12 @@ import {
 } from './fact-sql.ts'
 import { OUR_FUNCTIONS } from './relation-facts.ts'
 
-// Facts about functions, types, operators and the other objects with which an application extends SQL.
+// Catalog queries for functions, types, operators and the other objects with which an application extends SQL. Replication
+// does not carry these, so Meridian compares them between the regions' databases.
+//
+// Each query returns facts: properties with a name (`what`). `exact` values must be equal, and `printed` ones are
+// normalized first. A fact is compared only if both databases have the facts that it `needs`. `o` is the object's catalog
+// row.
 
 /** The query for the common table expression `routines`. */
 export const ROUTINES_SQL: string = `select o.*, 'the function ' || ${shortName('o.oid::regprocedure')} as object
@@ -118,7 +123,7 @@ export const EXTENSIONS: string = facts({
   from: `pg_extension where extname !~ ${SERVER_EXTENSIONS}`,
 })
 
-/** Each major version of PostgreSQL comes with its own versions of the extensions. */
+/** Extension versions are compared only within one major version of PostgreSQL, because each comes with its own. */
 export const EXTENSION_VERSIONS: string = facts({
   what: `'the version of the extension ' || extname`,
   needs: [`'the extension ' || extname`, '(table major)'],
@@ -134,7 +139,7 @@ export const FOREIGN_DATA_WRAPPERS: string = objectFacts(
   },
 )
 
-/** The options are left out, because each region may reach a foreign server under another address. */
+/** Compares foreign servers without their options, because each region may reach one under another address. */
 export const FOREIGN_SERVERS: string = objectFacts('pg_foreign_server', ofApplication(undefined, 'srvowner'), {
   printed: nameOf('pg_foreign_data_wrapper', 'srvfdw'),
 })

@@ -7,10 +7,15 @@ import { acrossMajors, withinMajor } from './printed-sql.ts'
 import { relationsSql } from './relation-facts.ts'
 import { ROLES_SQL } from './role-facts.ts'
 
-/** The OIDs of the tables that the tables file lists. */
+// Detects schema drift between the regions' databases. Replication carries only rows, so a function that was replaced in
+// one region would give a tenant other results after a move. `meridian postgres check` and the agent (the process that
+// manages a database) read each database's definitions as named hashes, and compare them.
+
+/** The OIDs of the tables in the tables file, in which the user says how each table is distributed. */
 export interface ListedTables {
-  /** Tenant, global and shared tables. */
+  /** The tables that are replicated, or that the user fills alike in every region. */
   readonly common: readonly number[]
+  /** The tables in which each region has its own rows. */
   readonly local: readonly number[]
 }
 
@@ -40,7 +45,7 @@ const COMPARED = Object.entries(CATALOGS).flatMap(([catalog, rule]) =>
 const NOUNS = Object.entries(RELKINDS).flatMap(([kind, { noun, partOf }]) => (partOf ? [] : `('${kind}', '${noun}')`))
 const MAJOR = `current_setting('server_version_num')::int / 10000`
 
-/** Several catalogs may describe one object, so the hashes of all rows with the same name are added. */
+/** The query for all facts. Several catalogs may describe one object, so the hashes of all rows with the same name are added. */
 const FACTS_SQL = `
 with relations as (${relationsSql(`values ${NOUNS.join(', ')}`)}), routines as (${ROUTINES_SQL}), roles as (${ROLES_SQL}),
 major (name) as (select 'PostgreSQL ' || ${MAJOR}),

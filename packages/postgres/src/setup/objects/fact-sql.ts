@@ -1,4 +1,6 @@
-// Building blocks for the queries that describe a database as facts. `definitions.ts` runs and compares them.
+// Building blocks for the catalog queries that describe a database as facts. A fact is one named property, such as a
+// column's default. `definitions.ts` runs the queries in each region's database, and compares the facts to detect schema
+// drift.
 
 /** The parts of a query for facts. Each part is SQL. */
 interface FactQuery {

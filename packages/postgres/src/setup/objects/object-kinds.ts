@@ -5,13 +5,16 @@ import * as setting from './setting-facts.ts'
 
 // Logical replication carries only the rows of tables. Any other object can differ between regions, and then a statement
 // gives another answer after a move. For example, a view that was replaced in one database returns other rows there.
-// This file therefore decides for every system catalog and relkind what Meridian does. What it lacks is refused.
+// This file therefore decides for every system catalog and relkind what Meridian does. A kind that is missing here is refused.
+//
+// `meridian postgres check` and the agent (the process that manages a database) apply these rules. A fact is one named
+// property, such as a column's default, and `facts` are the queries that read them.
 
 /** What Meridian does about the objects in one system catalog. */
 export type CatalogRule =
   /** `check` and the agent report each of these facts that differs between two databases. */
   | { readonly treatment: 'compared'; readonly facts: readonly string[] }
-  /** Each database has its own, by design. */
+  /** Each database has its own objects of this kind, by design. */
   | { readonly treatment: 'local'; readonly why: string }
   /** Meridian cannot keep these objects safe. `check` and the agent report them. */
   | { readonly treatment: 'refused'; readonly refusal: Refusal }
@@ -20,7 +23,7 @@ export type CatalogRule =
 export interface Refusal {
   /** A query for the `subject` of each finding, and whether it `blocks` a first installation. `$1` has the listed tables. */
   readonly sql: string
-  /** Follows the subject, and says what to do. */
+  /** The text that follows the subject, and says what to do. */
   readonly message: string
 }
 

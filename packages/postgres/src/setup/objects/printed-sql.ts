@@ -1,5 +1,6 @@
 import { quoteText } from '../../db/quoting.ts'
 
+// Normalizes the output of functions such as `pg_get_constraintdef`, before Meridian compares the schemas of two regions.
 // PostgreSQL does not always print equal definitions alike, so a comparison of the text would raise false alarms. For
 // example, `state IN ('a', 'b')` on a varchar column has its casts in other places after a dump and restore.
 

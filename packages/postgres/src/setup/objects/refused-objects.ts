@@ -6,10 +6,13 @@ import { FIRST_USER_OID } from './fact-sql.ts'
 import { CATALOGS, RELKINDS } from './object-kinds.ts'
 import type { Refusal } from './object-kinds.ts'
 
+// Finds objects that Meridian can neither replicate nor compare between regions: large objects, and kinds of objects that
+// this release does not know. `meridian postgres check` and the agent (the process that manages a database) report them.
+
 /** Objects that Meridian cannot keep safe. */
 export interface RefusedObjects {
   readonly subject: string
-  /** Follows the subject, and says what to do. */
+  /** The text that follows the subject, and says what to do. */
   readonly message: string
   /** Whether the objects stop a first installation. */
   readonly blocks: boolean

@@ -2,11 +2,17 @@ import { shownName } from '../../stored/assumptions.ts'
 import { HAS_TENANT } from '../../stored/sql/child-sql.ts'
 import { facts, ofApplication, sorted } from './fact-sql.ts'
 
-// Facts about tables, views and their parts. The queries read the common table expression `relations`.
+// Catalog queries for tables, views and their parts, which Meridian compares between the regions' databases to detect
+// schema drift. They read the common table expression `relations`, whose column `object` is a name such as
+// `the table orders`.
+//
+// Each query returns facts: properties with a name (`what`). `exact` values must be equal, and `printed` ones are
+// normalized first. With `needs: ['object']`, a fact is compared only if both databases have the relation.
 
 /**
- * The query for `relations`. Tables count if the tables file lists them: `$1` has the replicated and shared tables, and
- * `$2` the local tables. Each region may partition its local tables in its own way.
+ * The query for `relations`. Tables count only if the user's tables file lists them. `$1` has those that are replicated or
+ * filled alike everywhere. `$2` has the local tables, in which each region has its own rows, and may have its own
+ * partitions.
  *
  * @param nouns an SQL `VALUES` list of each compared `relkind` and its name
  */
@@ -68,7 +74,9 @@ export const CONSTRAINTS: string = facts({
     where contype not in ('n', 't') and conparentid = 0 and coninhcount = 0 and conname <> '${HAS_TENANT}'`,
 })
 
-/** Other indexes change no result. Each database may also choose its own replica identity. */
+/**
+ * Only unique indexes are compared, because others change no result. Each database may also have its own replica identity index.
+ */
 export const UNIQUE_INDEXES: string = facts({
   what: `format('the unique index %s on %s', i.relname, name)`,
   needs: ['object'],

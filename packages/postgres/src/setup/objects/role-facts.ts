@@ -8,9 +8,14 @@ import {
   sorted,
 } from './fact-sql.ts'
 
-// Facts about roles and their privileges. A role counts only if both databases have it.
+// Catalog queries for roles and privileges, which Meridian compares between the regions' databases: a grant that one region
+// lacks would fail a tenant's statements after a move.
+//
+// Each query returns facts: properties with a name (`what`), whose `exact` values must be equal. A fact is compared only if
+// both databases have what it `needs`. Roles and schemas are only such preconditions, so a role counts only if both
+// databases have it.
 
-/** The query for the common table expression `roles`. Superusers and the agent's role may differ between regions. */
+/** The query for the common table expression `roles`. Superusers and Meridian's own (connected) role may differ between regions. */
 export const ROLES_SQL: string = `
   select oid, rolname::text as name, 'the role ' || rolname as object, rolcanlogin, rolbypassrls, rolinherit
   from pg_roles where not rolsuper and rolname not in (session_user, 'pg_database_owner')

@@ -1,7 +1,9 @@
 import { RESULT_SETTINGS_SQL, STORED_RESULT_SETTINGS_SQL } from '../../db/result-settings.ts'
 import { facts, localeName, optionalColumn } from './fact-sql.ts'
 
-// Facts about the locale of a database, and about the settings with which its sessions begin.
+// Catalog queries for the locale of a database, and for the default settings that can change a statement's result, such as
+// `TimeZone`. Meridian compares them between the regions' databases. Each query returns facts: properties with a name
+// (`what`), whose `exact` values must be equal. A fact is compared only if both databases have the facts that it `needs`.
 
 /** SQL for the value of the setting `name` in one spelling, so that `UTC` equals `Etc/UTC`. */
 const normalized = (value: string): string => `case
