@@ -3,31 +3,39 @@ import type { NodeId, PoolName, ZoneId } from '@meridian/topology'
 import type { PoolMember } from '../stored/peers.ts'
 import type { AgentLimits } from '../streams/plan/step.ts'
 
+/**
+ * The settings of an agent, the process that manages one PostgreSQL database for Meridian. The agent is one node of a
+ * pool, which has a database in each region. The agents of the other databases are its peers.
+ */
 export interface PostgresAgentConfig extends PoolMember {
   readonly zone: ZoneId
   readonly pool: PoolName
-  /** `host:port` of the agent's own gRPC listener, and how others reach it. */
+  /** `host:port` of the agent's gRPC listener. `advertise` is the address for other processes, if that differs. */
   readonly listen: string
   readonly advertise?: string
-  /** `host:port` of the database, for proxies. If `database` has several hosts, they are told the primary. */
+  /** `host:port` at which proxies reach the database. If `database` has several hosts, they get the primary instead. */
   readonly clientAddress: string
-  /** One of the peers. Every commit of the server waits for it. */
+  /** The peer for whose database every commit of this PostgreSQL server waits. */
   readonly synchronousStandby?: NodeId | undefined
-  /** Without that peer, the database takes no writes. */
+  /** If true, the database takes no writes while the synchronous standby is unavailable. */
   readonly isStrict?: boolean | undefined
   readonly limits?: Partial<AgentLimits>
+  /** The addresses of Meridian's control processes in this region. */
   readonly regionServers: readonly string[]
   readonly maxClockOffsetMs?: number
   readonly dial?: Dialling
   readonly transport?: Transport
   readonly protoDir?: string
-  /** Answered in addition to `ShardService`. */
+  /** Further gRPC services to offer on the agent's listener. */
   readonly services?: readonly Service[]
   readonly authorize?: Authorize
-  /** Ends the process as SIGKILL does, for a drill. Absent: the agent refuses that fault. */
+  /** Ends the process as SIGKILL does, for a failure drill. Without this function, the agent refuses that fault. */
   readonly crash?: () => void
-  /** Asked when the agent ends. If so, it first gets a longer lease for its fence. Default: no. */
+  /**
+   * Called at shutdown. If it returns true, the agent first obtains a longer lease (the database's time-limited right
+   * to write), so that writes continue while the agent is down. Default: false.
+   */
   readonly isStopPlanned?: () => boolean
-  /** The agent cannot go on, and its process should end. */
+  /** Called when the agent cannot continue, and its process should exit. */
   readonly onBroken: (error: unknown) => void
 }

@@ -32,12 +32,21 @@ import { stopWrites } from './heartbeat.ts'
 import { askInheritance } from './inheritance.ts'
 import { FenceLeases } from './leases.ts'
 
-/** The agent is the only node of its pool in its region, so this number decides nothing. */
+// Wires together the parts of an agent, the process that manages one PostgreSQL database. `PostgresAgent` creates an
+// `AgentRun` each time it connects to the primary, and discards it when that session ends.
+//
+// The run registers as a node with the region servers, Meridian's control processes. Each registration starts a new
+// "life" of the node, numbered by its node epoch. The region then sends assignments: the shards (intervals of tenants)
+// that this database must write as their leader, or copy as a standby. The reconciler sets up logical replication to
+// match them. Region leases, the time-limited rights to write, go into the fence: the triggers that refuse writes to
+// tenants that this database does not own.
+
+/** The capacity that the agent registers. It is its pool's only node in the region, so no placement depends on it. */
 const CAPACITY = 1_000
 const BREACHES_MAX = 5
 const RELEASE_MS = 5_000
 
-/** It runs until the signal aborts. If it ends earlier, the session is over. */
+/** A background task that runs until the signal aborts. If it ends earlier, the session with the database ends too. */
 export type Loop = (signal: AbortSignal) => Promise<void>
 
 export interface RunParts {
@@ -48,7 +57,7 @@ export interface RunParts {
   readonly lag: LagMeter
   readonly guard: ClockGuardLoop
   readonly gate: Pick<FaultGate, 'leasesFromMs'>
-  /** Every registration that this process begins has a name that starts with it. */
+  /** A random id of this process, and the prefix of the name of each registration attempt that it begins. */
   readonly process: string
 }
 
@@ -62,24 +71,28 @@ export class AgentRun {
   readonly comparer: Comparer
   readonly stalls: Stalls
   readonly limits: typeof AGENT_LIMITS
+  /** Counts the entries of the quarantine, which lists the committed transactions that a region failover lost. */
   readonly countLost: () => Promise<Reported['lost']>
-  /** The region has seen a later state of this database. */
+  /** The region has refused the registration, because it has seen a later state of this database. */
   isRefused = false
   readonly nodeLease = new LeaseClock()
   readonly applyLoad = new ApplyLoad()
-  /** Emits `state` before each plan. Each change of a copy or an assignment causes one. */
+  /** Emits `state` before each plan of the reconciler, and so after each change of a copy or an assignment. */
   readonly readings: EventEmitter = new EventEmitter().setMaxListeners(0)
   readonly #parts: RunParts
   readonly #membership: Membership
   readonly #leases: FenceLeases
   readonly #features: readonly Feature[]
-  /** The most bytes seen of each table of each first copy. */
+  /** The highest count of copied bytes seen during each initial table synchronization, by subscription and table. */
   readonly #copied = new Map<string, Map<string, number>>()
   #lost: Reported['lost'] = new Map()
   #assignments: AssignmentSet | undefined
-  /** They keep the fence's leases going until the region has told the present life its own. Nothing is planned by them. */
+  /**
+   * The assignments of an earlier life. They keep the fence's leases renewed until the region has sent the assignments
+   * of the present life. The reconciler never plans by them.
+   */
   #inherited: readonly Assignment[] | undefined
-  #toldSchema: string | undefined
+  #reportedSchema: string | undefined
 
   constructor(parts: RunParts, session: Session, signal: AbortSignal) {
     const { config } = parts
@@ -155,6 +168,7 @@ export class AgentRun {
     return this.#features.flatMap(({ notes }) => notes?.() ?? []).filter((note) => note !== undefined)
   }
 
+  /** The violated assumptions about the database that the agent cannot repair, as lines for the operator. */
   get breaches(): string[] {
     const all = this.#features.flatMap(({ breaches }) => breaches?.() ?? []).filter((each) => each !== undefined)
     return all.length > BREACHES_MAX
@@ -180,12 +194,12 @@ export class AgentRun {
     this.#membership.clockJumped()
   }
 
-  /** See `StopLeases.begin`. */
+  /** Obtains a longer lease, so that writes continue during a planned stop of this agent or of a region server. */
   beginStop(who: 'node' | 'server'): Promise<void> {
     return this.#leases.stops.begin(who)
   }
 
-  /** See `FaultGateOptions.hold`. */
+  /** Gives up the region leases and stops all writes, for a failure drill. See `FaultGateOptions.hold`. */
   async hold(): Promise<void> {
     this.#leases.drop()
     this.#membership.confirmRegionLease()
@@ -193,7 +207,7 @@ export class AgentRun {
     await stopWrites(this.session)
   }
 
-  /** As last read. */
+  /** Collects the facts that status and gRPC responses are built from. Runs no query: it uses the state last read. */
   reported(local = this.session.state): Reported {
     const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
@@ -204,7 +218,12 @@ export class AgentRun {
     }
   }
 
-  /** @param withLost counts the quarantine too. It is read last, so a list that the state calls stored is counted. */
+  /**
+   * Reads the database's state anew, and returns the facts for a report.
+   *
+   * @param withLost also counts the quarantine. That comes last, so it includes each list that the state shows as
+   * stored.
+   */
   async read(withLost: boolean): Promise<Reported> {
     const local = await this.#observe()
     if (withLost) await this.countLost()
@@ -227,8 +246,8 @@ export class AgentRun {
   async schemaChanged(): Promise<void> {
     this.reconciler.wake()
     const { digest } = (await this.#observe()).schema
-    if (digest !== this.#toldSchema) this.#membership.schemasChanged()
-    this.#toldSchema = digest
+    if (digest !== this.#reportedSchema) this.#membership.schemasChanged()
+    this.#reportedSchema = digest
   }
 
   #api(): RegionApi {
@@ -248,9 +267,9 @@ export class AgentRun {
   #join(): Membership {
     const { config, address, lag, guard, gate, process } = this.#parts
     const { session } = this
-    // An epoch is stored before it is used. So a registration that was cut short served nothing, unless the database is
-    // an old copy. It is none if the process or the server has run ever since. For such an attempt the region repeats
-    // its answer, even after it has declared the node dead.
+    // A node epoch is stored before it is used. So an interrupted registration has served nothing, unless the database
+    // was restored from an old copy. A restore is ruled out if this process or the PostgreSQL server has run ever
+    // since. For such an attempt the region repeats its response, even after it has declared the node dead.
     const isUnused = (name: string): boolean => name.startsWith(process) || name.endsWith(session.boot)
     const hasMembers = config.database.hosts.length > 1
     const { attempt } = session.identity
@@ -290,7 +309,8 @@ export class AgentRun {
       ledPairs: () => ledPairs(this.#leased ?? []),
       schemas: () => new Map([[keyspaceName(session.state.keyspace), session.state.schema]]),
       onLife: (epoch) => {
-        // A repeated registration keeps its first address. The next session makes a new one.
+        // A repeated registration keeps the address of its first attempt. End the session, so that the next registers
+        // anew.
         if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))
           throw new MeridianError('UNAVAILABLE', 'its registration may name a former primary')
         if (attempt !== '' && !attempt.startsWith(process))
@@ -316,7 +336,7 @@ export class AgentRun {
           await session.storeIdentity({ nodeEpoch, attempt: '' })
           throw new MeridianError('UNAVAILABLE', 'it registers again as a restored database')
         }
-        // That agent may have made the registration that a promotion has lost.
+        // A second agent that waits for this database may know the registration that a promotion has lost.
         if (wasRefused && (await session.connections.use(hasWaitingAgent)))
           throw new MeridianError('UNAVAILABLE', 'the region refuses it, so the waiting agent gets its turn')
       },
@@ -324,7 +344,11 @@ export class AgentRun {
     })
   }
 
-  /** Returns true if the node led a shard before and does not lead it now. Then its fence takes no writes (N9). */
+  /**
+   * Applies a message with assignments from the region.
+   *
+   * @returns true if the node has stopped leading a shard. By then the fence refuses its writes (invariant N9)
+   */
   #assign(message: Assignments): boolean | Promise<boolean> {
     const { ended = [], given = [] } = this.#assignments?.apply(message) ?? {}
     const idOf = ({ shard, generation, role }: Assignment): string => `${shard} ${generation} ${role}`
@@ -345,6 +369,7 @@ export class AgentRun {
     return this.#leases.passOn().then(() => true)
   }
 
+  /** Asks the region whether this database may delete its copy of some keys, and checks that none is assigned again. */
   async #isReleased(copy: Copy, signal: AbortSignal): Promise<boolean> {
     const [start, end] = [Buffer.from(keyBytes(copy.start)), Buffer.from(keyBytes(copy.end))]
     const generation = BigInt(copy.state === 'void' ? 0 : copy.position.generation)

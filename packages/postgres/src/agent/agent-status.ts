@@ -8,24 +8,31 @@ import { positionsOf } from '../streams/positions.ts'
 import type { Reported } from '../streams/positions.ts'
 import type { AgentRun } from './agent-run.ts'
 
+// Builds the health report of an agent, the process that manages one database, from memory and without any query.
+//
+// A shard is an interval of tenants, and is "led here" if this database takes its writes. That needs a region lease,
+// the region's time-limited right to write. The node lease shows that the region counts this agent as alive.
+
 export interface AgentStatus {
   readonly isReady: boolean
-  /** Why it is not ready, and what needs a person's attention. */
+  /** Why the agent is not ready, and what needs the operator's attention. */
   readonly notes: readonly string[]
   /** Table, key and remedy of each row that this database refuses as a standby. */
   readonly badRows: readonly string[]
+  /** The time until the node lease ends. */
   readonly nodeLeaseMs: number
+  /** The role and replication progress of each shard in this database. */
   readonly positions: readonly ShardPosition[]
-  /** Slots that standbys read. */
+  /** The number of replication slots that standbys read. */
   readonly streams: number
-  /** WAL that the slot furthest behind holds back, and its limit. */
+  /** The WAL that the slot furthest behind retains. `slotBytesMax` is its limit. */
   readonly slotBytes: number
   readonly slotBytesMax: number
-  /** Shards that are led here and whose commits do not wait for the synchronous standby, though there is one. */
+  /** The number of shards led here whose commits do not wait for the configured synchronous standby. */
   readonly asynchronousShards: number
-  /** What is left of an order of `force-open`, ms. */
+  /** How much longer `force-open` lets the database take writes without a region lease, in ms. */
   readonly forcedMs?: number
-  /** By the agent of the source: the share of the recent time in which the apply worker was busy, if that is known. */
+  /** The share of recent time in which each apply worker was busy, if known, by the node id of its publisher. */
   readonly applyBusy?: ReadonlyMap<string, number>
 }
 
@@ -93,7 +100,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
 
 const NOTES_MAX = 20
 
-/** Each obstacle once, with the first place that it concerns. */
+/** Lists each obstacle to replication once, with the first shard or other subject that it blocks. */
 function obstacleNotes({ obstacles }: Reported, positions: readonly ShardPosition[]): string[] {
   const ofShards = Map.groupBy(positions, ({ obstacle }) => obstacle)
   const others = Map.groupBy(

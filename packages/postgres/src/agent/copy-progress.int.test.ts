@@ -8,8 +8,8 @@ const SCHEMA = `create table "Done one" (tenant int primary key);
   create table held (tenant int primary key) partition by range (tenant);
   create table held_all partition of held default;`
 
-it('tells the share of the published rows that a first copy has', async () => {
-  // In one server, the slot of one table would wait for the held copy of the other.
+it('reports the share of the published rows that a first copy has', async () => {
+  // On a single server, the slot for one table's copy would wait for the other table's copy, which the test blocks.
   await using server = await startPostgres()
   await using other = await startPostgres()
   const [source, target] = [await server.createDatabase('a', SCHEMA), await other.createDatabase('b', SCHEMA)]

@@ -10,13 +10,17 @@ import { assignmentsByShard } from '../streams/assignments.ts'
 import type { Facts } from '../streams/plan/step.ts'
 import type { AgentRun } from './agent-run.ts'
 
-/** A copy that ends sooner costs its source no count, ms. */
-const COUNT_AFTER_MS = 2_000
-/** For the count of all tables. A longer one is given up, and the whole stays unknown, ms. */
-const COUNT_MS_MAX = 60_000
-const LOOK_EVERY_MS = 1_000
+// Estimates the progress of a first copy: the initial table synchronization by which a standby database gets a shard
+// (an interval of tenants) from its source. The agent adds the estimate to the shard's position, its progress report to
+// the control plane.
 
-/** Rows by the quoted name of their table. */
+/** The source counts its rows only for a copy that has already run this long. */
+const COUNT_AFTER_MS = 2_000
+/** The time limit for counting all tables. If it is exceeded, the total stays unknown. */
+const COUNT_MS_MAX = 60_000
+const POLL_EVERY_MS = 1_000
+
+/** Row counts, by the quoted name of the table. */
 type Counts = ReadonlyMap<string, number>
 
 /** How many rows the source sends in a first copy: those that its publications let through. */
@@ -45,7 +49,7 @@ export async function publishedRows(source: Database, publications: readonly str
 
 /** The share of these rows that a subscription has copied, 0 to 1. A table that starts over counts from 0 again. */
 export async function copiedShare(db: Database, stream: string, totals: Counts): Promise<number> {
-  // Asked for one subscription, pg_stat_get_subscription tells only its first worker.
+  // Given the OID of one subscription, pg_stat_get_subscription returns only its first worker.
   const tables = await rows<{ name: string; isDone: boolean; copied: number | null }>(
     db,
     `select format('%I.%I', nspname, relname) as name, srsubstate in ('f', 's', 'r') as "isDone",
@@ -66,8 +70,8 @@ export async function copiedShare(db: Database, stream: string, totals: Counts):
 }
 
 interface Progress {
-  nextLookMs: number
-  /** Rejects if the source could not count. It is not asked again. */
+  nextPollMs: number
+  /** The row counts at the source. Rejects if the count failed, which is not retried. */
   totals?: Promise<Counts>
   share?: number
 }
@@ -75,8 +79,9 @@ interface Progress {
 const progresses = new WeakMap<AgentRun, Map<string, Progress>>()
 
 /**
- * Adds an estimate of the whole to the position of a first copy, such that the bytes have the share of the rows. PostgreSQL knows no
- * total, so the source counts its rows once. That happens in the background; until then the position has no total.
+ * Adds `totalBytes` to the position of a first copy, estimated as the copied bytes divided by the share of copied rows.
+ * PostgreSQL knows no total, so the source counts its rows once, in the background. Until then the position has no
+ * total.
  */
 export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosition, nowMs: number): ShardPosition {
   const { copiedBytes = 0n, shardId } = position
@@ -87,14 +92,14 @@ export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosit
   const known = getOrInsert(progresses, run, () => new Map<string, Progress>())
   for (const stream of known.keys())
     if (!facts.local.subscriptions.some(({ name, unready }) => name === stream && unready > 0)) known.delete(stream)
-  const progress = getOrInsert(known, copy.stream, (): Progress => ({ nextLookMs: nowMs + COUNT_AFTER_MS }))
-  if (nowMs >= progress.nextLookMs) {
-    progress.nextLookMs = Infinity
+  const progress = getOrInsert(known, copy.stream, (): Progress => ({ nextPollMs: nowMs + COUNT_AFTER_MS }))
+  if (nowMs >= progress.nextPollMs) {
+    progress.nextPollMs = Infinity
     progress.totals ??= totalsOf(run, copy.stream, copy.source)
     void progress.totals
       .then((totals) => run.session.connections.use((db) => copiedShare(db, copy.stream, totals)))
       .catch(() => 0)
-      .then((share) => Object.assign(progress, { share, nextLookMs: nowMs + LOOK_EVERY_MS }))
+      .then((share) => Object.assign(progress, { share, nextPollMs: nowMs + POLL_EVERY_MS }))
   }
   const { share = 0 } = progress
   return share === 0 ? position : { ...position, totalBytes: BigInt(Math.round(Number(copiedBytes) / share)) }

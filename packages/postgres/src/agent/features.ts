@@ -14,21 +14,25 @@ import { forgottenWriter } from '../streams/plan/writers.ts'
 import { finishUpgrade } from '../streams/upgrade/convert.ts'
 import type { AgentRun, Loop, RunParts } from './agent-run.ts'
 import { writeMarks } from './heartbeat.ts'
-import { keepCounting } from './tenant-service.ts'
+import { keepCountingMixedWrites } from './tenant-service.ts'
+
+// The list of an agent's background jobs. The agent is the process that manages one database. For each session with
+// that database, `AgentRun` creates every feature below, runs its loops, and shows its notes in the status.
 
 const COUNT_LOST_EVERY_MS = 5_000
 
 /** All that one feature adds to the agent, during one session with its database. */
 export interface Feature {
   readonly loops: readonly Loop[]
-  /** Lines for the agent's status. Like the next, it reads memory only. */
+  /** Returns lines for the agent's status. Like `breaches`, it must read only memory. */
   readonly notes?: () => readonly (string | undefined)[]
-  /** What Meridian assumes of the database, does not find, and cannot mend. */
+  /** Returns the assumptions about the database that are violated, and that the agent cannot repair. */
   readonly breaches?: () => readonly (string | undefined)[]
 }
 
 type Open = (run: AgentRun, parts: RunParts) => Feature
 
+/** Maintains logical replication with the other regions' databases (peers), compares copies, and writes heartbeats. */
 const streams: Open = (run, { config: { synchronousStandby, clock } }) => ({
   loops: [
     (signal) => run.reconciler.run(signal),
@@ -41,6 +45,7 @@ const streams: Open = (run, { config: { synchronousStandby, clock } }) => ({
   breaches: () => [forgottenWriter(run.reported())],
 })
 
+/** Keeps count of the committed transactions that a region failover lost, which are listed for the operator. */
 const quarantine: Open = (run, { config: { clock } }) => {
   const count: Loop = async (signal) => {
     for (; ; await clock.sleep(COUNT_LOST_EVERY_MS, signal)) await run.countLost()
@@ -48,6 +53,7 @@ const quarantine: Open = (run, { config: { clock } }) => {
   return { loops: [count] }
 }
 
+/** Looks after the tables that one region writes and all regions have, and after the ids of new tenants. */
 const globalTables: Open = (run, { config: { clock, log } }) => {
   const { session } = run
   const sweeper = new Sweeper({ session, peers: run.reconciler.peers, clock, log })
@@ -56,12 +62,13 @@ const globalTables: Open = (run, { config: { clock, log } }) => {
     loops: [
       (signal) => sweeper.run(signal),
       (signal) => tenants.run(signal),
-      (signal) => keepCounting(run, clock, log, signal),
+      (signal) => keepCountingMixedWrites(run, clock, log, signal),
     ],
     notes: () => [...sweeper.notes, ...tenants.notes],
   }
 }
 
+/** Detects manual changes to tables, triggers, sequences and other objects, and repairs those that it can. */
 const assumptions: Open = ({ session, reconciler: { peers } }, { config: { database, clock, log } }) => {
   const watch = new AssumptionWatch({ session, clock, log })
   const sequences = new SequenceWatch({ session, peers, clock, log })
@@ -91,7 +98,7 @@ const materializedViews: Open = (run, { config: { database: address, clock } }) 
   return { loops: [(signal) => watch.run(signal)], breaches: () => watch.notes }
 }
 
-/** Of `schema apply`, and of the settings of the server. */
+/** Carries out this database's part in `schema apply`, and in rollouts of server parameters. */
 const rollouts: Open = (run, { config, pool: channels }) => {
   const { session, stalls, limits } = run
   const { nodeId, pool, database, regionServers: servers, clock, log } = config
@@ -105,6 +112,7 @@ const rollouts: Open = (run, { config, pool: channels }) => {
   }
 }
 
+/** Recovers from an interrupted schema change that came through the login for migration tools. */
 const migrationLogin: Open = ({ session, reconciler }, { config }) => {
   const recovery = new MigrationRecovery(config, session, () => reconciler.reassigned(false))
   return { loops: [(signal) => recovery.run(signal)], notes: () => [recovery.note] }

@@ -10,7 +10,13 @@ import { assignmentsByShard } from '../streams/assignments.ts'
 import type { Facts } from '../streams/plan/step.ts'
 import type { AgentRun } from './agent-run.ts'
 
-/** See `ShardPosition.owner_forced`. */
+// Reports uses of `meridian postgres force-open` to the control plane. With that emergency order, an operator lets a
+// database take writes without a lease from the cluster. A standby that took over meanwhile would be a second writer.
+
+/**
+ * Sets `ownerForced` in a standby's report on a shard: `open` if the database that it replicates from is forced open,
+ * and `unread` if that database has not been polled yet. Either value prevents an automatic takeover.
+ */
 export function withOwnerForced(
   facts: Facts,
   peers: ReadonlyMap<NodeId, Peer>,
@@ -34,7 +40,9 @@ const toWire = (nodeId: string, order: Omit<ForcedOrder, 'endedMs'> & Partial<Fo
   who: order.who,
 })
 
-/** The last orders of its own database, and those that run in the others, whose agents may be down. */
+/**
+ * Returns the recent orders of this agent's database, and the active orders of the others, whose agents may be down.
+ */
 export async function ordersKnownTo({ session, reconciler }: AgentRun): Promise<ForcedOpenOrder[]> {
   const own = await session.forSteps.use(forcedOrders)
   return [

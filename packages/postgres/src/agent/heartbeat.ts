@@ -6,9 +6,14 @@ import { isSynchronous } from '../streams/plan/synchronous.ts'
 import type { Session } from '../streams/session.ts'
 import { beat } from '../streams/steps/marks.ts'
 
+// Writes marks: numbered, timestamped heartbeat rows that logical replication carries to the other regions in commit
+// order. The last mark that a standby has applied shows which commits it has, and how far it lags.
+
 const MARK_EVERY_MS = 200
 
-/** Ends the leases of the fence. Then it sends a mark: a standby that has it has every commit. */
+/**
+ * Ends the database's leases, so that it refuses writes. Then writes a mark: a standby that has it has every commit.
+ */
 export async function stopWrites(session: Session): Promise<void> {
   await session.forSteps.use(async (db) => {
     await endLeases(db)
@@ -16,7 +21,10 @@ export async function stopWrites(session: Session): Promise<void> {
   })
 }
 
-/** A standby's last mark tells how far it is, in time and in order. */
+/**
+ * The agent's heartbeat loop. It writes no mark while nothing is replicated, or until the check for a restore from a
+ * backup has passed (the standing `resumed`).
+ */
 export async function writeMarks(
   session: Session,
   synchronousStandby: NodeId | undefined,

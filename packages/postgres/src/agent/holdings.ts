@@ -15,17 +15,27 @@ import { keysInMaterializedViews } from '../stored/materialized-views.ts'
 import { filterFor, isOwnership } from '../stored/state-queries.ts'
 import type { AgentRun } from './agent-run.ts'
 
-/** A quarantine with more tenants counts for all keys. */
+// Reports which tenants have data in this database, so that the control plane can check where data resides. A key is an
+// encoded tenant id, and a copy is the agent's record of a key range whose rows are here. A holding has one of four
+// kinds:
+// - `replica`: rows that the region has assigned to this database.
+// - `leftover`: unassigned rows that are still in tables or materialized views, or that are still being sent here.
+// - `quarantine`: rows in the list of transactions that a region failover lost.
+// - `stray`: rows that no record accounts for.
+
+/** The most tenants that are listed one by one. Above this number, the report claims all keys. */
 const TENANTS_MAX = 10_000
-/** A report waits so long for the search of the tables. A longer one goes on, and serves the next report, ms. */
+/** How long a report waits for the search for stray rows, and how long a late result is kept for the next report. */
 const SEARCH_MS = { awaited: 3_000, kept: 60_000 }
 
-/** A report waits so long for a new reading of the other databases, ms. */
+/** How long a report waits for a poll of the other databases. */
 const PEERS_MS = 1_000
 
 const searches = new WeakMap<AgentRun, Promise<KeyRange[]>>()
 
-/** The keys of which this database has or receives rows, or has lost transactions. Adopted rows count before their range is opened. */
+/**
+ * Returns all holdings of this database. Rows that it had before Meridian (`unclaimed`) count before their range opens.
+ */
 export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Holding[]> {
   const found = await searched(run)
   const { self, local, assignments } = await run.read(false)
@@ -53,7 +63,10 @@ export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Ho
   ]
 }
 
-/** Owners narrow their filters some seconds after a reader has left. It stores no such row, but PostgreSQL may log the values. */
+/**
+ * Returns the keys that other databases still publish to this one. Owners narrow their row filters some seconds after a
+ * subscriber has given keys up. The subscriber stores no such row, but PostgreSQL may log the values.
+ */
 async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSignal): Promise<KeyRange[]> {
   const states = await pollUntil(
     () => [...reconciler.peers.values()].map(({ state }) => state),
@@ -61,7 +74,10 @@ async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSigna
     { clock: systemClock, signal, everyMs: 50, limitMs: PEERS_MS },
   )
   if (states.includes(undefined))
-    throw new MeridianError('UNAVAILABLE', 'it has not yet read what the other databases send')
+    throw new MeridianError(
+      'UNAVAILABLE',
+      'the agent has not yet read what the other databases publish to it. Try again',
+    )
   return union(
     states.flatMap((state) =>
       typeof state === 'object'
@@ -71,7 +87,12 @@ async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSigna
   )
 }
 
-/** Without an index that begins with the tenant, the search reads whole tables. @throws MeridianError UNAVAILABLE while it runs */
+/**
+ * Starts or joins the search for stray rows. Without an index that begins with the tenant column, it reads whole
+ * tables.
+ *
+ * @throws MeridianError UNAVAILABLE while the search still runs
+ */
 async function searched(run: AgentRun): Promise<KeyRange[]> {
   const forget = (search: Promise<KeyRange[]>): void => void (searches.get(run) === search && searches.delete(run))
   const search = getOrInsert(searches, run, () => {
@@ -86,13 +107,13 @@ async function searched(run: AgentRun): Promise<KeyRange[]> {
   if (found === undefined)
     throw new MeridianError(
       'UNAVAILABLE',
-      'it still searches its tables for rows of other ranges. Ask again within a minute',
+      'the agent is still searching its tables for rows of other ranges. Ask again within a minute',
     )
   forget(search)
   return found
 }
 
-/** Tenants with rows that no record of the agent accounts for, such as restored ones. It ends above TENANTS_MAX. */
+/** Finds tenants with rows that no record accounts for, such as restored ones. Stops once it exceeds TENANTS_MAX. */
 async function strayKeys(run: AgentRun): Promise<KeyRange[]> {
   const { local } = await run.read(false)
   const gaps = minus([EVERY_KEY], union([...local.copies, ...local.unclaimed]))
@@ -119,7 +140,7 @@ function keysOfTenant(keyType: KeyType, tenant: string): KeyRange {
   return { start, end: `${start}\0` as Key }
 }
 
-/** A list of lost transactions outlasts its shard, so only its rows tell whose they are. */
+/** Returns the tenants in the quarantine. A list of lost transactions outlasts its shard, so its rows must be read. */
 async function quarantinedKeys(db: Database): Promise<KeyRange[]> {
   const tenants = await rows<{ tenant: string | null }>(
     db,

@@ -1,3 +1,6 @@
+// The agent, which is the process that manages one database, and the repair and emergency operations that the CLI
+// offers.
+
 export type { PostgresAgentConfig } from './agent-config.ts'
 export type { AgentStatus } from './agent-status.ts'
 export { PostgresAgent } from './postgres-agent.ts'

@@ -10,7 +10,16 @@ import type { NodeId } from '@meridian/topology'
 import { AssignmentSet } from '../streams/assignments.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 
-/** A server may have gone silent with the host of the last agent, and the lease leaves no time to wait for it, ms. */
+// Keeps a database writable when its agent restarts while the region's etcd is down.
+//
+// The fence (the triggers that check each write) refuses writes once its leases run out. To renew them, the new agent
+// must know which ranges of tenants its shards belong to. It normally learns that by registering, which needs etcd. So
+// it also asks the region servers, Meridian's control processes, for the assignments of its predecessor.
+
+/**
+ * The delay before the next server is asked too. A server may have failed together with the last agent's host, and the
+ * lease is too short to wait for its timeout.
+ */
 const ASK_NEXT_MS = 100
 const ANSWER_MS_MAX = 10_000
 
@@ -25,15 +34,14 @@ interface InheritanceParts {
 
 interface Inheritance {
   readonly assignments: readonly Assignment[] | undefined
-  /** It has just answered. */
+  /** The region server that responded, and so is known to be reachable. */
   readonly server: string
 }
 
 /**
- * The shards that the region has for this node, whichever life leads them. They name the ranges of the fence's rows. Any server
- * tells them from its memory, also while the agent cannot register because the region's etcd is down.
+ * Fetches the shards that are assigned to this node, under any of its registrations. Each server has them in memory.
  *
- * @returns undefined if they were no longer wanted before a server answered
+ * @returns undefined if `isWanted` became false before a server responded
  */
 export async function askInheritance(
   { self, keyspace, pool, servers, clock, log }: InheritanceParts,

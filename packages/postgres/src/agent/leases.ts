@@ -19,16 +19,21 @@ import { FenceAssignments } from '../streams/fence-assignments.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
 
-/** Only for a change that came while a shard was being opened: every other one wakes the loop. */
+// Prevents two regions from writing the same tenant. For example, us is cut off from the network and eu takes over: the
+// database in us must have stopped by then, even if its agent hangs. So the right to write, the region lease, has a
+// time limit, and the database enforces it in the fence: triggers that check each write against a table with one row
+// for each shard (an interval of tenants). An assignment is the region's order to lead or to copy a shard.
+
+/** The fallback interval, for a lease that changed while a shard was being opened. Other changes wake the loop. */
 const RENEW_EVERY_MS = 1_000
 
 interface LeaseParts extends Pick<StopLeaseOptions, 'nodeId' | 'pool' | 'servers' | 'log'> {
   readonly session: Session
   readonly guard: ClockGuardLoop
   readonly clock: Clock
-  /** Those of an earlier life, until the region has told the present one. */
+  /** Returns the agent's assignments, or those of its previous registration until the region has sent new ones. */
   readonly assignments: () => readonly Assignment[] | undefined
-  /** A lease was granted or dropped. */
+  /** Called when a lease is granted or dropped. */
   readonly onChange: () => void
 }
 
@@ -40,8 +45,9 @@ const endlessById = memo(
 )
 
 /**
- * The region leases of the agent. It copies them into the fence, which ends by itself when nobody does. There a shard gets
- * the longest of three: the ordinary lease, that of a planned stop, and an endless one if its range has no standby.
+ * Holds the agent's region leases, and keeps copying them into the fence, where they otherwise expire. A shard gets the
+ * longest of three: the ordinary lease, the lease for a planned stop, and an endless one if it has no standby that
+ * could take over.
  */
 export class FenceLeases extends RegionLeases {
   readonly stops: StopLeases
@@ -49,11 +55,13 @@ export class FenceLeases extends RegionLeases {
   readonly #sleep: InterruptibleSleep
   readonly #ofRows = new FenceAssignments()
   readonly #endless = new EndlessKeys()
-  /** One after the other, so that none overwrites a later one. */
+  /** Writes the leases into the fence. Renewals run one at a time, so that none overwrites a later one. */
   readonly #renew = shared(() => this.#renewNow())
   /** Until a lease is given up, a fence row whose range has not been confirmed keeps the lease of an earlier run. */
   #keepsEarlier = true
-  /** Counts the leases given up since the last renewal. The next one keeps an endless lease only beside an ordinary one. */
+  /**
+   * Counts the leases given up since the last renewal. If any were, an endless lease stays only beside an ordinary one.
+   */
   #givenUp = 0
   #hasReadFence = false
 
@@ -83,7 +91,7 @@ export class FenceLeases extends RegionLeases {
     this.clockJumped()
   }
 
-  /** Drops the leases that were counted on a clock. */
+  /** Drops the leases that have a time limit, because the clock that measured them is no longer trusted. */
   clockJumped(): void {
     super.drop()
     this.stops.drop()
@@ -102,6 +110,9 @@ export class FenceLeases extends RegionLeases {
     for (; ; await this.#sleep.wait(RENEW_EVERY_MS, signal)) await this.#renew()
   }
 
+  /**
+   * The loop that records with the region which keys may have an endless lease, and shortens the leases of the others.
+   */
   async recordEndless(signal: AbortSignal): Promise<void> {
     const { session } = this.#parts
     const shorten = async (): Promise<boolean> => {
@@ -119,13 +130,13 @@ export class FenceLeases extends RegionLeases {
     await this.#renew()
   }
 
-  /** The lease with which the fence of an assignment opens, ms. */
+  /** Returns the duration of the lease with which an assigned shard opens for writes, in ms. */
   forOpening(assignment: Assignment): number {
     this.#ofRows.opens(assignment)
     return this.#leftMs(assignment, assignment) ?? 0
   }
 
-  /** Until the region has told a new life its assignments, the fence stays as it is. */
+  /** Whether the agent leads any of these keys. True while the assignments are unknown, so the fence stays as it is. */
   leads(keys: KeyRange): boolean {
     const assignments = this.#parts.assignments()
     return assignments === undefined || overlapping(assignments, keys).some(takesLease)
@@ -159,7 +170,11 @@ export class FenceLeases extends RegionLeases {
     return isWhole
   }
 
-  /** Undefined leaves the lease in the fence as it is. @param isEndless it is so already */
+  /**
+   * Returns how long a shard may still take writes, or undefined to leave its lease in the fence unchanged.
+   *
+   * @param isEndless the fence already has an endless lease for the shard
+   */
   #leftMs(assignment: Assignment | undefined, keys: KeyRange | undefined, isEndless = false): number | undefined {
     const { session, guard, clock } = this.#parts
     guard.look()

@@ -153,7 +153,7 @@ it('can delete from each of its tables under a publication of all tables, also a
     return names
   }
   expect(await refused()).toEqual([])
-  // As 0.5.0 has left it.
+  // Version 0.5.0 left this table without a replica identity.
   await db.query('alter table meridian.signal replica identity default')
   expect(await refused()).toEqual(['signal'])
   await db.query(agentSql('text'))
@@ -210,7 +210,7 @@ it('waits until `install` has upgraded the tables of version 1', async () => {
 it.each([
   ['database', true],
   ['agent', true],
-  // Then nothing tells the database from an old copy of it.
+  // After both have restarted, nothing distinguishes the database from an old copy of it.
   ['agent and database', false],
 ])(
   'after a restart of the %s before the epoch was stored, calls the attempt its own: %s',

@@ -21,13 +21,18 @@ import { tenantService } from './tenant-service.ts'
 const RECONNECT = { delayMsMin: 50, delayMsMax: 1_000 }
 const LAG_SAMPLE_MS = 100
 const DRAIN_MS = 2_000
-/** A waiting agent whose database has not answered for so long could not take over. */
+/** A waiting agent no longer counts as able to take over when its database has not responded for this long. */
 const WAITING_MS = 3_000
 const WAITS = 'another agent runs for this database. This one waits, and takes over when that one stops'
 
 /**
- * The node that speaks for one PostgreSQL database. All its state is in that database, so it may be killed at any time.
- * It follows the primary: whenever the connection breaks, it connects and registers again.
+ * The agent: the process that manages one PostgreSQL database, and represents it as a node to the region's control
+ * servers. It maintains replication with the other regions, and renews the leases (time-limited rights to write)
+ * without which the database's triggers, the fence, refuse writes.
+ *
+ * This class has the gRPC listener and the reconnect loop. It follows the primary: whenever the connection breaks, it
+ * connects again and starts a new `AgentRun`, which registers and does the work. All state is in the database, so the
+ * process may be killed at any time. A second agent for the same database waits until the first has stopped.
  */
 export class PostgresAgent implements AsyncDisposable {
   #config: PostgresAgentConfig
@@ -41,12 +46,12 @@ export class PostgresAgent implements AsyncDisposable {
   readonly #process = newId()
   #server: RpcServer | undefined
   #run: AgentRun | undefined
-  /** The session before. */
+  /** The most recent session with the database. It is kept after its end, for the registration that it knew. */
   #last: Session | undefined
   #trouble = 'the agent has not reached its database yet'
   /** The details of the error that ended the last session, or the last attempt to begin one. */
   #troubleDetails: MeridianError['details'] = {}
-  /** When it last found that another agent has the database. */
+  /** When this agent last found that another agent manages the database. */
   #waitedMs = -Infinity
   /** Ends the session that runs, or the wait for one. */
   #endSession: ((why: unknown) => void) | undefined
@@ -78,7 +83,11 @@ export class PostgresAgent implements AsyncDisposable {
     this.#loops = new LoopScope(log, (_loop, error) => config.onBroken(error))
   }
 
-  /** Listens. The database and the region may start later. @throws MeridianError PORT_IN_USE */
+  /**
+   * Starts the agent and its listener. The database and the region servers may start later.
+   *
+   * @throws MeridianError PORT_IN_USE
+   */
   static async start(config: PostgresAgentConfig): Promise<PostgresAgent> {
     const agent = new PostgresAgent(config)
     try {
@@ -111,7 +120,7 @@ export class PostgresAgent implements AsyncDisposable {
     return { ...status, notes: [...status.notes, ...this.#gate.notes()] }
   }
 
-  /** Goes on with these values, in a new session. That fails no write. */
+  /** Applies these settings by starting a new session with the database. No write of the application fails. */
   reconfigure(changes: Pick<PostgresAgentConfig, 'peers' | 'regionServers' | 'synchronousStandby' | 'isStrict'>): void {
     this.#config = { ...this.#config, ...changes }
     const endSession = this.#endSession
@@ -121,7 +130,10 @@ export class PostgresAgent implements AsyncDisposable {
     else void this.#run.beginStop('node').then(end, end)
   }
 
-  /** Streams go on, and the fence stays open until its lease ends. So a quick restart stops no writes. Idempotent. */
+  /**
+   * Stops the agent. Idempotent. Replication continues, and so do writes until the lease ends, so a quick restart stops
+   * none.
+   */
   [Symbol.asyncDispose](): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -200,7 +212,7 @@ export class PostgresAgent implements AsyncDisposable {
     this.#trouble = 'the agent waits for another agent, and its database does not answer'
   }
 
-  /** Returns why it ended. */
+  /** Connects to the database, and runs the agent's loops until the session ends. Returns the reason for its end. */
   async #runSession(signal: AbortSignal): Promise<unknown> {
     const config = this.#config
     using over = new LinkedAbort(signal)

@@ -10,6 +10,13 @@ import type { Facts } from '../streams/plan/step.ts'
 import type { AgentRun } from './agent-run.ts'
 import { failed } from './tenant-service.ts'
 
+/**
+ * The agent's gRPC service for the records of takeovers (region failovers). Region servers and commands use it to list
+ * the tenant ranges that were taken over, and to count or drop the saved transactions that a takeover lost. Each
+ * request names a keyspace, the application's set of tenants, which must be the one in this database.
+ *
+ * @param current returns the agent's present session, or throws UNAVAILABLE if it has none
+ */
 export function takeoverRecordService(current: () => AgentRun): Service {
   const answer = async <T>(asked: string, work: (db: Database, facts: Facts) => Promise<T>): Promise<T> => {
     const run = current()

@@ -24,22 +24,33 @@ import { withTotalBytes } from './copy-progress.ts'
 import { withOwnerForced } from './forced-report.ts'
 import { holdingsOf } from './holdings.ts'
 
+// The gRPC service by which the control plane reads the state of a database's shards (intervals of tenants), above all
+// to move them between regions.
+//
+// A position reports a shard's role here, and how far it has been written or replicated. In a transfer, the owner stops
+// writes and reports its final position, the barrier; the target must reach it before it becomes the owner. Just
+// before, a request with `compareFor` has the target compare its rows with the owner's. The quarantine lists the
+// transactions that an unplanned failover lost. Global rows belong to no tenant, and are written in one region, the
+// home.
+
 const SHARDS_PER_QUESTION_MAX = 4_096
 const HELD_MS_MAX = 1_000
 
-/** Answers the control plane from the database. @param current throws UNAVAILABLE while there is no run */
+/** @param current returns the agent's present session with its database, or throws UNAVAILABLE if it has none */
 export function shardService(current: () => AgentRun, clock: Clock): Service {
-  /** Looks at each new state until the answer is the awaited one. That is faster than a new question from another region. */
-  const held = async <T>(
+  /**
+   * Delays a response until `isDone` accepts a new state, or time is up. That beats a new request from another region.
+   */
+  const longPoll = async <T>(
     run: AgentRun,
-    look: (reported: Reported) => T,
+    extract: (reported: Reported) => T,
     isDone: (seen: T) => boolean,
     waitMs: number,
     signal: AbortSignal,
   ): Promise<T> => {
     const endMs = clock.nowMs() + Math.min(waitMs, HELD_MS_MAX)
     for (;;) {
-      const [seen, leftMs] = [look(run.reported()), endMs - clock.nowMs()]
+      const [seen, leftMs] = [extract(run.reported()), endMs - clock.nowMs()]
       if (isDone(seen) || leftMs <= 0) return seen
       using woken = new LinkedAbort(signal)
       await Promise.race([once(run.readings, 'state', woken), clock.sleep(leftMs, woken.signal)])
@@ -60,34 +71,36 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
       answer(async (run) => {
         if (holdings === true)
           return { positions: [], withheld: [], holdings: { items: await holdingsOf(run, signal) } }
-        const asked = among(shardIds)
+        const asked = requestedShards(shardIds)
         if (compareFor) run.reconciler.expectPause(compareFor)
-        // The worker that brings a barrier causes a reading. Global rows come without one.
-        const isTold = asked !== undefined && awaited !== undefined && !run.session.state.hasGlobalRows
-        const state = isTold ? run.reported() : await run.read(asked === undefined)
-        // The quarantine was counted after this state, so it has every list that the state calls stored.
-        const look = (reported: Reported) =>
+        // When an apply worker receives a barrier, the agent reads the state anyway. Global rows cause no such reading.
+        const isStateCurrent = asked !== undefined && awaited !== undefined && !run.session.state.hasGlobalRows
+        const state = isStateCurrent ? run.reported() : await run.read(asked === undefined)
+        // The quarantine was counted after `state` was read, so the count includes each list that `state` shows as
+        // stored.
+        const extract = (reported: Reported) =>
           positionsOf(asked === undefined && awaited === undefined ? state : reported, asked)
-        const told = await held(
+        const found = await longPoll(
           run,
-          look,
+          extract,
           (seen) => hasReached(seen, awaited?.ends ?? []),
           awaited?.waitMs ?? 0,
           signal,
         )
-        const leads = compareFor && told.some(({ role }) => role === 'serving')
+        const leads = compareFor && found.some(({ role }) => role === 'serving')
         const writing = leads ? await run.session.connections.use(writingMs) : undefined
         const forTransfer = (position: ShardPosition, operation: string): ShardPosition => {
           const assignment = assignmentsByShard(state.assignments).get(parseShardId(position.shardId))
           if (assignment?.role !== 'standby')
             return { ...position, writingMs: assignment && writing?.get(assignment.shard) }
-          // Without an obstacle, the transfer waits for a large transaction.
+          // If the owner is alive, a silent subscription means a large transaction. Hide the obstacle, so the transfer
+          // waits.
           const isLarge = position.obstacle === SILENT && hasOwner(state, assignment)
           const patient = isLarge ? { ...position, obstacle: undefined } : position
           return run.comparer.forTransfer(patient, assignment, operation, () => isReadyToLead(state, assignment))
         }
         const facts = compareFor || awaited ? await forHome(run) : undefined
-        const positions = told.map((plain) => {
+        const positions = found.map((plain) => {
           const position = withTotalBytes(
             run,
             state,
@@ -105,10 +118,10 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
       }),
     getBarriers: ({ operation, shardIds, waitMs = 0 }, { signal }) =>
       answer(async (run) => {
-        const [asked, id] = [among(shardIds), operationId(operation)]
+        const [asked, id] = [requestedShards(shardIds), operationId(operation)]
         if (waitMs === 0) await run.read(false)
-        const look = (reported: Reported) => barriersOf(reported, id, asked)
-        return { barriers: await held(run, look, (seen) => seen.length >= shardIds.length, waitMs, signal) }
+        const extract = (reported: Reported) => barriersOf(reported, id, asked)
+        return { barriers: await longPoll(run, extract, (seen) => seen.length >= shardIds.length, waitMs, signal) }
       }),
     listQuarantine: (request) => answer(({ session }) => session.forSteps.use((db) => listQuarantine(db, request))),
     dropQuarantine: ({ shardId }) =>
@@ -119,17 +132,19 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
         return { entries: BigInt(entries) }
       }),
     getLoad: () =>
-      Promise.reject(new MeridianError('INVALID_ARGUMENT', 'an agent of PostgreSQL does not tell its load')),
+      Promise.reject(new MeridianError('INVALID_ARGUMENT', 'an agent of PostgreSQL does not report its load')),
   })
 }
 
-/** What tells whether a transfer has to wait for the global rows. Undefined: there are none. */
+/**
+ * Reads the LSNs that show whether a transfer must wait for global rows. Returns undefined if there are no such rows.
+ */
 async function forHome(run: AgentRun): Promise<Reported | undefined> {
   const { connections, state } = run.session
   return state.hasGlobalRows ? run.reported(await connections.use((db) => withHomeLsns(db, state))) : undefined
 }
 
-/** Whether the database that feeds these keys answers, and its agent writes marks. */
+/** Whether the database that publishes these keys responds, and its agent writes heartbeats. */
 function hasOwner(facts: Reported, keys: KeyRange): boolean {
   const copy = overlapping(facts.local.copies, keys).find(hasStream)
   const owner = copy && peerState(facts, copy.source)
@@ -145,8 +160,8 @@ function hasReached(positions: readonly ShardPosition[], ends: readonly Barrier[
   })
 }
 
-/** Undefined: all. */
-function among(shardIds: readonly string[]): ReadonlySet<ShardId> | undefined {
+/** Parses the shard ids of a request. An empty list means all shards, and gives undefined. */
+function requestedShards(shardIds: readonly string[]): ReadonlySet<ShardId> | undefined {
   if (shardIds.length > SHARDS_PER_QUESTION_MAX)
     throw new MeridianError('REQUEST_TOO_LARGE', `a question names at most ${SHARDS_PER_QUESTION_MAX} shards`)
   return shardIds.length === 0 ? undefined : new Set(shardIds.map(parseShardId))

@@ -22,11 +22,16 @@ import { foldMixedWrites, KEPT_MS, readMixedWrites } from '../tenants/mixed-writ
 import type { AgentRun } from './agent-run.ts'
 import { ordersKnownTo } from './forced-report.ts'
 
+// The agent's gRPC service for questions about the contents of its database: tenant sizes, tables and their problems,
+// disk space, and mixed writes. A mixed write is a transaction that writes both a tenant's rows and global rows. Only
+// one region, the home, may write global rows, so such a transaction would fail if the tenant moved elsewhere.
+
+/** Rethrows an error for a gRPC response. Any error but a `MeridianError` becomes UNAVAILABLE. */
 export function failed(error: unknown): never {
   throw isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `the database failed: ${messageOf(error)}`)
 }
 
-/** Measures for one caller at a time, so that lists take at most one core of the database. */
+/** Creates the service. Tenants are measured for one caller at a time, to use at most one core of the database. */
 export function tenantService(current: () => AgentRun): Service {
   let last: Promise<unknown> = Promise.resolve()
   return implement(TenantRowsServiceDefinition, {
@@ -78,8 +83,16 @@ const isHome = ({ assignments }: AgentRun): boolean | undefined =>
 const FOLD_EVERY_MS = 5_000
 const EXPIRE_EVERY_FOLDS = 720
 
-/** Keeps the fence's notes few. Without an agent the lease ends, and so do the notes. */
-export async function keepCounting(run: AgentRun, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
+/**
+ * Periodically sums the rows in which triggers record mixed writes into counters, and deletes old counters. The rows
+ * cannot pile up without an agent, because writes end with the database's lease.
+ */
+export async function keepCountingMixedWrites(
+  run: AgentRun,
+  clock: Clock,
+  log: Logger,
+  signal: AbortSignal,
+): Promise<void> {
   const { session } = run
   for (let folds = 1; ; folds++) {
     await clock.sleep(FOLD_EVERY_MS, signal)
