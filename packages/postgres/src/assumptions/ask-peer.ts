@@ -4,9 +4,10 @@ import type { ConnectOptions, Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 
 /**
- * Runs `work` in another database, on a connection that ends with it.
+ * Runs `work` on a new connection, and closes it afterwards. The agent's periodic checks use this to query a peer, the
+ * database of another region.
  *
- * @param answerMsMax for the login, and for each statement
+ * @param answerMsMax the timeout for the login, and for each statement
  */
 export async function askPeer<T>(
   address: DatabaseAddress,

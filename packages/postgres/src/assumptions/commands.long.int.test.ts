@@ -15,13 +15,16 @@ import type { PostgresServer } from '../testing/index.ts'
 import { SequenceWatch } from './sequences.ts'
 import { AssumptionWatch } from './watch.ts'
 
+// Runs each DDL and maintenance command by hand, with and without the guard (Meridian's event triggers), and checks
+// whether it is refused, repaired by the agent or reported, and whether the replicas must then be compared.
+
 const { signal } = new AbortController()
 const TRIGGERS = `select tgrelid::text, tgname, tgenabled, tgfoid::text from pg_trigger join pg_proc p on p.oid = tgfoid
   where pronamespace = 'meridian'::regnamespace and not exists (select from pg_class where oid = tgrelid and relname = 'events2' and not relispartition)
   order by 1, 2`
 const WRITES = `update orders set cents = 6; delete from events where id = 1; update events set body = 'x'`
 
-/** One database with a slot, and a publication with row filters. Each trial has new tables. */
+/** Sets up one database with a replication slot, and a publication with row filters. Each trial gets new tables. */
 async function startTrials(server: PostgresServer) {
   const database = await server.createDatabase('shop')
   const [db, admin, owner] = [
@@ -92,7 +95,7 @@ async function startTrials(server: PostgresServer) {
       expect(await value(db, 'select count(*)::int from pg_publication_rel where prqual is not null')).toBeGreaterThan(
         1,
       )
-      // The mend is the last change, so a comparison can end the doubt.
+      // Nothing changes after the repair, so one comparison of the rows can restore trust in the copy.
       await isInDoubt()
       expect(await isInDoubt()).toBe(false)
     }

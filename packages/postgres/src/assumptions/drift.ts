@@ -44,8 +44,12 @@ from (select array(select relation::oid from meridian.listed_table order by 1) a
 type Reading = Summary & { readonly definitions: Definitions }
 
 /**
- * Reports the objects that differ between this database and the others, and the objects of refused kinds.
- * `object-kinds.ts` decides which these are. No stream stops because of them.
+ * Detects schema drift between regions. For example, a column default that was changed by hand in one database makes
+ * the same INSERT store another value after its tenant has moved.
+ *
+ * The agent, which manages one database, polls its catalogs and those of its peers, the other regions' databases. Its
+ * status then names the objects that differ, and those of kinds that Meridian does not support (see `object-kinds.ts`).
+ * Nothing is repaired, and replication continues.
  */
 export class DriftWatch {
   readonly #options: DriftWatchOptions

@@ -10,12 +10,19 @@ import { readPublications } from '../setup/check/publications.ts'
 import { findCopied, findSharded } from '../setup/check/table-findings.ts'
 import { briefly } from '../stored/table-locks.ts'
 
-/** With `REPLICA IDENTITY FULL`, a column list or a generated column would make updates fail too. */
+// Restores a table's replica identity after a manual change, such as dropping its index. Meridian's publications filter
+// rows by the tenant column, and PostgreSQL refuses updates and deletes unless that column is in the replica identity.
+// The agent's `AssumptionWatch` calls this. `briefly` runs a transaction that waits only a moment for its table locks.
+
+/**
+ * Whether a table can use `REPLICA IDENTITY FULL`. With a column list or a generated column, updates would still fail.
+ */
 const TAKES_FULL = `select not exists (select from pg_publication_rel where prrelid = $1::regclass and prattrs is not null)
   and not exists (select from pg_attribute where attrelid = $1::regclass and attgenerated <> '' and not attisdropped)`
 
 const isBuild = (sql: string): boolean => !sql.startsWith('alter table')
 
+/** Returns the statements that `meridian postgres check` prints to fix the table's replica identity. */
 async function fixOf(db: Database, table: ShardedTable): Promise<string[]> {
   const relations = await readRelations(db, [table])
   const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
@@ -28,26 +35,31 @@ async function fixOf(db: Database, table: ShardedTable): Promise<string[]> {
 }
 
 /**
- * Gives a table the replica identity that `check` asks for. If that needs an index, the whole row stands in until it is built.
+ * Gives a table the replica identity that `check` asks for. If that needs a new index, the table gets `REPLICA IDENTITY
+ * FULL` meanwhile, where possible.
  *
- * @returns the statements that build it and put it to use: see {@link buildIdentity}
- * @throws MeridianError CONFIG_INVALID if a person has to choose
+ * @returns the statements that remain for {@link buildIdentity}
+ * @throws MeridianError CONFIG_INVALID if the operator has to choose the fix
  */
-export async function mendIdentity(db: Database, table: ShardedTable): Promise<readonly string[]> {
-  // What waits for a person must not lock the table at each look.
+export async function repairIdentity(db: Database, table: ShardedTable): Promise<readonly string[]> {
+  // Check before locking, so that a problem that waits for the operator does not lock the table at each poll.
   if ((await fixOf(db, table)).length === 0) return []
-  const mend = async (): Promise<string[]> => {
-    // A migration may have come before the lock.
+  const repair = async (): Promise<string[]> => {
+    // A migration may have changed the table before the lock was granted.
     const fix = await fixOf(db, table)
     if (!fix.some(isBuild)) return db.query(fix.join(';')).then(() => [])
     if (await value(db, TAKES_FULL, [quoteTable(table)]))
       await db.query(`alter table ${quoteTable(table)} replica identity full`)
     return fix
   }
-  return briefly(db, [table], mend, 'access exclusive')
+  return briefly(db, [table], repair, 'access exclusive')
 }
 
-/** It takes as long as the table is large, and stops no write. @param statements those that are done are taken out */
+/**
+ * Builds the index without blocking writes, and makes it the replica identity. That takes long on a large table.
+ *
+ * @param statements each is removed from this array once it has run, so that a retry resumes
+ */
 export async function buildIdentity(db: Database, table: ShardedTable, statements: string[]): Promise<void> {
   for (let sql = statements[0]; sql !== undefined; sql = statements[0]) {
     const next = sql

@@ -3,7 +3,7 @@ import { tablesFile } from '../db/tables-file.ts'
 import { install } from '../setup/install/install.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import { startPostgres } from '../testing/index.ts'
-import { mendIdentity } from './identity.ts'
+import { repairIdentity } from './identity.ts'
 import { fencedTables, mendTriggers } from './triggers.ts'
 
 const SCHEMA = 'create table notes (tenant bigint, id int, primary key (tenant, id))'
@@ -15,7 +15,7 @@ beforeAll(async () => void (server = await startPostgres()))
 afterAll(() => server[Symbol.asyncDispose]())
 
 const fence = (db) => install(db, TABLES, { keyType: 'bigint', adopt: true })
-const identity = (db) => mendIdentity(db, TABLES.tables[0])
+const identity = (db) => repairIdentity(db, TABLES.tables[0])
 async function triggers(db) {
   const [installation, [table]] = await fencedTables(db)
   expect(await mendTriggers(db, installation, table, true)).toBe(true)
@@ -37,7 +37,7 @@ it.each([
   await fence(db)
   await app.query(`set meridian.ddl = 'on'; ${damage}`)
   await app.query(`begin; ${first}`)
-  // The wait is too short for a round trip.
+  // The agent's lock wait is too short to catch from a client, so this loop runs in the server.
   const inTheWait = app.query(`do $$ begin
     while not exists (select from pg_locks where relation = 'notes'::regclass and not granted) loop end loop;
     ${next}; end $$; commit`)

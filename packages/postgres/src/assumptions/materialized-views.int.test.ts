@@ -31,7 +31,7 @@ const OTHERS = minus([EVERY_KEY], [TENANT])
 
 describe.each(findPostgres())('materialized views on PostgreSQL $major', (programs) => {
   let server, us, eu
-  /** A database with a watch. The test plays the streams. */
+  /** Starts a database with a watch. The test simulates replication. */
   async function startSite(name: string, state: string, peer?) {
     const database = await server.createDatabase(name, SCHEMA)
     const [db, admin] = [await database.connect(), await database.session('postgres')]

@@ -18,6 +18,11 @@ import type { Session } from '../streams/session.ts'
 import { askPeer } from './ask-peer.ts'
 import { refreshView, removeOldStatistics } from './refresh-view.ts'
 
+// Part of the agent, the process that manages one region's database. The home is the region that writes the rows that
+// belong to no tenant. Keys are encoded tenant ids: `copies` lists the key ranges whose rows are in this database, and
+// `unclaimed` those that it had before Meridian and that have no owner yet. For each view, a stored record says which
+// keys its last refresh saw, and which refresh at the home (`source`) it followed.
+
 const POLL_EVERY_MS = 5_000
 /** While there are materialized views, a change of the copies starts a poll within this time. */
 const REACTION_MS = 100

@@ -9,11 +9,16 @@ import { UNFENCED } from '../stored/state.ts'
 import { briefly } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
 
-const LOOK_EVERY_MS = 250
-/** Each wait for a lock delays the application a little. */
+const POLL_EVERY_MS = 250
+/**
+ * The pause after a failure. It is longer than a poll, because each wait for a lock delays the application a little.
+ */
 const RETRY_MS = 1_000
 
-/** Partitions whose replica identity lacks the tenant, with the clause that gives them that of their root. It locks no table. */
+/**
+ * Finds partitions whose replica identity lacks the tenant column, with the clause to copy their root's. Locks no
+ * table.
+ */
 const LACKING = `
 with recursive part as (
   select relation::oid as root, relation::oid as oid, tenant_column from meridian.listed_table where tenant_column is not null
@@ -27,8 +32,12 @@ from part join pg_class c on c.oid = part.oid join pg_class r on r.oid = root jo
 where c.relispartition and c.relkind <> 'f' and not ${hasTenantIdentity('c')} and ${hasTenantIdentity('r')}`
 
 /**
- * Gives new partitions the replica identity of their table. They do not inherit it, and under a row filter their updates
- * and deletes fail without it. An event trigger would leave no gap, but needs a superuser.
+ * The agent's loop that gives new partitions the replica identity of their table. Partitions do not inherit it, and
+ * their updates and deletes fail without it, because Meridian's publications filter rows by the tenant column. An event
+ * trigger would leave no gap, but needs a superuser.
+ *
+ * The catalogs are searched only while the state is `UNFENCED`, as it is when a table has a partition that `install`
+ * has not seen.
  */
 export async function watchPartitions(session: Session, clock: Clock, log: Logger, signal: AbortSignal): Promise<void> {
   const failed = (error: unknown, table?: string): Promise<void> => {
@@ -36,7 +45,7 @@ export async function watchPartitions(session: Session, clock: Clock, log: Logge
     log.warn({ table, reason: messageOf(error) }, 'cannot give a new partition its replica identity')
     return clock.sleep(RETRY_MS, signal)
   }
-  const mend = async (db: Database): Promise<void> => {
+  const repair = async (db: Database): Promise<void> => {
     for (const part of await rows<QualifiedName & { identity: string }>(db, LACKING)) {
       const table = formatTable(part)
       const alter = `alter table ${quoteTable(part)} replica identity ${part.identity}`
@@ -46,6 +55,6 @@ export async function watchPartitions(session: Session, clock: Clock, log: Logge
       )
     }
   }
-  for (; ; await clock.sleep(LOOK_EVERY_MS, signal))
-    if (session.state.columns === UNFENCED) await session.forSteps.use(mend).catch(failed)
+  for (; ; await clock.sleep(POLL_EVERY_MS, signal))
+    if (session.state.columns === UNFENCED) await session.forSteps.use(repair).catch(failed)
 }

@@ -1,15 +1,15 @@
 import type { Clock } from '@meridian/loop'
 
 const PAUSE_MS = { least: 250, most: 2_000 }
-/** With thousands of tables, a watch rests so many times as long as it has looked. */
+/** The pause is this many times as long as a poll, which limits the load on a database with thousands of tables. */
 const REST_FACTOR = 20
 
-/** Repeats `look` until the signal aborts. */
-export async function paced(clock: Clock, signal: AbortSignal, look: () => Promise<void>): Promise<void> {
-  // The least of the recent times: a single slow look has mended something, or met a busy machine.
+/** Repeats one of the agent's catalog checks until the signal aborts, with longer pauses if the check is slow. */
+export async function paced(clock: Clock, signal: AbortSignal, poll: () => Promise<void>): Promise<void> {
+  // The shorter of the last two durations counts: a single slow poll has repaired something, or met a busy machine.
   for (let lastMs = 0; ;) {
     const begunMs = clock.nowMs()
-    await look()
+    await poll()
     const tookMs = clock.nowMs() - begunMs
     const restMs = REST_FACTOR * Math.min(tookMs, lastMs)
     lastMs = tookMs

@@ -8,6 +8,10 @@ import { overlaps } from '../stored/sequence-layout.ts'
 import type { Progression } from '../stored/sequence-layout.ts'
 import { askPeer } from './ask-peer.ts'
 
+// Prevents two regions from generating the same id. Their sequences have one increment and different offsets: with an
+// increment of 16, us generates 1, 17, 33 and eu 2, 18, 34. `SequenceWatch` uses this file to learn whether a peer
+// (another region's database) has the same offset, and to make peers skip ids that were wrongly generated here.
+
 /** How often the offsets of a peer are read, in ms. `troubled` applies while an offset is shared or unknown. */
 const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
 const ANSWER_MS_MAX = 5_000

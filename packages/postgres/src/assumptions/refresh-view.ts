@@ -7,6 +7,9 @@ import type { MaterializedView } from '../stored/materialized-views.ts'
 import { rebuildStatistics } from '../stored/statistics.ts'
 import { LOCK_TIMEOUT } from '../stored/table-locks.ts'
 
+// Replication does not carry materialized views, so each database's agent refreshes them itself, for example after a
+// tenant has moved away and none of its data may remain. `MaterializedViewWatch` decides when; this file does it.
+
 /** Gives the transaction the settings with which a session of the role `$1` begins. */
 const USE_SETTINGS_OF_ROLE = `
 select set_config(name, setting, true) from (
@@ -20,7 +23,7 @@ select set_config(name, setting, true) from (
  * Refreshes a materialized view with the settings of its owner. With the agent's own settings, a view that groups by
  * day would get the days of UTC. The refresh is not concurrent, so readers wait for it instead of seeing the old rows.
  *
- * @param db a connection with `showsDefaults`
+ * @param db a connection opened with `showsDefaults`, so that `reset_val` does not show the agent's own settings
  */
 export async function refreshView(db: Database, view: MaterializedView): Promise<void> {
   const refresh = async (): Promise<void> => {

@@ -32,19 +32,19 @@ async function startTwins() {
     const peers = new Map([[nodeId('other'), { address: other.address(), state: {} }]])
     const session = { forSteps: { use: (work) => work(db) } }
     const watch = new SequenceWatch({ session, peers, clock: systemClock, log: silentLogger })
-    const look = () => watch.look(stop.signal).then(() => watch.notes.join())
-    /** @returns the offset after the next look */
+    const poll = () => watch.look(stop.signal).then(() => watch.notes.join())
+    /** @returns the offset after the next poll */
     const setTo = async (last: number) => {
       await db.query(`select setval('public.notes_id_seq', $1)`, [last])
-      await look()
+      await poll()
       return await value(db, `select meridian.next_of('public.notes_id_seq')::int % 16`)
     }
-    return { db, database: own, look, setTo }
+    return { db, database: own, poll, setTo }
   }
   const [first, second] = [await create(), await create()]
   const twins = [await watched(first, second), await watched(second, first)]
   await waitFor('both name the shared offset', async () =>
-    (await Promise.all(twins.map(({ look }) => look()))).every((notes) => notes.includes('has the same offset')),
+    (await Promise.all(twins.map(({ poll }) => poll()))).every((notes) => notes.includes('has the same offset')),
   )
   return twins
 }
@@ -52,11 +52,11 @@ async function startTwins() {
 it('does not take the offset that another database has just taken for the fix of a shared one', async () => {
   const [us, eu] = await startTwins()
   expect(await eu.setTo(2)).toBe(2)
-  await eu.look()
+  await eu.poll()
   expect(await us.setTo(2)).toBe(1)
 })
 
-it('holds a sequence to the offset of its fix from the look that accepts it', async () => {
+it('holds a sequence to the offset of its fix from the poll that accepts it', async () => {
   const [, eu] = await startTwins()
   expect(await eu.setTo(2)).toBe(2)
   expect(await eu.setTo(33)).toBe(2)
@@ -71,8 +71,8 @@ it('reports sequences that were made by hand, accepts their fixes, and then keep
       create sequence public.wheel increment 16 start ${at + 2} maxvalue 100 cycle;
       create table public.jobs (id serial); create temporary sequence scratch`)
   const reported = async (): Promise<string> => {
-    await eu.look()
-    return [...(await us.look()).matchAll(/the sequence (\S+)/g)].map(([, name]) => name).join(' ')
+    await eu.poll()
+    return [...(await us.poll()).matchAll(/the sequence (\S+)/g)].map(([, name]) => name).join(' ')
   }
   await waitFor('all are reported', async () => (await reported()) === 'bare down notes_id_seq pooled wheel')
   for (const [at, { findings }] of (await check([us.db, eu.db])).databases.entries())
@@ -81,14 +81,14 @@ it('reports sequences that were made by hand, accepts their fixes, and then keep
 
   const next = (name: string) => value<number>(eu.db, `select nextval('public.${name}')::int`)
   expect([await next('bare'), await next('down'), await next('pooled')]).toEqual([33, -47, 1684])
-  await eu.look()
+  await eu.poll()
   await eu.db.query(`alter sequence public.bare restart; select setval('public.down', -5)`)
-  await eu.look()
+  await eu.poll()
   expect([await next('bare'), await next('down')]).toEqual([65, -79])
   const cycle = []
   for (let count = 0; count < 7; count++) {
     cycle.push(await next('wheel'))
-    expect(await eu.look()).toBe('')
+    expect(await eu.poll()).toBe('')
   }
   expect(cycle).toEqual([35, 51, 67, 83, 99, 3, 19])
   expect(await value(eu.db, 'select array_agg(name order by name) from meridian.id_sequences()')).toEqual([

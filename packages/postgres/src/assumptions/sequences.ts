@@ -11,6 +11,11 @@ import { paced } from './pace.ts'
 import { PeerOffsets } from './peer-offsets.ts'
 import type { SequenceAllocation, PeerOffsetsOptions } from './peer-offsets.ts'
 
+// The agent's periodic check of its database's sequences. Ids are unique across regions because sequences are
+// interleaved: with an increment of 16, us generates 1, 17, 33 and its peer eu 2, 18, 34. The table `meridian.course`
+// records each sequence's allocation: its increment (`step`), its offset (`remainder`), and how far it has come
+// (`reached`).
+
 interface Sequence extends SequenceAllocation {
   /** The sequence's name for messages. */
   readonly shown: string

@@ -14,16 +14,20 @@ import { compileChildSql, ORIGINAL_NAME } from '../stored/sql/child-compile-sql.
 import { CHILD_TRIGGERS, childTriggerSql } from '../stored/sql/child-sql.ts'
 import { briefly } from '../stored/table-locks.ts'
 
-// What is wanted is read from the statements that install it, so there is no second list.
+// Restores Meridian's triggers after someone has disabled, renamed, replaced or dropped them. After `ALTER TABLE orders
+// DISABLE TRIGGER ALL`, for example, nothing would refuse writes to tenants that another region owns. The agent's
+// `AssumptionWatch` calls this when `pg_trigger` has changed.
+//
+// The expected triggers are parsed from the statements that install them, so there is no second list to maintain.
 
 interface Trigger {
-  /** Quoted. */
+  /** The quoted name of the table or partition. */
   readonly table: string
   readonly isOnRoot: boolean
   readonly name: string
-  /** `tgenabled` */
+  /** `tgenabled`: O (origin), R (replica), A (always) or D (disabled). */
   readonly mode: string
-  /** Null unless it is in the schema `meridian`. */
+  /** The name of the trigger's function. Null unless that is in the schema `meridian`. */
   readonly action: string | null
 }
 
@@ -32,7 +36,7 @@ const TRIGGERS = `select tgrelid::regclass::text as table, (select not relispart
 
 const ENABLE: Readonly<Partial<Record<string, string>>> = { O: 'enable', R: 'enable replica', A: 'enable always' }
 
-/** The triggers that this SQL enables in a special way. */
+/** Returns `tgenabled` for each trigger that this SQL enables as REPLICA or ALWAYS. */
 const modesIn = (sql: string): Map<string, string> =>
   new Map(
     [...sql.matchAll(/enable (replica|always) trigger "?(\w+)/g)].map(([, mode, name = '']) => [
@@ -48,6 +52,9 @@ function modeRepairs(present: readonly Trigger[], modes: ReadonlyMap<string, str
   })
 }
 
+/**
+ * Returns the statements that restore a table's triggers. A table with `via` is a child: its parent row has its tenant.
+ */
 async function repairsOf(
   db: Database,
   installation: Installation,
@@ -80,7 +87,7 @@ async function repairsOf(
   ]
 }
 
-/** Undefined while `uninstall` removes the triggers. */
+/** Returns the installation and the tables that must have the triggers, or undefined while `uninstall` removes them. */
 export async function fencedTables(db: Database): Promise<[Installation, ShardedTable[]] | undefined> {
   const installation = await findInstallation(db)
   if (installation?.complete !== true) return undefined
@@ -89,9 +96,9 @@ export async function fencedTables(db: Database): Promise<[Installation, Sharded
 }
 
 /**
- * Gives a table our triggers as `install` makes them.
+ * Gives a table Meridian's triggers as `install` creates them.
  *
- * @param mayCreate false only switches on those that it has
+ * @param mayCreate if false, existing triggers are enabled, but missing ones are not created
  * @returns whether something was wrong
  */
 export async function mendTriggers(
@@ -102,21 +109,21 @@ export async function mendTriggers(
 ): Promise<boolean> {
   const repairs = await repairsOf(db, installation, table, mayCreate)
   if (repairs.length === 0) return false
-  const mend = async (): Promise<void> => {
-    // A migration may have come before the lock.
+  const repair = async (): Promise<void> => {
+    // A migration may have changed the table before the lock was granted.
     const [now, tables] = (await fencedTables(db)) ?? []
     const same = tables?.find((each) => isSame(each, table))
     if (now && same) await db.query((await repairsOf(db, now, same, mayCreate)).join(';\n'))
   }
   const drops = repairs.some((sql) => sql.startsWith('drop trigger'))
-  await briefly(db, [table], mend, drops ? 'access exclusive' : 'share row exclusive')
+  await briefly(db, [table], repair, drops ? 'access exclusive' : 'share row exclusive')
   return true
 }
 
 const OWN_MODES = modesIn(agentSql('bigint'))
 
 /** Switches on the triggers of the tables in the schema `meridian`. @returns whether one was wrong */
-export async function mendOwnTriggers(db: Database): Promise<boolean> {
+export async function repairOwnTriggers(db: Database): Promise<boolean> {
   const own = `${TRIGGERS} where tgrelid = any(array(select objid from pg_depend
     where refclassid = 'pg_namespace'::regclass and refobjid = 'meridian'::regnamespace and classid = 'pg_class'::regclass))`
   const repairs = modeRepairs(await rows<Trigger>(db, own), OWN_MODES)

@@ -5,6 +5,10 @@ import { writerFindings } from '../setup/check/replication-findings.ts'
 import { notValidWarnings } from '../setup/row-constraints.ts'
 import type { Session } from '../streams/session.ts'
 
+// Warns of rows that might never reach another region. Meridian's subscriptions skip rows that were written under a
+// replication origin, as by a user's own subscription. And an initial copy fails at an old row that violates a NOT
+// VALID constraint.
+
 const POLL_EVERY_MS = 5_000
 
 /** Describes the subscriptions, replication origins and NOT VALID constraints that can keep rows from reaching a standby. */

@@ -16,28 +16,29 @@ import { stopSubscription } from '../stored/remove-streams.ts'
 import { TRY_COMPILE_CHILDREN } from '../stored/sql/child-compile-sql.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
-import { buildIdentity, mendIdentity } from './identity.ts'
+import { buildIdentity, repairIdentity } from './identity.ts'
 import { paced } from './pace.ts'
-import { mendPublications } from './publications.ts'
-import { fencedTables, mendOwnTriggers, mendTriggers } from './triggers.ts'
+import { repairPublications } from './publications.ts'
+import { fencedTables, repairOwnTriggers, mendTriggers } from './triggers.ts'
 
-/** Each wait for a lock delays the application a little. */
+/** The pause before a failed repair is retried. Each wait for a lock delays the application a little. */
 const RETRY_MS = 1_000
 const COMPILE_EVERY_MS = 30_000
 
 type Name = keyof typeof TABLE_ASSUMPTIONS
 
+/** A replicated table or one of its partitions, with the names of the assumptions that it violates (`broken`). */
 interface Part {
-  /** Null if the table is gone. */
+  /** The name of the table at the root of the partition tree. Null if that table was dropped. */
   readonly root: string | null
   readonly name: string
   readonly quoted: string
-  /** Each change of one of our triggers gives another. */
+  /** A hash of Meridian's triggers on the relation, which changes whenever one of them does. */
   readonly triggers: string
   readonly broken: readonly Name[]
 }
 
-const LOOK = `select (select ${shownName('r')} from pg_class r where r.oid = t.relation) as root, ${shownName('c')} as name, c.oid::regclass::text as quoted,
+const POLL = `select (select ${shownName('r')} from pg_class r where r.oid = t.relation) as root, ${shownName('c')} as name, c.oid::regclass::text as quoted,
   (select concat(sum(hashtext(concat(oid, ' ', xmin)))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}) as triggers,
   array_remove(array[${Object.entries(TABLE_ASSUMPTIONS)
     .map(([name, { isBroken }]) => `case when ${isBroken} then '${name}' end`)
@@ -59,14 +60,21 @@ export interface WatchOptions {
   readonly log: Logger
 }
 
-/** Checks what Meridian assumes of the tables and publications, and mends what is its own. */
+/**
+ * Keeps manual DDL from silently breaking replication or the checks of writes. For example, a data load that disables
+ * all triggers of a table also disables Meridian's.
+ *
+ * The agent, the process that manages this database, polls the catalogs for the assumptions in `stored/assumptions.ts`.
+ * It repairs what Meridian has installed (triggers, replica identities, publications), and reports the rest in its
+ * status.
+ */
 export class AssumptionWatch {
-  /** What does not hold, with the remedy. */
+  /** The violated assumptions and failed repairs of the last poll, each with its remedy. */
   notes: readonly string[] = []
   readonly #options: WatchOptions
-  /** By table: its triggers when they were last found right. */
-  readonly #right = new Map<string, string>()
-  /** By what was to be mended. */
+  /** The hashes of each table's triggers when they were last found correct. */
+  readonly #correctTriggers = new Map<string, string>()
+  /** The last failure of each repair, by the description of its object. */
   readonly #failures = new Map<string, { readonly text: string; readonly atMs: number }>()
   /** Tables whose replica identity is being built. */
   readonly #building = new Set<string>()
@@ -88,40 +96,43 @@ export class AssumptionWatch {
   async look(signal: AbortSignal): Promise<void> {
     const { forSteps } = this.#options.session
     const read = (): Promise<Part[]> =>
-      forSteps.use(async (db) => (await db.query<Part>({ name: 'meridian assumptions', text: LOOK })).rows)
+      forSteps.use(async (db) => (await db.query<Part>({ name: 'meridian assumptions', text: POLL })).rows)
     let parts = await read()
     const failed: string[] = []
-    const mend = async (what: string, work: (db: Database) => Promise<boolean>): Promise<void> => {
+    const repair = async (what: string, work: (db: Database) => Promise<boolean>): Promise<void> => {
       const failure = await this.#attempt(what, work, signal)
       if (failure !== undefined) failed.push(failure)
     }
     const due = [...Map.groupBy(parts, ({ root }) => root ?? '')]
       .map(([root, some]) => ({ root, some, triggers: some.map((part) => part.triggers).join() }))
-      .filter(({ root, some, triggers }) => root && (this.#right.get(root) !== triggers || has(some, 'identity')))
+      .filter(
+        ({ root, some, triggers }) => root && (this.#correctTriggers.get(root) !== triggers || has(some, 'identity')),
+      )
     const [installation, tables] = (due.length > 0 && (await forSteps.use(fencedTables))) || []
-    // A mend may have to wait for a lock. The plan starts the streams again when `assert_guarded` lets it.
+    // The guard trigger, which skips replicated rows from a wrong source, is broken, and its repair may wait for a
+    // lock. So stop the subscriptions now. The reconciler enables them again once `assert_guarded` passes.
     if (has(parts, 'guarded')) await forSteps.use((db) => this.#stopStreams(db))
     for (const { root, some, triggers } of due) {
       const table = tables?.find((each) => formatTable(each) === root)
       if (installation === undefined || table === undefined) continue
-      await mend(`the triggers of Meridian on ${root}`, async (db) => {
+      await repair(`the triggers of Meridian on ${root}`, async (db) => {
         const mayCreate = !has(some, 'tenantColumn') && !has(some, 'tenantRequired')
         const wasWrong = await mendTriggers(db, installation, table, mayCreate)
-        if (!wasWrong && mayCreate) this.#right.set(root, triggers)
+        if (!wasWrong && mayCreate) this.#correctTriggers.set(root, triggers)
         return wasWrong
       })
       // `watchPartitions` gives a new partition the identity of its table.
       const lacking = some.filter(({ broken }) => broken.includes('identity') && !broken.includes('knownPartition'))
       if (lacking.length > 0 && !this.#building.has(root))
-        await mend(`the replica identity of ${root}`, async (db) => {
-          void this.#build(table, [...(await mendIdentity(db, table))], signal)
+        await repair(`the replica identity of ${root}`, async (db) => {
+          void this.#build(table, [...(await repairIdentity(db, table))], signal)
           return true
         })
     }
     if (parts.length > 0) {
-      await mend('the triggers in the schema meridian', mendOwnTriggers)
-      await mend('the functions of child tables', (db) => this.#compileChildren(db))
-      await mend('the publications', async (db) => (await mendPublications(db)).length > 0)
+      await repair('the triggers in the schema meridian', repairOwnTriggers)
+      await repair('the functions of child tables', (db) => this.#compileChildren(db))
+      await repair('the publications', async (db) => (await repairPublications(db)).length > 0)
     }
     const building = [...this.#building].map(
       (root) => `the agent builds the index of the replica identity of ${root} again`,
@@ -132,7 +143,10 @@ export class AssumptionWatch {
     this.notes = [...new Set([...texts, ...others, ...failed, ...building])]
   }
 
-  /** After a restore, or DDL outside `schema run`. Until then the writes of a child are right, but slow. So it is no breach. */
+  /**
+   * Regenerates the trigger functions of child tables, whose rows take their tenant from a parent row. A restore, or
+   * DDL outside `schema run`, outdates them. Writes are then slow but correct, so this never counts as a repair.
+   */
   async #compileChildren(db: Database): Promise<false> {
     const nowMs = this.#options.clock.nowMs()
     if (nowMs < this.#compiledAtMs + COMPILE_EVERY_MS) return false
@@ -146,7 +160,12 @@ export class AssumptionWatch {
     for (const { name } of streams) await stopSubscription(db, name)
   }
 
-  /** @param work returns whether it had something to mend. @returns why it has failed */
+  /**
+   * Runs a repair, unless it has just failed.
+   *
+   * @param work returns whether it found something to repair
+   * @returns the message for the status if the repair has failed
+   */
   async #attempt(
     what: string,
     work: (db: Database) => Promise<boolean>,
@@ -169,7 +188,10 @@ export class AssumptionWatch {
     }
   }
 
-  /** Beside the looks, which must go on meanwhile. If it fails, the whole row stays the identity, or the next look begins anew. */
+  /**
+   * Builds the index of a replica identity in the background, so that polls continue. If that fails, the table keeps
+   * `REPLICA IDENTITY FULL`, or the next poll starts over.
+   */
   async #build(table: ShardedTable, statements: string[], signal: AbortSignal): Promise<void> {
     const { session, clock, log } = this.#options
     this.#building.add(formatTable(table))
