@@ -4,6 +4,14 @@ import type { ShardRow } from '../stored/fence/mirror.ts'
 import { ownMark, positionOf, stillKnows } from '../stored/state-queries.ts'
 import type { DatabaseState, Standing } from '../stored/state.ts'
 
+// Decides what `force-open` may open. That emergency command lets a database take writes while the control plane is
+// down, and must not knowingly create a second writer: if eu has taken a shard (an interval of tenants) over from us,
+// the shard stays closed in us.
+//
+// The evidence is each database's `copies`, its records of the key ranges that it has. Unless a copy is `void` (given
+// up), its position names the writing node and the generation, which rises with each change of owner. A barrier is the
+// position at which an owner has stopped writes.
+
 /**
  * Why a shard stays closed.
  *
@@ -16,7 +24,13 @@ export type Hindrance = 'frozen' | 'not-owned' | 'taken'
 const RESTORED =
   'Other databases may have later rows. To accept that, first run: meridian postgres rejoin URL --accept-loss'
 
-/** @param others by their names for people @throws MeridianError if no shard of this database may open */
+/**
+ * Refuses a database that may have lost writes in a restore, or whose writes a schema change has paused.
+ *
+ * @param standing the result of the check for a restore; `resumed` means that it has passed
+ * @param others the other regions' databases, by their names in messages
+ * @throws MeridianError if no shard of this database may open
+ */
 export function assertForcible(
   local: DatabaseState,
   standing: Standing,
@@ -39,13 +53,16 @@ export function assertForcible(
   }
 }
 
-/** No agent may have recorded this start of the server, so its own last mark tells how far the database has come. */
+/**
+ * Whether this database has lost its own writes up to a position. If no agent has recorded this start of the server,
+ * the time of the database's last heartbeat row (mark) decides.
+ */
 function hasForgotten(local: DatabaseState, at: Parameters<typeof stillKnows>[1]): boolean {
   const known = stillKnows(local, at)
   return known === undefined ? at.wallMs > (ownMark(local)?.wallMs ?? 0) : !known
 }
 
-/** Undefined: the last that anybody here knows is that this database owns the shard, and takes its writes. */
+/** Returns why a shard must stay closed, or undefined if, as far as these databases know, this one still writes it. */
 export function hindranceOf(
   row: ShardRow,
   local: DatabaseState,

@@ -24,7 +24,7 @@ import { forceClose, forceOpen } from './force-open.ts'
 const HOUR_MS = 3_600_000
 const ORDER = { forMs: HOUR_MS, reason: `it's "down" \\ $$`, account: 'ann' }
 const BOUNDS = [EMPTY_KEY, keyOfTenant('bigint', '10'), keyOfTenant('bigint', '20'), EMPTY_KEY]
-/** Of the tenants 1, 11 and 21. */
+/** The shards of the tenants 1, 11 and 21. */
 const [HOME, MIDDLE, LAST] = [0, 1, 2].map((at) => ({
   id: parseShardId(`${at + 1}.0`),
   range: { start: BOUNDS[at], end: BOUNDS[at + 1] },
@@ -46,7 +46,7 @@ describe.each(findPostgres())('force-open on PostgreSQL $major', (programs) => {
   beforeAll(async () => void (server = await startPostgres({ programs, settings: { max_replication_slots: '20' } })))
   afterAll(() => server[Symbol.asyncDispose]())
 
-  /** As an agent leaves it that has led three shards, and whose lease has ended. */
+  /** Creates a database whose agent has led three shards and is gone, so that its lease has ended. */
   async function abandoned(node = 'us') {
     const schema =
       'create table notes (tenant bigint, id serial, primary key (tenant, id)); create table people (id serial primary key)'

@@ -20,6 +20,14 @@ import { assertForcible, hindranceOf } from './choose.ts'
 import type { Hindrance } from './choose.ts'
 import { countWaiting, exclusively, interruptAgent, stopWaiting } from './sessions.ts'
 
+// `meridian postgres force-open` and `force-close`: the operator's way to keep a database writable while Meridian is
+// down.
+//
+// The fence, a set of triggers, admits a write only if its shard (an interval of tenants) is open in `meridian.shard`
+// and has a valid lease. Normally the database's agent renews the leases, so writes stop when the control plane fails.
+// A force order sets the leases directly, for a limited time, and is recorded in `meridian.forced`. A lease is an
+// expiry time in a sequence `meridian.lease_N`, which a group of shards shares.
+
 const FOR_MS = { min: 1_000, max: 24 * 3_600_000 }
 const ORDERS_KEPT = 10
 /** `statement_timeout` does not end a wait for a standby, so no commit of ours may begin one. */
@@ -31,29 +39,33 @@ export interface ForceOrder {
   readonly reason: string
   /** The account that runs the command. */
   readonly account: string
-  /** Other databases of the keyspace, by their names for people. What they have taken over stays closed. */
+  /** The other regions' databases, by their names in messages. Shards that they have taken over stay closed. */
   readonly others?: ReadonlyMap<string, Database>
   readonly dryRun?: boolean
 }
 
 export interface ForcedOpen {
   readonly keyspace: string
-  /** By the database's clock. */
+  /** When the order ends, by the database's clock. */
   readonly untilMs: number
+  /** All shards of the fence. `hindrance` says why one stays closed. */
   readonly shards: readonly (KeyRange & { readonly shard: ShardId; readonly hindrance: Hindrance | undefined })[]
-  /** Undefined unless commits waited for a standby in another region. They no longer do. */
+  /**
+   * How many sessions were ended in turning synchronous replication to another region off. Undefined if it was not on.
+   */
   readonly endedSessions: number | undefined
   /** `synchronous_standby_names`, if that is not Meridian's. */
   readonly foreignStandbys: string | undefined
   /** WAL that may still be written before PostgreSQL gives up the slot that lists lost transactions. Undefined: no limit. */
   readonly walRoomBytes: number | undefined
-  /** An agent of 0.5.0, which takes the lease back. */
+  /** The database has an agent of version 0.5.0, which would take the forced lease back. */
   readonly hasOldAgent: boolean
 }
 
 /**
- * Gives the shards that this database owned last a lease without asking anybody. It takes no lock that a waiting commit may
- * hold, so it neither alters a table nor notifies: proxies look twice a second. A second order replaces the first.
+ * Gives a lease to the shards that this database owned last, without asking the control plane. A second order replaces
+ * the first. A commit that waits for a standby may hold locks, so this uses neither ALTER TABLE nor NOTIFY; proxies
+ * poll twice a second.
  *
  * @throws MeridianError INVALID_ARGUMENT, CONFIG_INVALID or RANGE_BUSY if no shard may open. Nothing has changed then
  */
@@ -75,7 +87,8 @@ export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> 
     const { fence, hindrances } = dryRun
       ? first
       : await exclusively(db, async () => {
-          // A freeze of a closed shard changes no row, so its barrier could follow our opening.
+          // The agent may be freezing a closed shard for a move, which changes no row that we could see. It could then
+          // announce the end of the shard's writes (the barrier) after we have opened it.
           if ((await readFence(db)).shards.some(({ state }) => state === 'closed')) await interruptAgent(db)
           const judged = await judge(db, others)
           await open(db, judged, order)
@@ -130,10 +143,11 @@ async function inEmergency<T>(db: Database, work: () => Promise<T>): Promise<T> 
 interface Judged {
   readonly local: DatabaseState
   readonly fence: FenceMirror
-  /** Undefined for the rows that open. */
+  /** Why each shard stays closed. The value is undefined for the shards that may open. */
   readonly hindrances: ReadonlyMap<ShardRow, Hindrance | undefined>
 }
 
+/** Decides which shards may open, and throws if none may. */
 async function judge(db: Database, others: ReadonlyMap<string, DatabaseState>): Promise<Judged> {
   const [local, fence] = [await observe(db), await readFence(db)]
   assertForcible(local, await presentStanding(db), others)
@@ -163,11 +177,11 @@ async function open(
   const forced = fence.shards.filter((row) => hindrances.get(row) === undefined)
   const closed = forced.filter(({ state }) => state === 'closed')
   const endOf = (lease: number): number => fence.leases[lease] ?? 0
-  // The former group of a closed shard may have a longer lease by now.
+  // The former lease group of a closed shard may have a longer lease by now, so use the group that expires first.
   const groups = Array.from({ length: LEASES }, (_, at) => at + 1)
   const spare = groups.reduce((a, b) => (endOf(b) < endOf(a) ? b : a))
   const hasOthers = forced.length < fence.shards.length
-  // A lease is shared, so what must not open with it is closed.
+  // Shards share leases, so close each shard that must not profit from the forced lease.
   await db.query(`${silentVersionSql(version, hasOthers ? ['narrowed', 'revoked'] : [])}
     update meridian.shard set state = 'closed', version = ${version}, shut = coalesce(shut, ${version})
       where state = 'open' and id is not null and opening <> all(${openingsSql(forced)});
@@ -178,7 +192,7 @@ async function open(
       select greatest(${fence.nowMs}, max(since_ms) + 1), ${untilMs}, ${quoteText(reason)},
         format('%s as %s', ${quoteText(account)}::text, session_user), ${openingsSql(forced)} from meridian.forced;
     delete from meridian.forced where since_ms not in (select since_ms from meridian.forced order by 1 desc limit ${ORDERS_KEPT})`)
-  // After the commit, because a sequence changes at once. A longer lease that the agent has given stays.
+  // Set the leases after the commit, because `setval` takes effect at once. A longer lease from the agent stays.
   const leases = new Set(forced.map((row) => (row.state === 'closed' ? spare : row.lease)))
   const given = [...leases].filter((lease) => endOf(lease) <= Math.max(untilMs, fence.forced?.untilMs ?? 0))
   await db.query(`${END_EARLIEST}

@@ -6,14 +6,20 @@ import { CHANGE_LOCK } from '../stored/fence/locks.ts'
 import { AGENT_LOCK } from '../streams/agent-lock.ts'
 import { synchronize } from '../streams/steps/synchronize.ts'
 
+// Ends the sessions that stand in the way of `force-open`, the emergency command that makes a database writable without
+// the control plane: commits that wait for a synchronous standby, and the connections of the agent, Meridian's process
+// for this database.
+
 const POLLING = { clock: systemClock, signal: new AbortController().signal, everyMs: 20, limitMs: 5_000 }
 
 const HERE = 'datname = current_database() and pid <> pg_backend_pid()'
 /** Only a superuser may end the session of a superuser. */
 const MAY_END = `(current_setting('is_superuser')::boolean or usesysid not in (select oid from pg_roles where rolsuper))`
-/** Without `pg_read_all_stats`, a session of another role shows only that it has written. */
+/**
+ * Matches sessions that may wait for a standby. Without `pg_read_all_stats`, those of other roles show only their xid.
+ */
 const MAY_WAIT = `(wait_event = 'SyncRep' or backend_type is null and backend_xid is not null)`
-/** The connection that has the agent's lock only pings. */
+/** Matches the agent's working connections. The one that holds its advisory lock only pings, and is spared. */
 const AGENT_AT_WORK = `application_name = 'meridian agent'
   and pid not in (select pid from pg_locks where locktype = 'advisory' and classid = ${AGENT_LOCK} and pid is not null)`
 
@@ -22,7 +28,7 @@ async function until(isDone: () => Promise<boolean | undefined>, otherwise: stri
     throw new MeridianError('UNAVAILABLE', `${otherwise}. Run the command again`)
 }
 
-/** Resolves when they are gone. @returns how many there were */
+/** Terminates the matching sessions, waits until they are gone, and returns their number. */
 async function endSessions(db: Database, condition: string): Promise<number> {
   const ended = await rows<{ pid: number }>(
     db,
@@ -42,10 +48,10 @@ export const countWaiting = async (db: Database): Promise<number> =>
   )) ?? 0
 
 /**
- * Lets commits go on without the synchronous standby. The reset alone would acknowledge those that wait, although that standby
- * may have taken over without them.
+ * Turns synchronous replication off. Waiting sessions are terminated first: resetting `synchronous_standby_names` alone
+ * would acknowledge their commits, although the standby may have taken over without them.
  *
- * @returns how many sessions it has ended
+ * @returns the number of terminated sessions
  */
 export async function stopWaiting(db: Database): Promise<number> {
   const ended = await endSessions(db, MAY_WAIT)
@@ -55,10 +61,13 @@ export async function stopWaiting(db: Database): Promise<number> {
   return ended
 }
 
-/** Each step of an agent may be stopped anywhere. It plans the next one by the state that it finds then. */
+/** Aborts the agent's present work. That is safe at any point, because it plans anew from the state that it finds. */
 export const interruptAgent = (db: Database): Promise<number> => endSessions(db, AGENT_AT_WORK)
 
-/** Runs `work` while nobody else changes the fence. An agent that hangs with that lock loses its connection. */
+/**
+ * Runs `work` under the advisory lock for changes to the fence, the record of which tenants may be written here. An
+ * agent that hangs with that lock loses its connection.
+ */
 export async function exclusively<T>(db: Database, work: () => Promise<T>): Promise<T> {
   const lock = (): Promise<unknown> => db.query(`select pg_advisory_lock(${CHANGE_LOCK})`)
   await lock().catch(async (error: unknown) => {

@@ -29,7 +29,7 @@ const HOME = { id: parseShardId('1.0'), range: { start: EMPTY_KEY, end: TEN }, t
 const AWAY = { id: parseShardId('2.0'), range: { start: TEN, end: EMPTY_KEY }, token: token(1, 1) }
 const HOUR = (): number => 3_600_000
 
-// Tenant 1 lives at the home, and tenant 20 away.
+// Tenant 1 lives at the home, the region that writes global rows such as users. Tenant 20 lives in another region.
 const SCHEMA = `
 create table users (id int primary key, mail text unique, visits int not null default 0);
 create table keys (realm text, n int, user_id int references users on delete cascade, primary key (realm, n)) partition by list (realm);
@@ -112,7 +112,7 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect(await value(agent, `select meridian.swept(${GRAVES})`)).toEqual([])
     expect(await outcome(agent, `select meridian.sweep(${GRAVES}, 20)`)).toBe('NOT_LEADER')
     await openShard(agent, AWAY, HOUR)
-    // A row whose user is merely late.
+    // This row refers to a user that was not deleted, but has not been replicated yet.
     await agent.query(
       'begin; set local session_replication_role = replica; insert into public.members values (21, 9); commit',
     )
@@ -138,7 +138,7 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect(await withRow('tickets values (21, 0)', 'delete from users where id = 0')).toBe('23503')
     expect(await outcome(app, `${remove}; update members set n = 1 where tenant = 20 and user_id = 1`)).toBe('0A000')
     expect(await outcome(app, `${remove}; delete from members where tenant = 20 and user_id = 1`)).toBe('0A000')
-    // As Django does it.
+    // Django deletes the referring rows itself first.
     expect(await outcome(app, `delete from members where tenant = 20 and user_id = 1; ${remove}`)).toBe('NOT_LEADER')
     expect([await rowsOf(app, 1), await rowsOf(app, 20)]).toEqual([before(1), before(20)])
     expect(await outcome(app, `update keys set realm = 'b'`)).toBe('0A000')
@@ -158,7 +158,7 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
       message: expect.stringContaining('writes global rows of public.users for tenant 20') as string,
     })
     await app.query('delete from users where id = 3')
-    // The remedy of the hint.
+    // Follow the remedy that the error's hint gives.
     await openShard(agent, AWAY, HOUR)
     await app.query('delete from users where id = 2')
     expect(await value(app, 'select visits from users where id = 0')).toBe(2)
@@ -193,7 +193,7 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
 
     const stop = new AbortController()
     const forSteps = new Connections(() => database.connect())
-    // Only what may pass by itself needs time to be named.
+    // Only failures that may be transient are reported with a delay.
     const clock = {
       ...systemClock,
       nowMs: () => 10 * systemClock.nowMs(),
@@ -239,7 +239,7 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
     expect(await outcome(app, `update prices set valid = '[0,20)'; insert into prices values (1, '[20,30)')`)).toBe(
       'ok',
     )
-    // These had not reached the home. Two periods together cover the first.
+    // These rows had not reached the home. Two periods together cover the first.
     await agent.query(
       `set session_replication_role = replica; insert into public.deals values (21, 1, '[15,25)'), (22, 1, '[25,35)')`,
     )

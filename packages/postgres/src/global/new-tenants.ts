@@ -12,8 +12,14 @@ import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
 
-const LOOK_EVERY_MS = 250
-/** While the ranges stay, only a new table or a `setval` changes anything. */
+// Keeps the insert of a new tenant from bouncing between regions when a sequence generates the tenant's id.
+//
+// Example: us owns the tenants below 1000, and eu the last range, from 1000 on. us generates 1009 and refuses the row,
+// so the proxy repeats the insert in eu. If the sequence there generates 18, eu refuses too. That ends only where a
+// database generates an id of its own, so the owner of the last range raises its sequences into that range.
+
+const POLL_EVERY_MS = 250
+/** The interval between checks while the ranges stay the same. Then only a new table or a `setval` changes anything. */
 const AGAIN_MS = 5_000
 
 /** The sequences that feed a tenant column, with the highest value that all their columns can hold. */
@@ -25,7 +31,7 @@ from feeds f join pg_sequence on seqrelid = sequence join pg_attribute on (attre
   join pg_type y on y.oid = atttypid left join meridian.listed_table t on t.relation = f.relation and tenant_column = attname
 where seqincrement > 0 group by seqrelid, seqincrement, seqmax having count(t.relation) > 0`
 
-/** Where the keys begin that are led here up to the end of the keyspace. */
+/** Returns the key from which this database owns all higher tenants, or undefined if it does not own the last range. */
 function ownTail(assignments: readonly Assignment[]): Key | undefined {
   let start: Key | undefined
   for (
@@ -37,7 +43,12 @@ function ownTail(assignments: readonly Assignment[]): Key | undefined {
   return start
 }
 
-/** Lets each sequence of a tenant column go on at `floor` or above, with its offset. @returns why some cannot */
+/**
+ * Advances each sequence of a tenant column to `floor` or above. It keeps its remainder modulo its increment, which
+ * separates the regions' ids.
+ *
+ * @returns a message for each sequence that cannot go so high
+ */
 export async function raiseSequences(db: Database, floor: bigint): Promise<string[]> {
   const obstacles: string[] = []
   for (const { name, step, max } of await rows<Record<'name' | 'step' | 'max', string>>(db, SEQUENCES)) {
@@ -52,7 +63,8 @@ export async function raiseSequences(db: Database, floor: bigint): Promise<strin
       )
       continue
     }
-    // `ALTER SEQUENCE` holds back `nextval`, and ends the caches of sessions. `last_value` must count as drawn for `check`.
+    // `ALTER SEQUENCE` blocks `nextval`, and discards the sessions' cached values. `check` needs `is_called` to be
+    // true.
     const raise = `alter sequence ${name} increment by ${step};
       select setval(${quoteText(name)}, (first - ${step})::bigint) from (${wanted}) wanted where first <= ${max}`
     await durably(db, () => db.query(raise), { lock_timeout: LOCK_TIMEOUT })
@@ -68,8 +80,7 @@ export interface NewTenantsOptions {
 }
 
 /**
- * Makes the owner of the last range draw the keys of new tenants inside it. A proxy repeats a refused insert at the owner of
- * the key that was drawn, and that database draws again. This ends only where a database draws a key of its own.
+ * The agent's loop that raises the sequences while its database owns the last range. It serves only integer tenants.
  */
 export class NewTenants {
   notes: readonly string[] = []
@@ -83,7 +94,7 @@ export class NewTenants {
     const { session, assignments, clock, log } = this.#options
     let done: { readonly start: Key | undefined; readonly atMs: number } | undefined
     let seen: { readonly assignments: readonly Assignment[]; readonly start: Key | undefined } | undefined
-    for (; session.state.keyType === 'bigint'; await clock.sleep(LOOK_EVERY_MS, signal)) {
+    for (; session.state.keyType === 'bigint'; await clock.sleep(POLL_EVERY_MS, signal)) {
       const now = assignments() ?? []
       if (seen?.assignments !== now) seen = { assignments: now, start: ownTail(now) }
       const { start } = seen

@@ -11,21 +11,28 @@ import type { Failure, Stuck } from '../stored/global/stuck-cascades.ts'
 import type { Peer } from '../stored/peers.ts'
 import type { Session } from '../streams/session.ts'
 
-const LOOK_EVERY_MS = 500
-/** Tombstones that stay are looked at again and again. That may take a fifth of the time. */
+// Carries the ON DELETE actions of foreign keys across regions, which would otherwise leave orphaned rows.
+//
+// Example: `users` is a global table, which every region has and only one, the home, writes. The home deletes a user,
+// but may not delete that user's memberships in tenants that eu owns. So it leaves a tombstone, a replicated row with
+// the deleted key. The agent of eu's database finds it, and "sweeps": it runs the cascade for its own tenants. The key
+// cannot be used again while the tombstone exists.
+
+const POLL_EVERY_MS = 500
+/** The pause as a multiple of a poll's duration, so that tombstones that stay take at most a fifth of the time. */
 const REST_PER_WORK = 4
 const REST_MS_MAX = 30_000
 const MARK_EVERY_MS = 100
 const BATCH = 1_000
 const PEER_MS_MAX = 60_000
 const NOTES_MAX = 5
-/** Tombstones that wait for longer are noted. */
+/** A wait or a transient failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 10_000
 const BRIEFLY = { lock_timeout: '2s' }
 
 /** JSON of rows of `meridian.tombstone`. It is never parsed here: a key may be too large for a number. */
-type Graves = string
-const NONE: Graves = '[]'
+type Tombstones = string
+const NONE: Tombstones = '[]'
 
 export interface SweeperOptions {
   readonly session: Pick<Session, 'forSteps'>
@@ -35,14 +42,17 @@ export interface SweeperOptions {
 }
 
 /**
- * Finishes deletes of global rows. Each agent runs the cascades of its own tenants, as fenced writes that reach their
- * standbys. The agent of the home removes a tombstone when no database has a referring row. Neither needs any state.
+ * Finishes deletes of global rows. Each agent runs the cascades of its own tenants, as ordinary writes that replicate
+ * to their standbys. The home's agent removes a tombstone when no database has a referring row. Neither job needs any
+ * state.
  */
 export class Sweeper {
   readonly #options: SweeperOptions
-  /** As stored in the database. Undefined: that may have those of an earlier agent. */
+  /**
+   * The failing cascades, as last stored in the database. Undefined at first, when it may have an earlier agent's list.
+   */
   #stuck: readonly Stuck[] | undefined
-  /** By tenant. */
+  /** When the sweep of each tenant began to fail. */
   #failingSinceMs = new Map<string | null, number>()
   #awaited: { readonly node: NodeId; readonly sinceMs: number } | undefined
 
@@ -71,7 +81,7 @@ export class Sweeper {
   async #repeat(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options
     for (let restMs = 0; ;) {
-      await clock.sleep(Math.min(Math.max(LOOK_EVERY_MS, restMs), REST_MS_MAX), signal)
+      await clock.sleep(Math.min(Math.max(POLL_EVERY_MS, restMs), REST_MS_MAX), signal)
       const begunMs = clock.nowMs()
       await work().catch((error: unknown) => {
         signal.throwIfAborted()
@@ -86,7 +96,7 @@ export class Sweeper {
     const failures: Failure[] = []
     try {
       await session.forSteps.use(async (db) => {
-        for await (const graves of batches(db)) failures.push(...(await sweepTenants(db, graves)))
+        for await (const tombstones of batches(db)) failures.push(...(await sweepTenants(db, tombstones)))
       })
     } catch (error) {
       failures.push(failureOf(null, error))
@@ -103,29 +113,33 @@ export class Sweeper {
   async #remove(others: ReadonlyMap<NodeId, Connections>, signal: AbortSignal): Promise<void> {
     const { session, peers, clock } = this.#options
     let awaited: NodeId | undefined
-    /** Those that all databases have swept. @param sinceMs each first gets all that was written before */
-    const sweptByAll = async (own: Database, graves: Graves, sinceMs = 0): Promise<Graves> => {
-      const ask = async (db: Database): Promise<Graves> => {
+    /**
+     * Returns the tombstones that all databases have swept.
+     *
+     * @param sinceMs each database must first have received all that was written before this time
+     */
+    const sweptByAll = async (own: Database, tombstones: Tombstones, sinceMs = 0): Promise<Tombstones> => {
+      const ask = async (db: Database): Promise<Tombstones> => {
         const giveUpMs = clock.nowMs() + PEER_MS_MAX
         while (sinceMs > 0 && (await value(db, IS_BEHIND, [sinceMs])) === true) {
           if (clock.nowMs() > giveUpMs) return NONE
           await clock.sleep(MARK_EVERY_MS, signal)
         }
-        return (await value<Graves>(db, 'select meridian.swept($1)::text', [graves])) ?? NONE
+        return (await value<Tombstones>(db, 'select meridian.swept($1)::text', [tombstones])) ?? NONE
       }
       for (const [node, connections] of others) {
         const peer = peers.get(node)
-        const before = graves
-        graves = typeof peer?.state === 'string' ? NONE : await connections.use(ask, peer?.silence)
-        if (graves.length < before.length) awaited ??= node
-        if (graves === NONE) return NONE
+        const before = tombstones
+        tombstones = typeof peer?.state === 'string' ? NONE : await connections.use(ask, peer?.silence)
+        if (tombstones.length < before.length) awaited ??= node
+        if (tombstones === NONE) return NONE
       }
       return ask(own)
     }
     await session.forSteps.use(async (db) => {
       if ((await value(db, 'select meridian.owns(null)')) !== true) return
-      for await (const graves of batches(db)) {
-        const swept = await sweptByAll(db, graves)
+      for await (const tombstones of batches(db)) {
+        const swept = await sweptByAll(db, tombstones)
         if (swept === NONE) continue
         // A referring row may be on its way to a standby that takes over before the sweep arrives. So all are asked again.
         const safe = await sweptByAll(db, swept, Number(await value(db, 'select meridian.now_ms()')))
@@ -136,52 +150,58 @@ export class Sweeper {
   }
 }
 
+/** Returns a row if some subscription has not yet applied a heartbeat (mark) from after the time `$1`. */
 const IS_BEHIND = `select true from (select distinct stream from meridian.copy where stream is not null) streams
   where not meridian.has_mark_after(stream, $1) limit 1`
 const REMOVE = `delete from meridian.tombstone
   where (relation, key) in (select * from jsonb_to_recordset($1) g (relation text, key jsonb))`
 
-async function* batches(db: Database): AsyncGenerator<Graves> {
+async function* batches(db: Database): AsyncGenerator<Tombstones> {
   const next = `select jsonb_agg(t order by relation, key)::text from (
     select * from meridian.tombstone where (relation, key) > (coalesce($1::jsonb -> -1 ->> 'relation', ''), coalesce($1::jsonb -> -1 -> 'key', '{}'))
     order by relation, key limit ${BATCH}) t`
-  for (let graves: Graves | undefined = NONE; (graves = await value<Graves>(db, next, [graves])) !== undefined;)
-    yield graves
+  for (
+    let tombstones: Tombstones | undefined = NONE;
+    (tombstones = await value<Tombstones>(db, next, [tombstones])) !== undefined;
+  )
+    yield tombstones
 }
 
 interface Referrers {
   readonly tenant: string | null
   /** The JSON of each tombstone whose foreign keys have an action. */
   readonly due: string[] | null
-  /** The table, the deleted row's table, and the name of a foreign key that has none. */
+  /**
+   * A foreign key without an action that still refers to a deleted row: its table, the referenced table, and its name.
+   */
   readonly idle: [string, string, string] | null
 }
 
-/** Each tenant has its own transaction, so none holds up another. */
-async function sweepTenants(db: Database, graves: Graves): Promise<Failure[]> {
+/** Sweeps the tenants that this database owns. Each has its own transaction, so none holds up another. */
+async function sweepTenants(db: Database, tombstones: Tombstones): Promise<Failure[]> {
   const sql = `select tenant::text, array_agg(distinct jsonb_build_object('relation', relation, 'key', key)::text) filter (where acts) as due,
        min(array[child, relation, quote_ident(name) collate "default"]) filter (where not acts) as idle
      from meridian.referrers($1) where tenant is null or meridian.owns(tenant) group by tenant order by tenant`
   const failures: Failure[] = []
-  for (const { tenant, due, idle } of await transaction(db, () => rows<Referrers>(db, sql, [graves]), BRIEFLY)) {
+  for (const { tenant, due, idle } of await transaction(db, () => rows<Referrers>(db, sql, [tombstones]), BRIEFLY)) {
     if (due !== null) failures.push(...(await sweepTenant(db, tenant, due)))
     else if (idle !== null) failures.push(withoutAction(tenant, ...idle))
   }
   return failures
 }
 
-/** A cascade that fails does not keep the others of its tenant from ending. */
+/** Runs one tenant's cascades. After a lasting failure it halves the list, so that the other cascades still finish. */
 async function sweepTenant(db: Database, tenant: string | null, due: readonly string[]): Promise<Failure[]> {
   const sweep = async (): Promise<Failure[]> => {
     const isDone = await value(db, 'select meridian.sweep($1, $2)', [`[${due.join()}]`, tenant])
-    // For the application's deferred triggers.
+    // The application's deferred triggers run at the commit, and need its search path.
     await db.query(`select set_config('search_path', meridian.application_path(), true)`)
     return isDone === true ? [] : [failureOf(tenant, HOME_UNHEARD)]
   }
   try {
     return await transaction(db, sweep, BRIEFLY)
   } catch (error) {
-    // Anything else is the end of the connection.
+    // An error that the server did not send means that the connection is lost.
     if (!(error instanceof pg.DatabaseError)) throw error
     const failure = failureOf(tenant, error)
     if (failure.mayPass || due.length === 1) return [failure]
