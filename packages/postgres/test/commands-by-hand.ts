@@ -1,4 +1,7 @@
-// Every form of ALTER TABLE and every maintenance command in the manual of PostgreSQL 18, and what comes of it.
+// Every form of ALTER TABLE and every maintenance command in the manual of PostgreSQL 18, and what happens if an
+// operator runs it directly in one region's database. `assumptions/commands.long.int.test.ts` tries each. The guard is
+// Meridian's optional event triggers against unsafe DDL, the fence its triggers that check writes, and the agent its
+// process beside the database. A copy is a standby region's replica of the rows.
 
 /**
  * - `harmless`: it runs, and nothing else happens.
@@ -46,7 +49,7 @@ export const TABLES = {
 
 const REPLICA = 'set local session_replication_role = replica;'
 
-/** The outcome with the guard, that without it, and the commands. One may begin with the least version that has it. */
+/** Each group has the outcome with the guard, the outcome without it, and commands. `[18, sql]` needs PostgreSQL 18. */
 export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readonly [number, string])[]])[] = [
   [
     'harmless',

@@ -1,4 +1,5 @@
-// A schema with an object in every compared catalog, and changes to these objects.
+// Cases for `assumptions/drift.int.test.ts`. Meridian compares the system catalogs of the regions' databases, and
+// reports what differs. Here is a schema with an object in every compared catalog, and changes that must be reported.
 
 /** A superuser creates this. Some expressions are printed differently after a restore, or by another major version. */
 export const SCHEMA = `

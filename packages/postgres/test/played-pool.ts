@@ -16,7 +16,12 @@ import { Reconciler } from '../src/streams/reconciler.ts'
 import { Session } from '../src/streams/session.ts'
 import type { PostgresServer } from '../src/testing/index.ts'
 
-// Three databases of one server, with their reconcilers. The test plays the control plane, so it decides who hears what.
+// A harness for replication tests: three databases of one server, each with a real reconciler, the loop that sets up
+// logical replication to match the ranges of tenants assigned to it. The test plays the control plane, so it decides
+// which node learns of which change, and it can cut the links between them.
+//
+// To move a range, the owner freezes (stops) its writes, the target reaches the owner's last position (the barrier),
+// and the range gets its new owner and a higher generation.
 
 export const [A, B, C] = [nodeId('a'), nodeId('b'), nodeId('c')]
 const NODES = [A, B, C]
@@ -27,7 +32,7 @@ export interface PlayedRange extends KeyRange {
   generation: number
   epoch: number
   owner: NodeId
-  /** With the owner. */
+  /** The nodes that store the range, including its owner. */
   holders: readonly NodeId[]
   freeze?: OperationId | undefined
 }
@@ -103,7 +108,7 @@ export async function startPool(
       facts,
       sql: async (text: string, values?: unknown[]) => [await app.query(text, values)].flat().at(-1)?.rows ?? [],
       positions: () => positionsOf({ ...facts(), obstacles: [], lost: new Map(), copiedBytes: new Map() }),
-      /** How often it has done a step. */
+      /** Returns how often this node's reconciler has completed a step of this name. */
       count: (step: string) => lines.filter((line) => line.startsWith(`${self} step done {"step":"${step}"`)).length,
     }
   }
@@ -120,7 +125,7 @@ export async function startPool(
   const shardOf = ({ id }: PlayedRange) => parseShardId(`${id}.0`)
   let [ranges, ids] = [[] as PlayedRange[], 0]
 
-  /** These nodes hear of the ranges as they are now. */
+  /** Sends the present assignments to these nodes. */
   function tell(nodes = NODES): void {
     for (const { self, told, reconciler } of nodes.map(siteOf)) {
       told.assignments = ranges
@@ -139,7 +144,9 @@ export async function startPool(
     }
   }
 
-  /** Until these nodes serve or follow all their ranges, and could take each over without a new copy for anybody. */
+  /**
+   * Waits until these nodes serve or follow all their ranges, and could take each over without anybody copying anew.
+   */
   const settled = (nodes = NODES) =>
     until('all ranges are served and followed', () =>
       nodes.map(siteOf).every((site) => {
@@ -164,7 +171,7 @@ export async function startPool(
       }),
     )
 
-  /** Until the target has the barriers of these ranges. */
+  /** Stops the writes of these ranges, and waits until the target has reached their barriers. */
   async function freeze(some: readonly PlayedRange[], target: NodeId): Promise<void> {
     for (const range of some) range.freeze = FREEZE
     tell([...new Set(some.map(({ owner }) => owner))])
@@ -181,7 +188,7 @@ export async function startPool(
     })
   }
 
-  /** The commit of a transfer, or a takeover. Nobody hears of it yet. */
+  /** Changes the owner, as a transfer or a failover does. The nodes are not informed yet. */
   function give(some: readonly PlayedRange[], owner: NodeId): void {
     for (const range of some) Object.assign(range, { owner, generation: range.generation + 1, freeze: undefined })
   }
@@ -198,7 +205,10 @@ export async function startPool(
     settled,
     freeze,
     give,
-    /** Cuts and merges the ranges, which A must own, so that one begins at each of these tenants. Nobody hears of it yet. */
+    /**
+     * Splits and merges the ranges, which A must own, so that one begins at each tenant. The nodes are not informed
+     * yet.
+     */
     layOut(tenants: readonly (string | number)[], holders: readonly NodeId[] = NODES): PlayedRange[] {
       const generation = ranges.reduce((most, range) => Math.max(most, range.generation), 0) + 1
       const starts = [EMPTY_KEY, ...tenants.map((tenant) => keyOfTenant(keyType, String(tenant))).toSorted()]
@@ -217,7 +227,7 @@ export async function startPool(
       give(some, target)
       tell()
     },
-    /** The way on which `reader` reaches the database of `source`. */
+    /** Cuts or restores the network link by which `reader` reaches the database of `source`. */
     link(source: NodeId, reader: NodeId, isUp: boolean): void {
       down[isUp ? 'delete' : 'add'](`${source} ${reader}`)
       if (!isUp) links.get(`${source} ${reader}`)?.()

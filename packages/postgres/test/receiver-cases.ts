@@ -3,7 +3,14 @@ import type { Copy, Mark, Position } from '../src/stored/state.ts'
 import { streamName } from '../src/stored/names.ts'
 import type { News, NewsItem } from '../src/streams/news.ts'
 
-// What the worker of a stream does at a mark. The SQL of the receiver and its twin in the simulation both pass this table.
+// What a subscriber's trigger must do when the apply worker delivers a mark, a numbered heartbeat row. Both the real
+// SQL and its model in the simulation must pass these cases.
+//
+// A stream is a subscription: the steady one between two databases, or a temporary one for a first copy, which passes
+// its keys to the steady one at a handover mark. A copy is the subscriber's record of a key range. It is `following` a
+// stream, or `sealed` at a position, and `doubted` if its rows may differ from the owner's. A mark may carry news, such
+// as a barrier (the owner's last position before a move), or the position `from` which a new owner continues. A term is
+// one period of ownership, a boot is one run of a server, and a hole is a gap in the marks.
 
 export const [SELF, OWNER, FORMER] = [nodeId('self'), nodeId('owner'), nodeId('former')]
 /** The steady stream from `OWNER`, a temporary one from there, and the steady one from `FORMER`. */
@@ -16,15 +23,19 @@ export interface StreamCase extends Partial<Pick<Mark, 'n' | 'wallMs' | 'handove
   readonly isStopped?: boolean
   /** This database was promoted after the stream began. */
   readonly isPromoted?: boolean
-  /** Its present worker has compared the rows. */
+  /** The rows have been compared with the owner's since the stream's present apply worker started. */
   readonly isCompared?: boolean
 }
 
 export interface Outcome {
-  /** `a while`: for another stream. `for the list`: until the agent has listed the lost transactions. */
+  /**
+   * Whether the apply worker waits: `a while` for another stream, or `for the list` of transactions lost in a failover.
+   */
   readonly waits: 'no' | 'a while' | 'for the list'
   readonly copies: readonly object[]
-  /** These three are of the stream that has brought the mark. */
+  /**
+   * The number of the last stored mark. Like `isStopped` and `hasHole`, it describes the stream that brought the mark.
+   */
   readonly n: number
   readonly isStopped: boolean
   readonly hasHole: boolean
@@ -35,7 +46,7 @@ export interface ReceiverCase {
   readonly streams?: Readonly<Record<string, StreamCase>>
   /** The stream that brings the mark. Default: `STEADY`. */
   readonly on?: string
-  /** How it differs from the successor of `LAST`. */
+  /** The fields in which the mark differs from the successor of `LAST`. */
   readonly mark?: object
   readonly news?: News
   /** Default: nothing waits or stops, the mark is stored, and the copies stay exactly as they are. */

@@ -1,7 +1,11 @@
 import type { Client } from 'pg'
 import { value } from '../db/connection.ts'
 
-/** `ok`, or the code of the refusal. */
+// Helpers for tests of the fence, the triggers that refuse writes to tenants that a database does not own.
+
+/**
+ * Runs a statement. Returns `ok`, the fence's reason for a refusal (such as `NOT_LEADER`), or another error's SQLSTATE.
+ */
 export const outcome = (session: Client, sql: string, values?: unknown[]): Promise<string> =>
   session.query(sql, values).then(
     () => 'ok',
@@ -11,7 +15,12 @@ export const outcome = (session: Client, sql: string, values?: unknown[]): Promi
 export const write = (session: Client, tenant: number | string): Promise<string> =>
   outcome(session, 'insert into notes (tenant) values ($1)', [tenant])
 
-/** Whether a freeze looks for writers, or has done so last. @param observer has the role of the agent */
+/**
+ * Whether a freeze, which pauses writes, waits for open transactions: some session's latest query is its poll of their
+ * locks.
+ *
+ * @param observer a connection with the agent's role
+ */
 export const isDraining = (observer: Client): Promise<boolean | undefined> =>
   value(
     observer,

@@ -1,6 +1,8 @@
 import type { Migration } from '../schema/apply/folder.ts'
 
-/** A file `V2__test.sql`, and its `U2__test.sql`. */
+// Fixtures for the tests of schema changes.
+
+/** Builds a migration as if it were read from `V2__test.sql`, and from the undo script `U2__test.sql`. */
 export function migrationOf(up: string, down?: string): Migration {
   const script = (file: string, text: string) => ({ file, text, hasPlaceholders: true })
   return {
@@ -13,7 +15,10 @@ export function migrationOf(up: string, down?: string): Migration {
   }
 }
 
-/** Tables of each kind. The comments are for the planner. */
+/**
+ * A sample schema. Its `-- meridian:` comments are directives for the migration planner: `shared` marks a table that is
+ * filled alike in every region, and `tenant=` names the column by which rows are sharded.
+ */
 export const SHOP_SQL = `
   create type mood as enum ('sad', 'glad');
   create function touch() returns trigger language plpgsql as $$ begin return new; end $$;

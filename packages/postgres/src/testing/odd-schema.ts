@@ -1,6 +1,6 @@
 import { quoteName } from '../db/quoting.ts'
 
-/** Aliases and variables of our SQL, keywords, and what breaks quoting. */
+/** Aliases and variables of Meridian's SQL. They become column names, as do keywords and names that break quoting. */
 const WORDS = 't r s c p k e g a b c_ new old found key tenant asked rows walk sample data digest part bucket text name'
 const NAMES = [
   ...WORDS.split(' '),
@@ -18,13 +18,14 @@ const NAMES = [
   '\\',
 ]
 const ODD = NAMES.map((name) => `${quoteName(name)} int default 1`).join(', ')
-/** Without `=`, or without a form in `jsonb`. */
+/** Columns whose types have no `=` operator, or whose values `jsonb` cannot represent. */
 const VALUES = `j json default '{"a": "\\u0000"}', js json[] default array['"\\u0000"'::json], at point default '(1,2)',
   moods "my types".mood[] default '{sad}', n int default 0`
 
 /**
- * A schema that PostgreSQL takes, and that is as unkind to generated SQL as possible. No extension is on the search path.
- * The tenant column is `$t %`. Tenants 1 and 20 have a row of each table for each of the two people.
+ * A test schema that is valid, but as hard on generated SQL as possible. No extension is on the search path. `tables`
+ * are sharded by the tenant column `$t %`, and the `global` table of people is replicated to every region. Tenants 1
+ * and 20 have a row in each sharded table for each of the two people.
  */
 export const ODD_SCHEMA = {
   schema: `create schema "my types"; grant usage on schema "my types" to public;

@@ -1,4 +1,7 @@
-/** Settings that change what a statement means, or end it. */
+/**
+ * Unusual settings that change what a statement means, or abort it. Tests use them to show that Meridian's own
+ * connections do not depend on a database's defaults.
+ */
 export const oddSettings = (major: number): Record<string, string> => ({
   search_path: 'public',
   timezone: 'Asia/Kolkata',

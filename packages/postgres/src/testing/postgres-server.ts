@@ -23,33 +23,33 @@ import { quoteName } from '../db/quoting.ts'
 import { agentGrants } from '../setup/install/agent-role.ts'
 import { selfSigned } from './self-signed.ts'
 
-/** Of every role of a test server. */
+/** The password of every role of a test server. */
 export const TEST_PASSWORD = 'password-of-tests'
 
-/** `postgres` is the superuser. `meridian` has the agent's rights, and owns the tables. `app` reads and writes them. */
+/** `postgres` is the superuser. `meridian` has the rights of Meridian's agent, and owns the tables. `app` uses them. */
 export type TestRole = 'postgres' | 'meridian' | 'app'
 
 export interface PostgresOptions {
-  /** One of `findPostgres()`. Default: the latest. */
+  /** The PostgreSQL installation to run, one of `findPostgres()`. Default: the latest. */
   readonly programs?: PostgresPrograms
-  /** For `postgresql.conf`. `fsync` is off: a killed process loses nothing by that. */
+  /** Settings for `postgresql.conf`. `fsync` is off by default, which loses nothing when only processes are killed. */
   readonly settings?: Readonly<Record<string, string>>
   /** Files for the data folder, by name, such as `server.key`. */
   readonly files?: Readonly<Record<string, string>>
-  /** It takes no connection without TLS, and its URLs check its certificate. */
+  /** The server accepts only TLS connections, and its URLs verify its certificate. */
   readonly tls?: boolean
-  /** Makes it a physical standby of that server. */
+  /** Makes the new server a physical standby of this one. */
   readonly standbyOf?: PostgresServer
 }
 
 export interface TestDatabase {
   readonly name: string
-  /** With `?password_file=`, for Meridian's commands. The default role is `meridian`. */
+  /** Returns a URL with `?password_file=`, for Meridian's commands. The default role is `meridian`. */
   url(role?: TestRole): string
   address(role?: TestRole): DatabaseAddress
-  /** A connection as Meridian makes it: names need their schema. It ends with the server. */
+  /** Connects with Meridian's settings, so names must be schema-qualified. The connection is closed with the server. */
   connect(role?: TestRole): Promise<Client>
-  /** A connection as an application makes it. The default role is `app`. It ends with the server. */
+  /** Connects as an application does, by default as `app`. The connection is closed with the server. */
   session(role?: TestRole): Promise<Client>
 }
 
@@ -59,15 +59,15 @@ export interface PostgresServer extends ServerControl, AsyncDisposable {
   readonly port: number
   readonly dataFolder: string
   readonly passwordFile: string
-  /** A new database. `meridian` runs `schema` in it, and `app` may use what that creates. */
+  /** Creates a database. The role `meridian` runs `schema` in it, and `app` may use what that creates. */
   createDatabase(name: string, schema?: string): Promise<TestDatabase>
-  /** One that exists. */
+  /** Returns a handle for an existing database. */
   database(name: string): TestDatabase
 }
 
 const READY_TIMEOUT_MS = 60_000
 
-/** Starts a PostgreSQL server on 127.0.0.1. Logins use SCRAM. */
+/** Starts a PostgreSQL server for a test on 127.0.0.1, with SCRAM logins. Disposing of it also deletes its data. */
 export async function startPostgres(options: PostgresOptions = {}): Promise<PostgresServer> {
   const { standbyOf } = options
   const programs = options.programs ?? standbyOf?.programs ?? findPostgres()[0]
@@ -107,7 +107,7 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
     for (const statement of statements) await client.query(statement)
     await client.end()
   }
-  /** Each child of the postmaster has its own process group. */
+  /** Signals the postmaster's children one by one, because each has its own process group. */
   const signalAll = (signal: NodeJS.Signals): void => {
     if (!child.running) return
     child.pause()
@@ -140,7 +140,7 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
     },
     async start() {
       const answers = async (): Promise<boolean> => {
-        // It refuses to start while a killed process still has the shared memory.
+        // Spawn at each attempt: PostgreSQL refuses to start while a killed process still has the shared memory.
         child.spawn()
         await run('postgres', 'postgres')
         return true
@@ -191,7 +191,9 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
   }
 }
 
-/** `initdb` takes seconds, so all tests of a user copy one result for each build of PostgreSQL. */
+/**
+ * Returns a cached data folder to copy. `initdb` takes seconds, so it runs once for each user and build of PostgreSQL.
+ */
 async function template(programs: PostgresPrograms): Promise<string> {
   const build = await stat(join(programs.bin, 'postgres'))
   const folder = join(tmpdir(), `meridian-initdb-${process.getuid?.()}-${programs.major}-${build.size}-${build.ino}`)

@@ -1,8 +1,10 @@
 import type { SeededRandom } from '@meridian/testkit'
 
 /**
- * A query over the tables `a`, `b`, `c` and `g`, which have the integer columns `id`, `t`, `x` and `p`. Its joins,
- * subqueries and conditions often come close to confining it to `t = 1`. Inner names hide outer ones.
+ * Generates a query to fuzz the statement analyzer, which must decide whether a statement reads only one tenant's rows.
+ *
+ * The tables `a`, `b`, `c` and `g` have the integer columns `id`, `t` (the tenant), `x` and `p`. The joins, subqueries
+ * and conditions often come close to confining the query to `t = 1`. Inner aliases hide outer ones.
  */
 export function randomStatement(random: SeededRandom): string {
   const below = (limit: number): number => random.int(limit)
@@ -52,7 +54,7 @@ export function randomStatement(random: SeededRandom): string {
     return `select ${shown} from ${from(names, outer, depth)} where ${condition([...names, ...names, ...outer], depth)}`
   }
   if (below(4) > 0) return query([], 1)
-  // It hides the table of that name.
+  // The CTE `c` hides the table of that name.
   const columns = random.pick(['id, t, x, p', 'id, x as t, t as x, p'])
   const rows = `select ${columns} from ${pick(['a', 'b', 'c'])} s where ${condition(['s'], 0)} order by id limit 2`
   return `with c as (${rows}) ${query([], 1)}`

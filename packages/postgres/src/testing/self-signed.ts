@@ -6,11 +6,11 @@ import { promisify } from 'node:util'
 export interface SelfSigned {
   readonly cert: string
   readonly key: string
-  /** Has `cert`. */
+  /** The path of the PEM file that contains `cert`. */
   readonly file: string
 }
 
-/** A certificate for 127.0.0.1. */
+/** Creates a self-signed certificate for 127.0.0.1 in `folder`, for tests of TLS. It is valid for one day. */
 export async function selfSigned(folder: string): Promise<SelfSigned> {
   const [file, keyFile] = [join(folder, 'tls.crt'), join(folder, 'tls.key')]
   const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', keyFile]
