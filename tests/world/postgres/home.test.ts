@@ -76,5 +76,7 @@ it('says what a move would break, keeps the global rows everywhere, and moves th
   await eu.stopAgent()
   expect(await owners([6])).toEqual(['7 us', '8 us', '42 us'])
   expect(await said('home show shop')).toMatch(/^exit 6 .*eu is not known to work/)
-  expect(await said('home move shop --to us --dry-run')).toMatch(/it is unknown whether transactions.*eu did not tell/)
+  expect(await said('home move shop --to us --dry-run')).toMatch(
+    /it is unknown whether transactions.*eu did not report/,
+  )
 })

@@ -122,6 +122,6 @@ async function copyRows(
 
 function refusal(obstacles: readonly Obstacle[], file: string): MeridianError {
   const reasons = new Set(obstacles.map(({ subject, message }) => `- ${subject}: ${message}`))
-  const advice = `Mend these in the source, or in a copy of ${file} that you name with --tables. Then start again`
+  const advice = `Fix these problems in the source, or in a copy of ${file} that you name with --tables. Then start again`
   return new MeridianError('CONFIG_INVALID', ['the copy cannot be adopted:', ...reasons, advice].join('\n'))
 }

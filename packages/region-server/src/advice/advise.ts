@@ -88,7 +88,7 @@ export async function advise(
     const bytes = sizes.get(candidate.tax.tenant)
     if (bytes === undefined)
       return asked.has(candidate)
-        ? { reason: 'size-unknown', why: `${candidate.tax.owner} did not tell its size` }
+        ? { reason: 'size-unknown', why: `${candidate.tax.owner} did not report its size` }
         : overLimit(rules)
     const [costMs, size] = [costMsOf(bytes, best.copies), formatByteSize(bytes)]
     if (costMs >= best.dailySavingMs)

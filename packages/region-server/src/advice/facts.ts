@@ -86,7 +86,7 @@ async function roomIn(
       ? { region, source: reason }
       : { region, bytes: Math.floor(freeBytes / 2), source: 'half of the free space on its disk' }
   } catch (error) {
-    return { region, source: `its agent did not tell: ${messageOf(error)}` }
+    return { region, source: `its agent did not report it: ${messageOf(error)}` }
   }
 }
 
@@ -103,7 +103,7 @@ async function homeTies(server: ServerParts, first: RangeDescriptor, signal: Abo
     }
     return { hasGlobalRows: true, tieOf, warnings: youngCounts(server, sinceWallMs) }
   } catch (error) {
-    const why = `${first.owner} did not tell whether its transactions also write global rows: ${messageOf(error)}`
+    const why = `${first.owner} did not report whether its transactions also write global rows: ${messageOf(error)}`
     return { hasGlobalRows: true, tieOf: () => why, warnings: [] }
   }
 }

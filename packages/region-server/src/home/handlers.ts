@@ -35,7 +35,7 @@ export async function getHome(
   const trouble = status === 'vacant' ? undefined : copies.trouble?.(rangeId, owner)
   const problems = [
     status === 'vacant' && `its range is vacant: meridian range open ${keyspace}/`,
-    tables === undefined && 'no database has told its global tables',
+    tables === undefined && 'no database has reported its global tables',
     trouble !== undefined &&
       `${owner} is ${trouble.state === 'unknown' ? 'not known to work' : 'blocked'}: ${trouble.why}`,
     ...standbys.map(

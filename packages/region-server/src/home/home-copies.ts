@@ -53,7 +53,7 @@ function objectionTo(server: AskParts, first: RangeDescriptor, outcome: Outcome)
     return new MeridianError(
       'INVALID_ARGUMENT',
       `${dropped.join(', ')} would lose the global rows of ${keyspace}, which are in its first range, and still own or follow tenants. ` +
-        `Take those away first. To move only the global rows: meridian home move ${keyspace} --to REGION`,
+        `First move those tenants and their standbys elsewhere. To move only the global rows: meridian home move ${keyspace} --to REGION`,
     )
   const gained = changes.flatMap(({ from, to }) =>
     regionsOf(to).filter((region) => (region === to.owner ? region !== from.owner : !regionsOf(from).includes(region))),
@@ -83,7 +83,7 @@ export async function checkHomeCopies(
   if (tables === undefined)
     throw new MeridianError(
       'UNAVAILABLE',
-      `no database of ${first.keyspace} tells whether it has global rows, which this change would keep from a region. Start an agent`,
+      `no database of ${first.keyspace} has reported whether it has global rows, which this change would keep from a region. Start an agent`,
     )
   if (hasGlobalRows(tables)) throw objection
 }

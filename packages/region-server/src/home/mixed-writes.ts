@@ -136,7 +136,7 @@ async function changeBreakage(
       return (await countsOf(server, owner, first, request, signal)).counts.filter(parts)
     } catch (error) {
       unknown.push(
-        `it is unknown whether rows pass between these tenants and others. ${owner} did not tell: ${messageOf(error)}`,
+        `it is unknown whether rows pass between these tenants and others. ${owner} did not report it: ${messageOf(error)}`,
       )
       return []
     }
@@ -173,7 +173,7 @@ async function homeBreakage(
     const warnings = [...warningsOf(all, countText), ...youngCounts(server, sinceWallMs)]
     return { warnings, mixedWrites: all, countedSinceWallMs: sinceWallMs }
   } catch (error) {
-    const text = `it is unknown whether transactions write these tenants and global rows; away from the home they are refused. ${first.owner} did not tell`
+    const text = `it is unknown whether transactions write these tenants and global rows; away from the home they are refused. ${first.owner} did not report it`
     return { ...nothing, warnings: [`${text}: ${messageOf(error)}`] }
   }
 }

@@ -71,7 +71,7 @@ test.each<[string, Page | undefined, Partial<StandbySources>, object]>([
       },
       regionalAgeMs: () => 15_001,
     },
-    { hasPage: true, strain: 'has told nothing for a while' },
+    { hasPage: true, strain: 'has not reported for a while' },
   ],
 ])('a copy, when %s', (_, page, change, expected) => {
   expect(factsOf(EU, page, change), 'in the region of this server').toEqual(expected)

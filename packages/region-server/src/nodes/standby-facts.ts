@@ -92,7 +92,7 @@ export function standbyFactsOf(
 
 const forcedText = (ownerForced: string): string =>
   ownerForced === 'unread'
-    ? 'has not looked at the database of the owner yet'
+    ? 'has not polled the database of the owner yet'
     : 'sees that the database of the owner is forced open, and may still take writes'
 
 /** The record vouches for the stream between two databases, and the standby for this range's part in it. */
@@ -133,6 +133,6 @@ function summaryOf(records: Iterable<NodeRecord>) {
 
 /** Why another standby is preferred to a region. */
 function strainOf(isRoomy: boolean, ageMs: number | undefined): string | undefined {
-  if (ageMs === undefined || ageMs > UNHEARD_MS_MAX) return 'has told nothing for a while'
+  if (ageMs === undefined || ageMs > UNHEARD_MS_MAX) return 'has not reported for a while'
   return isRoomy ? undefined : 'has less than half of its capacity'
 }

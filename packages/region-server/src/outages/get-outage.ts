@@ -147,7 +147,7 @@ async function lostIn(
   const taken = keys.flatMap((each) => each.taken ?? [])
   const heir = [...silent.keys()].find((each) => each !== region)
   if (outage.ongoing) return { ...none, unknown: 'it is not back' }
-  if (heir !== undefined) return { ...none, unknown: `${heir} does not tell what it took over` }
+  if (heir !== undefined) return { ...none, unknown: `${heir} has not reported what it took over` }
   if (taken.length === 0) return none
   try {
     const request = { keyspace, taken, from: Buffer.from(keyBytes(from)), limit }
@@ -206,6 +206,6 @@ async function namesIn(
   })
   return {
     named: [...found, ...guessed],
-    gaps: unasked.map(({ region, reason }) => `the database of ${region} does not tell its tenants: ${reason}`),
+    gaps: unasked.map(({ region, reason }) => `the database of ${region} has not reported its tenants: ${reason}`),
   }
 }

@@ -125,10 +125,10 @@ const nodeHolder = ({ pool, clock }: ReportParts, node: NodeRecord, untilMs: num
   ask: async () => {
     const timeoutMs = untilMs - clock.nowMs()
     if (node.status === 'down') throw new Error('it is down')
-    if (timeoutMs <= 0) throw new Error('other nodes took all the time')
+    if (timeoutMs <= 0) throw new Error('the request timed out before this node was asked; run the report again')
     const client = shardClient(pool.channel(node.address))
     const { holdings } = await client.getPositions({ shardIds: [], holdings: true }, { timeoutMs, signal })
-    if (holdings === undefined) throw new Error('its version does not tell what it stores')
+    if (holdings === undefined) throw new Error('its version does not report what it stores; upgrade it')
     return holdings.items
   },
 })

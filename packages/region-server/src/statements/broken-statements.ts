@@ -66,7 +66,7 @@ export async function brokenBy(
 export function refusalOf(broken: readonly BrokenStatement[]): { summary: string; error: MeridianError } {
   const summary =
     `${counted(broken.length, 'statement')} that the application has run would be refused afterwards. ` +
-    'Name the tenant in the WHERE or in the session, or go on with --force'
+    'Name the tenant in the WHERE or in the session, or proceed anyway with --force'
   // A long error is cut on its way.
   const lines = [`${summary}. --dry-run lists them`, ...broken.slice(0, NAMED_MAX).map(lineOf)]
   return { summary, error: new MeridianError('INVALID_ARGUMENT', lines.join('\n')) }

@@ -35,7 +35,8 @@ export const placeKind = (server: ServerParts): JobKind => ({
   async run(job) {
     const { operation, order } = job.record
     const goals = await readGoals(server.globalStore, operation, job.signal)
-    if (goals === undefined) return job.commit({ phase: 'failed', note: 'its list of tenants is gone: ask again' })
+    if (goals === undefined)
+      return job.commit({ phase: 'failed', note: 'its list of tenants is gone: run the command again' })
     const keyspace = keyspaceName(order['keyspace'] ?? '')
     const isAborting = (): boolean => server.globalView.jobs.get(operation)?.phase === 'aborting'
     // Progress must not overwrite an abort.

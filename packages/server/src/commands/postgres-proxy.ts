@@ -6,7 +6,7 @@ import type { ProcessOptions } from './run-process.ts'
 export function addPostgresProxyCommand(postgres: Command): void {
   const command = postgres
     .command('proxy')
-    .summary('Lead the sessions of applications to their tenant.')
+    .summary('Route each session to the owner of its tenant.')
     .description(
       "Speaks PostgreSQL's protocol. Clients name KEYSPACE/TENANT as their database, or set meridian.key. While a tenant moves, " +
         'it holds new transactions, and then continues the session in the new region. Runs until SIGTERM. ' +

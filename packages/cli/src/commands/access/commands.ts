@@ -230,7 +230,7 @@ function addIssuer(group: Command): void {
         'user:NAME and of group:NAME for each of their groups. Servers check tokens with the keys of the issuer, which they ' +
         'store: nobody is locked out while the issuer does not answer.',
     )
-    .argument('[url]', 'as it stands in its tokens')
+    .argument('[url]', 'the URL of the issuer, exactly as in its tokens')
     .option('--client-id <id>', 'the id that Meridian has there', 'meridian')
     .option('--name-claim <claim>', 'the claim with the name of a person (default: email; oid for Microsoft Entra)')
     .option(

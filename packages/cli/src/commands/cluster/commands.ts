@@ -11,8 +11,8 @@ import type { JoinOptions } from './join.ts'
 import type { TokenOptions } from './token.ts'
 
 const HOW =
-  'It shows its plan, and asks. It installs a systemd unit, or else starts "meridian region up" in the background. If it needs ' +
-  'you, as for a restart of PostgreSQL, it exits with 6. Run it again after that, or after a kill: it goes on.'
+  'It shows its plan, and asks for confirmation. It installs a systemd unit, or else starts "meridian region up" in the background. If it needs ' +
+  'you to act, for example to restart PostgreSQL, it exits with 6. Run it again after that, or after an interruption: it resumes where it stopped.'
 
 /** Adds `init`, `join` and `token`. @param main the program that runs the processes */
 export function addClusterCommands(program: Command, main: string): void {
@@ -23,16 +23,14 @@ export function addClusterCommands(program: Command, main: string): void {
     .summary('Put a database behind a new cluster on this machine.')
     .description(
       'Adopts a running database in the region of --region, makes the certificates, starts the processes, and prints how other ' +
-        `machines join. Writes go on. Run again with another database, it adopts that one too. ${HOW}`,
+        `machines join. Writes continue. To adopt a further database, run it again with that URL. ${HOW}`,
     )
     .argument(
       '<database>',
       'postgres://ADMIN@HOST:PORT/DATABASE; the password comes from PGPASSWORD or ?password_file=',
     )
     .option('--tenant <name>', 'the table that has a row for each tenant, or the tenant column')
-    .addOption(
-      new Option('--tables <file>', 'a tables file, in the place of the guess from --tenant').conflicts('tenant'),
-    )
+    .addOption(new Option('--tables <file>', 'a tables file, instead of the guess from --tenant').conflicts('tenant'))
     .option('--pool <name>', 'the node pool; default: the first 8 letters of the keyspace', poolName)
     .option('--role <name>', 'the role to create for the agents; default: meridian_POOL')
     .addOption(new Option('--name <id>', 'the name of the cluster').argParser(regionId).default('meridian'))
@@ -96,6 +94,6 @@ const settingUp = (command: Command): Command =>
     .option('--address <host>', 'how other machines reach this one; default: found from its routes')
     .option('--yes', 'do not ask')
     .option('--dry-run', 'only show the plan')
-    .option('--all', 'print every step and finding, also if that takes more than a screen')
+    .option('--all', 'print every step and finding, even if that takes more than a screen')
     .addOption(statementTimeout())
     .addOption(lockTimeout())

@@ -57,8 +57,8 @@ export async function planFirstDatabase(
   if (installed !== undefined && !existsSync(kept(installed.keyspace))) {
     throw new MeridianError(
       'KEYSPACE_EXISTS',
-      `${formatAddress(admin)} is behind Meridian already, and not by this machine. To add this machine to that cluster, ` +
-        'use "meridian join". To begin anew, run "meridian postgres uninstall" first',
+      `${formatAddress(admin)} is behind Meridian already, and was adopted from another machine. To add this machine to that cluster, ` +
+        'use "meridian join". To start over, run "meridian postgres uninstall" first',
     )
   }
   // A part of the fence changes what the catalog shows, so the first guesses stay.

@@ -74,7 +74,7 @@ async function init(context: CommandContext, url: string, options: InitOptions):
       )
     await confirmReviews(context, plan, options.yes === true)
   }
-  await confirm(context, options.yes === true, 'This changes the database and this machine. Writes go on.', 'init')
+  await confirm(context, options.yes === true, 'This changes the database and this machine. Writes continue.', 'init')
 
   await using _ = await lockSetup()
   const stopped = await database.adopt()

@@ -68,7 +68,7 @@ async function join(context: CommandContext, options: JoinOptions): Promise<Setu
   const facts = { cluster: plan.topology.name, region, host, address, witness, pool: database?.pool, steps }
   if (!terminal.json) terminal.printAll([...stepLines(`this machine, ${name} at ${address}`, steps), ''])
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE], details: facts }
-  await confirm(context, options.yes === true, 'This changes the cluster and this machine. Writes go on.', 'join')
+  await confirm(context, options.yes === true, 'This changes the cluster and this machine. Writes continue.', 'join')
 
   await using _ = await lockSetup()
   const { unused } = plan
@@ -152,7 +152,7 @@ async function planJoin(context: CommandContext, options: JoinOptions): Promise<
       ? []
       : [
           `create ${formatAddress(database.admin)} if it is missing, with the roles, schema and shared rows of ${database.pool}`,
-          'set what its server needs for replication, try streams with the other databases, and install the fence',
+          'configure its server for logical replication, test replication with the other databases, and install the fence',
         ]),
     ...(grown === text ? [] : [`enter the topology of the cluster ${topology.name}`]),
     ...(await serviceSteps(machine)),

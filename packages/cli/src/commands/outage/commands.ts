@@ -31,7 +31,7 @@ export function addOutage(program: Command): void {
     .command('list')
     .summary('List the outages of regions and their databases.')
     .description(
-      `Lists the outages that last, and the takeovers of 30 days, for keyspaces on PostgreSQL. Exits with ${EXIT_CODES.findings} while one lasts.`,
+      `Lists ongoing outages, and the takeovers of the last 30 days, for keyspaces on PostgreSQL. Exits with ${EXIT_CODES.findings} while an outage is ongoing.`,
     )
     .action((_: object, self: Command) => listOutages(contextOf(self)))
   withExamples(list, 'meridian outage list')
@@ -41,7 +41,7 @@ export function addOutage(program: Command): void {
     .summary('Show the pause and the lost transactions of each tenant.')
     .description(
       'Shows who cannot write and why, since when, what was lost, and which residency rule is broken. ' +
-        `Without a region: the outages that last, or else the newest. Exits with ${EXIT_CODES.findings} while it lasts, or something is unknown.`,
+        `Without a region: the ongoing outages, or else the newest. Exits with ${EXIT_CODES.findings} while it lasts, or something is unknown.`,
     )
     .argument('[region]', 'the region that was lost', regionId)
     .option('--keyspace <name>', 'only this keyspace', keyspaceName)
@@ -49,15 +49,14 @@ export function addOutage(program: Command): void {
       wholeNumber('--term', text, 1, 2 ** 32 - 1),
     )
     .addOption(
-      new Option('--only <tenants>', 'those that cannot write, could not leave, or have lost').choices([
-        'stopped',
-        'stayed',
-        'lost',
-      ]),
+      new Option(
+        '--only <tenants>',
+        'only tenants that cannot write, were not taken over, or have lost transactions',
+      ).choices(['stopped', 'stayed', 'lost']),
     )
     .option(
       '--limit <n>',
-      `at most so many tenants; up to ${LIMIT.max}`,
+      `the maximum number of tenants; up to ${LIMIT.max}`,
       (text) => wholeNumber('--limit', text, 1, LIMIT.max),
       LIMIT.default,
     )

@@ -53,14 +53,14 @@ export function addParameterChanges(group: Command): void {
         'region. A key that the file no longer has is reset. Exits with 4 if the rollout is refused or halts.',
     )
     .argument(...FILE)
-    .option('--force', 'also if the active version has the same values; this undoes changes by hand')
+    .option('--force', 'roll out even if the active version has the same values; this undoes manual changes')
     .action((file: string, options: ChangeOptions, self: Command) => apply(contextOf(self), file, options))
   withExamples(withChangeOptions(applying), 'meridian parameters apply shop.yaml --soak 5m --reason "larger sorts"')
   const rolling = group
     .command('rollback')
     .summary('Go back to an earlier version.')
     .description(
-      'Takes back the rollout that is under way or has halted. With --to, it then rolls out the values of that version as a ' +
+      'Rolls back the rollout that is under way or has halted. With --to, it then rolls out the values of that version as a ' +
         'new one.',
     )
     .argument('<name>', 'name of the node pool or application')

@@ -19,7 +19,7 @@ export interface Outcome {
   readonly standbys?: readonly string[]
 }
 
-export const AGAIN = 'Then run this command again: it goes on from here.'
+export const AGAIN = 'Then run this command again: it resumes from here.'
 const STEPS_NOTED = 6
 const REFUSAL_ROWS = 25
 
@@ -48,7 +48,7 @@ export async function fence(
   const { obstacles, restarts } = await adoptDatabases(adoption, plan, report).catch((error: unknown) =>
     withAdvice(adoption, error),
   )
-  if (obstacles.length > 0) return refusal(context, obstacles, 'The steps so far stay.', isWhole)
+  if (obstacles.length > 0) return refusal(context, obstacles, 'The completed steps remain in effect.', isWhole)
   if (restarts.length === 0) return undefined
   const lines = restarts.map(
     ({ database, settings }) => `Restart the server of ${database}, for ${settings.join(', ')}.`,
@@ -90,6 +90,6 @@ export function refusal(
   return {
     state: 'refused',
     obstacles,
-    lines: [...lines, '', `${obstacles.length} refused. ${changes}`, ...advice, `Mend these. ${AGAIN}`],
+    lines: [...lines, '', `${obstacles.length} refused. ${changes}`, ...advice, `Fix these problems. ${AGAIN}`],
   }
 }

@@ -78,7 +78,7 @@ async function carryOut(
   if (!terminal.json) terminal.printAll(planLines(terminal.layout, plan, isWhole))
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE] }
   await confirmReviews(context, plan, options.yes === true)
-  await confirm(context, options.yes === true, 'This changes the databases. Their writes go on.', 'adopt')
+  await confirm(context, options.yes === true, 'This changes the databases. They keep accepting writes.', 'adopt')
   return (await fence(context, adoption, plan, isWhole)) ?? createKeyspace(context, adoption, options.agentTimeout)
 }
 

@@ -6,4 +6,4 @@ export const duration = (flags: string, description: string, initial: string): O
 export const statementTimeout = (): Option =>
   duration('--statement-timeout <duration>', 'how long one statement may run', '10m')
 export const lockTimeout = (): Option =>
-  duration('--lock-timeout <duration>', 'how long it tries to lock one table', '60s')
+  duration('--lock-timeout <duration>', 'how long to keep trying to lock one table', '60s')

@@ -74,7 +74,9 @@ export async function grantRole(
     .grantRoles({ subject: `client:${client}`, roles: [role] })
     .catch((error: unknown) => {
       if (!isMeridianError(error, 'FORBIDDEN')) throw error
-      context.terminal.note(`you may not grant roles. Have this run: meridian access grant client:${client} ${role}`)
+      context.terminal.note(
+        `you may not grant roles. Ask someone with the role security-officer to run: meridian access grant client:${client} ${role}`,
+      )
     })
 }
 

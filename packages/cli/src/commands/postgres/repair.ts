@@ -31,11 +31,17 @@ export function runRejoin(context: CommandContext, named: readonly string[], opt
   return withDatabases(context, named, options, async (databases) => {
     for (const [name, db] of databases) {
       if (await value<boolean>(db, 'select pg_is_in_recovery()'))
-        throw new MeridianError('UNAVAILABLE', `${name} is still in recovery. Wait for its end, or promote it`)
+        throw new MeridianError('UNAVAILABLE', `${name} is still in recovery. Wait until recovery ends, or promote it`)
       await readInstallation(db)
     }
     if (!dryRun) {
-      if (acceptLoss) await confirm(context, yes, 'Its ranges go on without the writes after the backup.', 'rejoin')
+      if (acceptLoss)
+        await confirm(
+          context,
+          yes,
+          'The ranges of this database will open without the writes that were committed after the backup.',
+          'rejoin',
+        )
       for (const db of databases.values()) await rejoin(db, acceptLoss)
     }
     const ranges = acceptLoss

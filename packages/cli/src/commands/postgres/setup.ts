@@ -80,7 +80,7 @@ export async function runInstall(
       if (!dryRun && !(await hasDdlGuard(db)))
         terminal.note(
           printable(
-            `${database} takes DDL by hand that stops streams. To refuse that, run install again with the URL of a superuser`,
+            `${database} does not refuse manual DDL that would stop replication. To add the event triggers that do, run install again with the URL of a superuser`,
           ),
         )
       plans.push({ ...report, adopted, steps })
@@ -137,7 +137,12 @@ export async function runUninstall(
       plans.push({ database, steps: await uninstallSteps(db) })
     }
     if (!dryRun && plans.some(({ steps }) => steps.length > 0)) {
-      await confirm(context, options.yes === true, 'Without the fence, a database takes every write.', 'uninstall')
+      await confirm(
+        context,
+        options.yes === true,
+        'Without the fence, a database accepts writes to every tenant, including those that another region owns.',
+        'uninstall',
+      )
       for (const [database, db] of databases)
         await uninstall(db, {
           timeoutMs: options.lockTimeout,
@@ -186,7 +191,9 @@ function showReports(context: CommandContext, reports: readonly Report[], stream
         ? 'A stream was tried from each database to each other one.'
         : 'No stream between the databases was tried.',
       `${refused} refused, ${counted(warnings, 'warning')}. Nothing was changed.`,
-      ...(refused > 0 ? ['Check again after the fixes: with more rights, it sees more.'] : []),
+      ...(refused > 0
+        ? ['Check again after the fixes: with more privileges, the check may find further problems.']
+        : []),
     ],
   )
   if (refused > 0) context.exitWith(EXIT_CODES.findings)

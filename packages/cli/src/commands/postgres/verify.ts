@@ -77,7 +77,7 @@ function verifiedLines(verified: Verified): string[] {
     ...orphans.map(
       ({ database, table, key, parent, constraint }) =>
         `${database}: the row ${key} of ${table} refers to a row of ${parent} that is gone (${constraint}). ` +
-        'Insert that at the home, or delete this one. After a takeover, `meridian quarantine list` may have it',
+        'Insert the missing row in the home region, or delete the referencing row. After a takeover, `meridian quarantine list` may have it',
     ),
     ...cascades.map(
       ({ database, table, parent, constraint, reason }) =>

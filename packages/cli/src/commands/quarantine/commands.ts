@@ -69,7 +69,7 @@ function addList(group: Command): void {
     .option('--owner <region>', 'only those of tenants that this region owns now: a script for its database', regionId)
     .addOption(new Option('--shard <id>', 'list the entries of this shard instead').argParser(parseShardId))
     .addOption(
-      new Option('--limit <n>', 'at most so many; with --sql, the default is all')
+      new Option('--limit <n>', 'the maximum number to list; with --sql, the default is all')
         .default(LIMIT_DEFAULT)
         .argParser(limit),
     )
@@ -134,7 +134,9 @@ async function listEntries(
     for (const line of owedLines(silent, pending)) terminal.note(line)
   }
   if (complete) return
-  terminal.note('the list is not complete; start what is down, and ask again')
+  terminal.note(
+    'the list is not complete; start the databases and agents or nodes that are down, and run this command again',
+  )
   context.exitWith(EXIT_CODES.findings)
 }
 
@@ -199,7 +201,9 @@ async function dropShard(
   if (dryRun) context.terminal.note(DRY_RUN_NOTE)
   if (silent.length + owed.length === 0) return
   for (const line of owedLines(silent, owed)) context.terminal.note(line)
-  context.terminal.note('entries may be left there; start what is down, and list them again')
+  context.terminal.note(
+    'entries may be left there; start the databases and agents or nodes that are down, and list them again',
+  )
   context.exitWith(EXIT_CODES.findings)
 }
 

@@ -71,7 +71,7 @@ export async function dropLost(
     ...owedLines(silent, pending),
     ...(complete && failed.size === 0
       ? []
-      : ['transactions may be left there; start what is down, and list them again']),
+      : ['transactions may be left there; start the databases and agents or nodes that are down, and list them again']),
   ]
   if (shared.length > 0)
     left.push(

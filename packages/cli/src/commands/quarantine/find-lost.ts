@@ -163,7 +163,9 @@ async function takenIn(
     },
     pending: [
       ...(rangesStopped > 0 ? [owing(region, 'is not back, and more of its ranges may be taken over')] : []),
-      ...taken.silentRegions.flatMap((each) => (each === region ? [] : owing(each, 'does not tell what it took over'))),
+      ...taken.silentRegions.flatMap((each) =>
+        each === region ? [] : owing(each, 'has not reported what it took over'),
+      ),
     ],
   }
 }

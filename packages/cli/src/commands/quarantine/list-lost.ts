@@ -39,7 +39,11 @@ export function listLost(context: CommandContext, client: MeridianClient, found:
   const [shown, more] = [all.slice(0, limit), all.length > limit]
   const lacks = [
     ...owedLines(silent, pending),
-    ...(complete ? [] : ['the list is not complete; start what is down, and ask again']),
+    ...(complete
+      ? []
+      : [
+          'the list is not complete; start the databases and agents or nodes that are down, and run this command again',
+        ]),
     ...(all.some(({ unlisted }) => unlisted !== undefined) ? ['some lost transactions could not be listed'] : []),
     ...(sql ? scriptLacks(shown, more) : []),
   ]

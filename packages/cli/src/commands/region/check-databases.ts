@@ -60,7 +60,14 @@ async function ofAgent({ id, pool, url, peers }: Agent, signal: AbortSignal): Pr
     return [
       ...database,
       ...(streams === undefined
-        ? [found(`streams to ${node}`, 'warning', 'not tried: a database is not usable', 'mend that, and check again')]
+        ? [
+            found(
+              `streams to ${node}`,
+              'warning',
+              'not tried: a database is not usable',
+              'fix that database, and check again',
+            ),
+          ]
         : rows(`streams to ${node}`, streams, `arrive from ${others.map((each) => each.node).join(', ')}`)),
     ]
   })

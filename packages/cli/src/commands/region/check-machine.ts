@@ -202,7 +202,14 @@ async function agreementFindings({ operations }: MeridianClient, config: Process
     ]
   } catch (error) {
     if (!isMeridianError(error)) throw error
-    return [found('settings', 'warning', `no server tells those of the cluster: ${error.message}`, 'check again later')]
+    return [
+      found(
+        'settings',
+        'warning',
+        `no server reported the settings of the cluster: ${error.message}`,
+        'check again later',
+      ),
+    ]
   }
 }
 

@@ -18,7 +18,7 @@ export function addRegionCheck(region: Command, main: string): void {
     .command('check')
     .summary('Check whether this machine can run a region.')
     .description(
-      'Checks this machine for a region that shall run here or runs here already: programs, ports, disk, kernel, names, ' +
+      'Checks this machine for a region that will run here or runs here already: programs, ports, disk, kernel, names, ' +
         'connections to the others, clocks, version, shared settings, its databases, and trial streams between all databases. ' +
         'Creates the data folder, and leaves nothing else behind. ' +
         'Exits with 6 after a failure. It is not for the regions of "meridian up".',

@@ -38,7 +38,7 @@ const concurrencyOption = (): Option =>
     .argParser(concurrency)
 
 const GOES_ON =
-  'It goes on if you interrupt the command; the same command joins it again. Exits with 6 when ranges are left; each is ' +
+  'The operation continues if you interrupt the command; run the same command to follow it again. Exits with 6 when ranges are left; each is ' +
   'listed with the reason.'
 
 export function addRegionEvacuate(group: Command): void {

@@ -32,14 +32,14 @@ export function addRegionFailover(group: Command): void {
     .description(
       'Ends the lease of a region that was not declared lost automatically, then gives each range to the standby with the most writes. ' +
         'Writes that this standby has not copied are lost; the old region keeps these writes in quarantine when it ' +
-        'returns. Two regions have to confirm that nothing of it answers. Exits with 6 when ranges are left.',
+        'returns. Two regions have to confirm that none of its processes answers. Exits with 6 when ranges are left.',
     )
     .argument('<region>', 'the lost region', regionId)
     .option('--dry-run', 'only show the standbys of each range, where it would go, and what prevents it')
     .option('--to <region>', 'give this standby all ranges that it copies, even if another has more writes', regionId)
     .option('--powered-off', 'you confirm that nothing in the region runs: do not wait for its lease')
-    .option('--even-stranded', 'go on even if no region can take some of the ranges')
-    .option('--even-alive', 'go on even if the region may still run; has no effect with --powered-off')
+    .option('--even-stranded', 'proceed even if no region can take some of the ranges')
+    .option('--even-alive', 'proceed even if the region may still run; has no effect with --powered-off')
     .option('--yes', 'do not ask to type the name of the region')
     .action(async (region: RegionId, options: FailoverOptions, self: Command) => {
       const context = contextOf(self)

@@ -18,7 +18,7 @@ export function addRegionRemove(group: Command): void {
     .description(
       'Takes an empty region out of the cluster: ranges go on without it as a standby, it gets no lease any more, and its ' +
         'voter leaves the global tier. For a region that is shut down, or that is lost and never comes back. Refused while ' +
-        'the region owns ranges or has writes in quarantine, or still owes their list. If it is interrupted, run it again.',
+        'the region owns ranges or has writes in quarantine, or has not listed them yet. If the command is interrupted, run it again.',
     )
     .argument('<region>', 'the region to remove', regionId)
     .option('--dry-run', 'only show the steps')

@@ -14,7 +14,7 @@ export function addRegionWhatIf(group: Command): void {
     .summary('Show what would happen if a region was lost now.')
     .description(
       'Shows which ranges would take no writes and for how long, which region would take over each of them, how many ' +
-        'writes its copy lacks, and whether the global tier would go on. It asks the rules of the automatic takeover, ' +
+        'writes its copy lacks, and whether the global tier would keep its quorum. It applies the rules of the automatic takeover, ' +
         'and changes nothing. Exits with 6 when a range would not be taken over by itself, or by a copy that has stopped or gives no answer.',
     )
     .argument('<region>', 'the region that would be lost', regionId)

@@ -148,7 +148,7 @@ function addSet(group: Command): void {
     .command('set')
     .summary('Set how many replicas a shard has, and where they are.')
     .description(
-      'Sets what a keyspace, or the range of a key, wants of its replicas. The regions bring it about by themselves, while ' +
+      'Sets the replication policy of a keyspace, or of the range of a key. The regions apply it automatically, while ' +
         'clients write: replicas are added and removed one by one. They and their leaders move when nothing else has changed for a ' +
         'minute. What you do not name stays as it is. An even number of replicas survives no more losses than the odd one ' +
         'below it. --standbys leaves out the owner of each range.',
@@ -173,12 +173,12 @@ function addSet(group: Command): void {
         'regions that replace a standby region that is lost, the first choice first; "none" for no region',
       ).argParser(regionList),
     )
-    .option('--split-size <size>', 'split larger shards, or "never"; at first 64MiB', sizeLimit)
-    .option('--split-requests <n>', 'split shards with more requests per second, or "never"; at first 1000', rateLimit)
-    .option('--merge-size <size>', 'merge quiet neighbours that are smaller together; at first "never"', sizeLimit)
+    .option('--split-size <size>', 'split larger shards, or "never"; initially 64MiB', sizeLimit)
+    .option('--split-requests <n>', 'split shards with more requests per second, or "never"; initially 1000', rateLimit)
+    .option('--merge-size <size>', 'merge quiet neighbours that are smaller together; initially "never"', sizeLimit)
     .option(
       '--follow-demand <region,...>',
-      'regions to which a range, or a tenant of PostgreSQL, moves by itself if that is much better for its clients; at first "none"',
+      'regions to which a range, or a tenant of PostgreSQL, moves by itself if that is much better for its clients; initially "none"',
       regionList,
     )
     .option('--dry-run', 'only show which ranges would change')

@@ -148,7 +148,7 @@ async function checkSame(
     'REGION_BUSY',
     running.some(({ description }) => description.startsWith(RUN))
       ? `\`schema run\` is changing ${keyspace}. Wait until it has ended`
-      : `a rollout of other files is ${phase}. Let it end, or take it back first: meridian rollout rollback ${schemaSubject(keyspace)}`,
+      : `a rollout of other files is ${phase}. Wait until it ends, or roll it back first: meridian rollout rollback ${schemaSubject(keyspace)}`,
     { details: { operation } },
   )
 }

@@ -21,7 +21,7 @@ export function addSchemaCommands(program: Command): void {
     .summary('Change the tables of a keyspace in all its databases.')
     .description(
       'Runs your migration tool in all PostgreSQL databases of a keyspace, or rolls a folder of migrations out, and shows the tables of each version. ' +
-        '"rollout" pauses, retries and takes back. docs/postgres/schema.md has the steps.',
+        '"rollout" pauses, retries and rolls back. docs/postgres/schema.md has the steps.',
     )
   withExamples(schema, 'meridian schema run shop -- ./manage.py migrate', 'meridian schema apply shop migrations')
   addRun(schema)
@@ -46,7 +46,11 @@ function placeholder(text: string, before: ReadonlyMap<string, string> = new Map
 
 const withDatabases = (command: Command): Command =>
   command
-    .option('--database <url>', 'of each region (repeat); default: as an agent on this machine has them', repeated)
+    .option(
+      '--database <url>',
+      'the database of each region (repeat); default: the URLs that an agent on this machine uses',
+      repeated,
+    )
     .option('--config <file>', 'the meridian.yaml of one of the agents')
 
 function addRun(schema: Command): void {
@@ -81,7 +85,7 @@ function addChanges(schema: Command): void {
   const baseline = ofKeyspace(
     schema,
     'baseline',
-    'Take the tables as they are as the first version.',
+    'Record the current tables as the first version.',
     'Reads the tables of all databases, and compares them. If they are equal, they become a version; no SQL runs. Run it once ' +
       'before the first "apply", and again after a change by hand. Exits with 6 if the databases differ.',
   )
@@ -104,7 +108,7 @@ function addChanges(schema: Command): void {
     schema,
     'plan',
     'Say what the new migrations would do.',
-    'Shows for each statement when it runs, what it locks, and whether it needs a freeze. It changes nothing, and asks no ' +
+    'Shows for each statement when it runs, what it locks, and whether it needs a freeze (a pause of all writes). It changes nothing, and asks no ' +
       'database. Exits with 6 if it refuses something.',
   )
   withFolder(plan).action(async (keyspace: KeyspaceName, folder: string, options: PlanOptions, self: Command) =>
@@ -116,8 +120,8 @@ function addChanges(schema: Command): void {
     schema,
     'apply',
     'Roll out the new migrations.',
-    'Plans, begins the rollout, and follows it. Each migration has its own waves and gate. It asks first if data is deleted or ' +
-      'writes are frozen. Exits with 6 if the plan refuses something, and with 4 if the rollout halts. Ctrl-C ends only the following.',
+    'Plans, begins the rollout, and follows it. Each migration has its own waves and its own gate, the commit that makes it active. It asks first if data is deleted or ' +
+      'writes are frozen. Exits with 6 if the plan refuses something, and with 4 if the rollout halts. After Ctrl-C, the rollout continues on the servers.',
   )
   addPolicyOptions(withFolder(apply))
     .option('--dry-run', 'only show the plan')

@@ -12,7 +12,7 @@ import { differenceLines, differences, sqlLines } from './lines.ts'
 export const noBaseline = (keyspace: KeyspaceName): MeridianError =>
   new MeridianError(
     'SCHEMA_UNKNOWN',
-    `keyspace ${keyspace} has no schema version yet. Take its tables as the first: meridian schema baseline ${keyspace}`,
+    `keyspace ${keyspace} has no schema version yet. Record its current tables as the first version: meridian schema baseline ${keyspace}`,
   )
 
 export async function runStatus(

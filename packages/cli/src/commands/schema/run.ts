@@ -135,7 +135,8 @@ export async function runMigrationTool(
           ? []
           : [`The limit of the pause has ended a transaction and the tool's connection: ${expiry}.`]),
         ...late.map(
-          (node) => `${node} has not confirmed a commit. It takes no writes until its agent has made up for that.`,
+          (node) =>
+            `${node} has not confirmed a commit. It refuses writes until its agent has completed that transaction there.`,
         ),
         ...warnings.map((text) => `Warning: ${text}`),
         ...(made === undefined ? [] : [`${keyspace} has ${versionText(made)} now`]),

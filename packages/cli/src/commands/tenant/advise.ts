@@ -31,12 +31,12 @@ export function addTenantAdvise(group: Command): void {
     )
     .argument('<keyspace>', 'a keyspace on PostgreSQL', keyspaceName)
     .option('--since <duration>', 'how far back, from 2s to 24h (default: 1h)', sinceMs)
-    .option('--limit <n>', `at most so many moves (default: ${TENANT_ORDERS_MAX})`, (text) =>
+    .option('--limit <n>', `the maximum number of moves (default: ${TENANT_ORDERS_MAX})`, (text) =>
       wholeNumber('--limit', text, 1, TENANT_ORDERS_MAX),
     )
     .option(
       '--room <region=size,...>',
-      'what a database may gain; default: half of its free disk space, if known',
+      'how much data a database may receive; default: half of its free disk space, if known',
       (text, before: string[] | undefined) => [...(before ?? []), ...text.split(',')],
     )
     .option('--ignore-gaps', 'take missing counts as zero, as for a region without a proxy')

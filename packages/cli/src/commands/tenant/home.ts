@@ -36,7 +36,7 @@ export function addHome(program: Command): void {
     .command('move')
     .summary('Let another region write the global tables.')
     .description(
-      'Moves the global rows, and no tenant but the lowest. Every other database gets or keeps a copy, also if the home stays. ' +
+      'Moves the ownership of the global rows. Only the lowest possible tenant key, with which they are stored, moves with them. Every other database gets or keeps a copy, even if the home does not change. ' +
         `It names the tenants whose transactions would then be refused. ${AS_A_JOB}`,
     )
     .argument('<keyspace>', 'a keyspace on PostgreSQL', keyspaceName)

@@ -32,20 +32,20 @@ export function addTenantList(group: Command): void {
     .command('list')
     .summary('List the tenants that have rows.')
     .description(
-      `Lists the tenants that have rows, with owner, standbys, size, lag and rule. ~ marks an estimate. ${UNASKED}`,
+      `Lists the tenants that have rows, with owner, standbys, size, lag and residency rule. ~ marks an estimate. ${UNASKED}`,
     )
     .argument('<keyspace>', 'a keyspace on PostgreSQL', keyspaceName)
-    .option('--owner <region>', 'only those of this owner', regionId)
-    .option('--followed-by <region>', 'only those with this standby', regionId)
-    .option('--restricted', 'only those with a residency rule')
+    .option('--owner <region>', 'only tenants that this region owns', regionId)
+    .option('--followed-by <region>', 'only tenants with this standby', regionId)
+    .option('--restricted', 'only tenants with a residency rule')
     .addOption(new Option('--sort <by>', 'size: the largest first').choices(['tenant', 'size']).default('tenant'))
     .option(
       '--limit <n>',
-      `at most so many; up to ${LIMIT.max}, by size ${LIMIT.bySize}`,
+      `the maximum number of tenants; up to ${LIMIT.max}, by size ${LIMIT.bySize}`,
       (text) => wholeNumber('--limit', text, 1, LIMIT.max),
       LIMIT.default,
     )
-    .option('--after <tenant>', 'only those after this one in key order', parseTenant)
+    .option('--after <tenant>', 'only tenants after this one in key order', parseTenant)
     .action((keyspace: KeyspaceName, options: ListOptions, self: Command) => list(contextOf(self), keyspace, options))
   withExamples(command, 'meridian tenant list shop --owner eu-west', 'meridian tenant list shop --sort size --limit 10')
 }
@@ -55,7 +55,7 @@ export function addTenantShow(group: Command): void {
     .command('show')
     .summary('Show where a tenant is, and its size.')
     .description(
-      `Shows owner, size and rule of a tenant, the lag of each standby, and what its last move has saved. ~ marks an estimate. ${UNASKED}`,
+      `Shows owner, size and residency rule of a tenant, the lag of each standby, and what its last move has saved. ~ marks an estimate. ${UNASKED}`,
     )
     .argument('<keyspace/tenant>', 'the tenant', parseTenantPath)
     .action((path: TenantPath, _: object, self: Command) => show(contextOf(self), path.keyspace, tenantIn(path)))
@@ -99,7 +99,7 @@ async function list(context: CommandContext, keyspace: KeyspaceName, options: Li
       ...unasked.map((each) => unaskedLine('tenants may be missing', each)),
     ],
   )
-  const next = sort === 'size' ? '' : `, or go on with --after ${formatTenant(tenants.at(-1)?.tenant ?? '')}`
+  const next = sort === 'size' ? '' : `, or continue with --after ${formatTenant(tenants.at(-1)?.tenant ?? '')}`
   if (more) terminal.note(`there are more: raise --limit${next}`)
   if (unasked.length > 0) context.exitWith(EXIT_CODES.findings)
 }

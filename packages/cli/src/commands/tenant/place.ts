@@ -32,7 +32,7 @@ export interface PlaceOptions extends MutationOptions {
 }
 
 export const AS_A_JOB =
-  'The servers go on if you interrupt the command; meridian ops abort stops them. Exits with 4 unless all is done, and a dry run ' +
+  'The servers continue if you interrupt the command; meridian ops abort stops them. Exits with 4 unless all is done, and a dry run ' +
   `with ${EXIT_CODES.findings} if something prevents it.`
 
 export const FORCE = 'place tenants although statements that the proxies have seen would be refused afterwards'
@@ -99,12 +99,14 @@ export function addTenantRestrict(group: Command): void {
     .command('restrict')
     .summary('Keep a tenant in certain regions.')
     .description(
-      `Moves the tenant and its standbys into these regions, sets its rule, and waits until no other region has its rows. ${AS_A_JOB}`,
+      `Moves the tenant and its standbys into these regions, sets its residency rule, and waits until no other region has its rows. ${AS_A_JOB}`,
     )
     .argument('<keyspace/tenant>', 'the tenant', parseTenantPath)
     .option('--to <region,...>', 'the allowed regions; the first becomes the owner if the tenant must move', regionList)
     .addOption(
-      new Option('--lift', 'remove its rule, and give it as many standbys as its neighbours have').conflicts('to'),
+      new Option('--lift', 'remove its residency rule, and give it as many standbys as its neighbours have').conflicts(
+        'to',
+      ),
     )
   placing(command).action(
     (path: TenantPath, options: PlaceOptions & { to?: readonly RegionId[]; lift?: boolean }, self: Command) => {

@@ -23,11 +23,11 @@ export function addUpgradeRun(group: Command): void {
     .command('run')
     .summary('upgrade one machine after the other')
     .description(
-      'Goes round the regions, in the order in which you name them, and upgrades one machine after the other. Before ' +
+      'Visits the regions in the order in which you name them, and upgrades one machine after the other. Before ' +
         'each one, all regions must be healthy and no operation may run. Your --install command installs and restarts; ' +
         '{address}, {region} and {version} are filled in. The next machine follows when all processes run the version ' +
         'and all replicas are in sync. If a region cannot write without the machine, its ranges leave it first, and ' +
-        'come back.\n\nAfter an interrupt or a failure, the same command goes on where it was. With --to and the old ' +
+        'come back.\n\nAfter an interrupt or a failure, the same command resumes where it stopped. With --to and the old ' +
         'version it goes back, until "upgrade finalize".',
     )
     .argument('[regions...]', 'only these regions; default: all')
