@@ -14,19 +14,28 @@ import { statementsOf } from '../stall/statements.ts'
 import { errorOf } from '../stall/trial.ts'
 import type { Sides } from '../stall/trial.ts'
 
-// PostgreSQL's own first copy needs empty tables, and commits each by itself. Tenants read the global rows all the time.
-// So the agent brings them into temporary tables, and then changes the rows that differ in one transaction.
+// Copies the global rows, which belong to no tenant and exist in every region, from the home: the region that writes
+// them.
+//
+// PostgreSQL's initial table synchronization needs empty tables, and commits each table separately. But tenants read
+// the global rows all the time, and must never find them missing. So when the agent creates their subscription, it
+// creates a slot, loads the rows of its snapshot into temporary tables, and then changes the rows that differ in one
+// transaction.
 
-/** The state of a database at the start of a slot. */
+/** The snapshot that a new replication slot has exported. */
 export interface Snapshot {
-  /** For `set transaction snapshot`. */
+  /** The identifier for `set transaction snapshot`. */
   readonly name: string
-  /** The last mark before it, with the LSN of the slot. */
+  /** The source's last mark (heartbeat row) in the snapshot, with the LSN at which the slot begins. */
   readonly at: Pick<Position, 'n' | 'wallMs' | 'boot' | 'lsn'>
   readonly nowMs: number
 }
 
-/** @param sender a replication connection to `source`. The snapshot lasts until its next command */
+/**
+ * Creates a logical replication slot and exports its snapshot.
+ *
+ * @param sender a replication connection to `source`. The snapshot lasts until its next command
+ */
 export async function createSlotWithSnapshot(sender: Database, source: Database, slot: string): Promise<Snapshot> {
   const [made] = await rows<{ consistent_point: string; snapshot_name: string }>(
     sender,
@@ -51,13 +60,16 @@ export async function createSlotWithSnapshot(sender: Database, source: Database,
 export interface Staged {
   readonly table: Relation
   readonly temporary: string
-  /** Finds the rows that they replace. */
+  /** SQL that selects the rows of `table` that are to be replaced. */
   readonly condition: string
-  /** Those that travel. None, if there are no rows. */
+  /** The published columns. Empty if there are no rows. */
   readonly columns: readonly string[]
 }
 
-/** Brings what the publication has. It locks no row. The tables last until {@link replaceRows}, or as long as the connection. */
+/**
+ * Loads the publication's rows into temporary tables, without locking any row. The tables last until
+ * {@link replaceRows}, or until the connection closes.
+ */
 export async function stageRows(
   { db, owner }: Sides,
   publication: string,
@@ -84,8 +96,9 @@ export async function stageRows(
 }
 
 /**
- * Call it in a transaction, as a replica. Rows are updated in place: the check of a foreign key that waits for a deleted row
- * fails, although the row comes back in the same commit.
+ * Makes the real tables equal to the staged rows. Call it in a transaction with `session_replication_role = replica`.
+ * Rows are updated in place, because a foreign key check that waits for a deleted row fails even if the same commit
+ * inserts the row again.
  */
 export async function replaceRows(db: Database, staged: readonly Staged[]): Promise<void> {
   for (const { table, temporary, condition, columns } of staged) {
@@ -103,7 +116,7 @@ export async function replaceRows(db: Database, staged: readonly Staged[]): Prom
       const sets = settable.map((column) => `${quoteName(column)} = s.${quoteName(column)}`)
       const text = `update ${name} t set ${sets.join()} from ${temporary} s where ${present} and not ${same(settable)}
         and (t.tableoid, t.ctid) in (select tableoid, ctid from ${name} where ${condition})`
-      // It fails if two rows have swapped a unique value. Such rows are then deleted and inserted.
+      // The update fails if two rows have swapped a unique value. Such rows are then deleted and inserted.
       if (sets.length > 0) await errorOf(db, [{ text }])
       await deleteUnless(same(columns))
     }
@@ -115,7 +128,7 @@ export async function replaceRows(db: Database, staged: readonly Staged[]): Prom
   }
 }
 
-/** The primary key comes first, because rows are most likely referred to by it. */
+/** The unique key by which old and new rows are matched. The primary key is preferred, as foreign keys most likely use it. */
 function keyOf({ indexes, columns }: Relation, sent: readonly string[]): readonly string[] | undefined {
   const isSure = (name: string): boolean => sent.includes(name) && columns.some((it) => it.name === name && it.notNull)
   const keys = indexes.filter((index) => (index.usable || index.primary) && index.columns.every(isSure))

@@ -4,21 +4,25 @@ import { hasHome, homeKeys } from '../../stored/home-keys.ts'
 import type { Copy, DatabaseState, Overview } from '../../stored/state.ts'
 import type { Facts } from '../plan/step.ts'
 
-// A database has all global rows of some moment, or none: one transaction brings or replaces them. It keeps them as long
-// as it has any other range. Pure.
+// Pure helpers with which the planner and its steps treat the global rows specially. Global rows belong to no tenant,
+// and every region needs them. They count as rows of the lowest key, and the region that writes them is the home. A
+// copy is a database's record of its rows of a key range; a `void` one has been given up.
+//
+// A database has either all global rows as of some moment, or none, because one transaction loads or replaces them. It
+// keeps them for as long as it has any other range.
 
-/** The one of these ranges that has the global rows. */
+/** Finds the range in `all` that contains the global rows. */
 export const atHome = <T extends KeyRange>({ keyType }: Overview, all: readonly T[]): T | undefined =>
   overlapping(all, homeKeys(keyType)).find((each) => hasHome(keyType, each))
 
-/** Cuts the part with the global rows off, if the keyspace has any. */
+/** Splits a range into the part with the global rows, if the keyspace has any, and the rest. */
 export function splitAtHome<T extends KeyRange>(state: Overview, keys: T): { home?: T | undefined; rest: T[] } {
   if (!state.hasGlobalRows || !hasHome(state.keyType, keys)) return { rest: [keys] }
   const own = homeKeys(state.keyType)
   return { home: within([keys], own)[0], rest: minus([keys], [own]) }
 }
 
-/** The parts of a copy that are brought by one stream each. */
+/** Splits a copy into the parts that are copied separately: the global rows need a subscription of their own. */
 export function streamsFor<C extends Copy>(state: Overview, copy: C): { on: C; isHome?: true }[] {
   const { home, rest } = splitAtHome(state, copy)
   return [...(home ? [{ on: home, isHome: true } as const] : []), ...rest.map((on) => ({ on }))]
@@ -31,19 +35,19 @@ export function lacksGlobalRows(local: DatabaseState): boolean {
   return copy === undefined || (copy.state === 'void' && copy.isEmpty === true)
 }
 
-/** Whether it has tenants, or is to get some. */
+/** Whether this database has rows of tenants, or is assigned some. */
 export const needsGlobalRows = ({ local, assignments }: Facts): boolean =>
   assignments.length > 0 || minus(local.copies, [homeKeys(local.keyType)]).length > 0
 
-/** Says of a copy of the home that its rows are not there, or are about to go. */
+/** If the copy covers the global rows, flags them as missing or about to be deleted. */
 export const emptied = <C extends Copy>(state: Overview, copy: C): C =>
   hasHome(state.keyType, copy) ? { ...copy, isEmpty: true } : copy
 
-/** The one of these copies that has global rows, and does not say otherwise. They may come in any order. */
+/** Finds the copy that covers the global rows, unless it is flagged as empty. `copies` need not be sorted. */
 export const stillWhole = (state: Overview, copies: readonly Copy[]): Copy | undefined =>
   copies.find((copy) => state.hasGlobalRows && hasHome(state.keyType, copy) && !('isEmpty' in copy))
 
-/** For people. Undefined: it is the home or one of its standbys, or need not be. */
+/** A message for the operator if this database needs the global rows, but is neither the home nor its standby. */
 export function whyNoStandbyOfHome({ local, assignments }: Facts): string | undefined {
   if (!local.hasGlobalRows || assignments.length === 0 || atHome(local, assignments) !== undefined) return undefined
   return (

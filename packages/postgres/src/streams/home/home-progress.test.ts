@@ -4,6 +4,8 @@ import type { Event } from '../../../test/sim/events.ts'
 import { REST } from '../../../test/sim/stories.ts'
 import { World } from '../../../test/sim/world.ts'
 
+// Tests when a tenant's move waits for its target to receive the global rows, which one region, the home, writes for all.
+
 /** `us` is the home, and `eu` has the tenant `b`. */
 function after(...events: Event[]): World {
   const world = new World({ seed: 0, majors: [17, 17, 17], hasGlobalRows: true })

@@ -7,12 +7,25 @@ import { peerState } from '../plan/step.ts'
 import type { Assignment, Facts } from '../plan/step.ts'
 import { atHome, whyNoStandbyOfHome } from './home-copy.ts'
 
-// A tenant's rows may refer to all global rows that its owner had. So a transfer waits until the target has those. Pure.
+// Prevents a tenant from moving to a database that lacks global rows which the tenant refers to. Global rows, such as
+// users, belong to no tenant. One region, the home, writes them, and replicates them to all others.
+//
+// Example: the home us inserts a user, and a tenant in eu inserts an order of that user. If the tenant moved to ap
+// before the user arrived there, its foreign key would be broken. So the barrier, the position at which the old owner
+// stopped writes, records how far its global rows had come, and the transfer waits until the target has reached that
+// point.
+//
+// Progress is counted in LSNs and in marks: numbered heartbeat rows in the replication stream. All functions are pure.
 
-/** With a stream of the home that is further behind, writes would pause for long, ms. */
+/** If the target's global rows lag by more than this, the transfer does not freeze writes yet: the pause would be long. */
 const BEHIND_MS_MAX = 1_000
 
-/** @param state read after the tenants' last commit @param n of the mark that is being written */
+/**
+ * An upper bound of the global rows that this database has, for the barrier of a transfer.
+ *
+ * @param state must have been read after the tenants' last commit
+ * @param n the number of the mark that is being written
+ */
 export function homeProgressOf(state: DatabaseState, n: number): HomeProgress | undefined {
   const copy = state.hasGlobalRows ? atHome(state, state.copies) : undefined
   const at = copy?.state === 'void' ? copy.was : copy && positionOf(state, copy)
@@ -28,30 +41,33 @@ function hasReached(local: DatabaseState, copy: Copy, wanted: HomeProgress): boo
   if (copy.state === 'void') return false
   const at = positionOf(local, copy)
   if (at.generation < wanted.generation) return false
-  // A later home has begun with all that is not lost.
+  // The home has moved since. The new home began with all rows of the old one that were not lost.
   if (at.node !== wanted.node || isOwnership(copy)) return true
   const passed = hasStream(copy) ? subscriptionOf(local, copy.stream)?.passedLsn : undefined
   return at.n >= wanted.n || (passed ?? 0) >= (wanted.lsn ?? Infinity)
 }
 
-/** The home may be frozen for a transfer of its own. */
+/** Whether the copy of the global rows is usable. One sealed at a barrier is: the home is frozen for its own transfer. */
 function isCurrent(local: DatabaseState, copy: Copy): boolean {
   if (copy.state === 'void' || isDoubted(local, copy) || copy.refusal !== undefined) return false
   return copy.state === 'sealed' ? copy.position.barrier !== undefined : ['following', 'leading'].includes(copy.state)
 }
 
-/** Before the freeze. The measure is the owner's copy and not the clock, because tenants may move while the home is lost. */
+/**
+ * Whether the global rows here lag too much to freeze the tenant. The lag is measured against the copy at the tenant's
+ * owner and not against the clock, because tenants may move while the home is unreachable.
+ */
 function isFarBehind(facts: Facts, assignment: Assignment, home: Copy): boolean {
   const [tenants] = overlapping(facts.local.copies, assignment)
   const owner = tenants && hasStream(tenants) ? peerState(facts, tenants.source) : undefined
   const theirs = owner && atHome(owner, owner.copies)
   if (owner === undefined || theirs === undefined || theirs.state === 'void' || !hasStream(home)) return false
   const [ahead, own] = [positionOf(owner, theirs), positionOf(facts.local, home)]
-  // If the owner is the home, both come by one stream, and the transfer knows its lag.
+  // If the owner is the home, tenant and global rows share one stream, whose lag the transfer checks already.
   return ahead.node === own.node && own.node !== owner.node && ahead.wallMs - own.wallMs > BEHIND_MS_MAX
 }
 
-/** What a transfer to this database gets in place of its position, as long as the global rows keep it from going on. */
+/** The position, with an obstacle, to report to a transfer that must wait for global rows. Undefined if it need not wait. */
 export function heldForHome(facts: Facts, assignment: Assignment, position: ShardPosition): ShardPosition | undefined {
   const { local } = facts
   if (!local.hasGlobalRows || assignment.role !== 'standby' || hasHome(local.keyType, assignment)) return undefined
