@@ -5,6 +5,10 @@ import type { Database } from '../../db/connection.ts'
 import { SEQUENCE_FEEDS } from '../../stored/sql/sequence-sql.ts'
 import type { IdSequence } from './id-sequences.ts'
 
+// A tenant's ids must keep rising when another database becomes its owner. In a planned move, the old owner reports its
+// last sequence values. After a failover that report is missing, so the new owner scans the tables before it accepts
+// writes.
+
 /** The time limit for scanning all tables together, in ms. */
 const READING_MS = 1_000
 /** The first column of an index gets this many ms, even after the time limit. */
@@ -53,8 +57,8 @@ export async function findHighestIds(
   for (const { name, table, column, isIndexed } of columns) {
     const sequence = byName.get(name)
     if (sequence === undefined) continue
-    const { told, next, step, top } = sequence
-    const known = told ?? next - step
+    const { reported, next, step, top } = sequence
+    const known = reported ?? next - step
     // An id far above all others was set by hand. Advancing past it would exhaust the sequence.
     const sql = `select trunc(max(${column})::numeric) from ${table} where ${column} between ${next} and ${known + (top - known) / 2n}`
     const timeoutMs = Math.ceil(Math.max(endMs - clock.nowMs(), isIndexed ? INDEXED_MS : 0))

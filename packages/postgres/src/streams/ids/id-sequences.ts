@@ -5,11 +5,15 @@ import { quoteText } from '../../db/quoting.ts'
 import { durably } from '../../stored/durably.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../../stored/table-locks.ts'
 
+// Reads sequences, and advances them while applications use them. Each region generates ids with the same increment at
+// its own offset, so ids never collide. To keep a tenant's ids rising after a move, the new owner skips whole
+// increments until it is past the old owner's value. Owners replicate their values into the table `meridian.drawn`.
+
 /** A sequence is not advanced if fewer values would remain, because the inserts of all its other tenants would soon fail. */
 const LEFT_MIN = 100n
 const NOT_PERMITTED = '42501'
 
-/** A sequence of this database that gives ids to rows that move. */
+/** A sequence of this database that generates ids for replicated rows. */
 export interface IdSequence {
   /** The sequence's quoted name, with its schema. */
   readonly name: string
@@ -19,7 +23,7 @@ export interface IdSequence {
   readonly top: bigint
   readonly next: bigint
   /** The highest value that another owner has reported for this sequence. */
-  readonly told: bigint | undefined
+  readonly reported: bigint | undefined
   /** The agent's role may call `nextval` on the sequence. */
   readonly isUsable: boolean
 }
@@ -28,21 +32,21 @@ export interface IdSequence {
 export const OF_THIS_SCHEMA = 'freezes = (select freezes from meridian.schema)'
 
 const READ = `
-select name, step, cache, top, meridian.next_of(sequence) as next, told, has_sequence_privilege(sequence, 'usage, update') as "isUsable"
+select name, step, cache, top, meridian.next_of(sequence) as next, reported, has_sequence_privilege(sequence, 'usage, update') as "isUsable"
 from meridian.id_sequences() left join (
-  select key as name, max(value::numeric) as told from meridian.drawn, jsonb_each(ids) where ${OF_THIS_SCHEMA} group by 1) others using (name)
+  select key as name, max(value::numeric) as reported from meridian.drawn, jsonb_each(ids) where ${OF_THIS_SCHEMA} group by 1) others using (name)
 order by 1`
 
 export async function readIdSequences(db: Database): Promise<IdSequence[]> {
-  type Row = Record<'name' | 'step' | 'cache' | 'top' | 'next', string> & { told: string | null; isUsable: boolean }
+  type Row = Record<'name' | 'step' | 'cache' | 'top' | 'next', string> & { reported: string | null; isUsable: boolean }
   const found = await db.query<Row>({ name: 'meridian ids', text: READ })
-  return found.rows.map(({ step, cache, top, next, told, ...rest }) => ({
+  return found.rows.map(({ step, cache, top, next, reported, ...rest }) => ({
     ...rest,
     step: BigInt(step),
     cache: BigInt(cache),
     top: BigInt(top),
     next: BigInt(next),
-    told: told === null ? undefined : BigInt(told),
+    reported: reported === null ? undefined : BigInt(reported),
   }))
 }
 
@@ -63,15 +67,20 @@ export function whyStuck(sequence: IdSequence, floor: bigint): string | undefine
 }
 
 /** Skips values by `nextval`, which needs no lock: about two million a second. It stops early if writers have done the rest. */
-export async function draw(db: Database, { name, step }: IdSequence, floor: bigint, stepsMax: bigint): Promise<void> {
+export async function skipValues(
+  db: Database,
+  { name, step }: IdSequence,
+  floor: bigint,
+  stepsMax: bigint,
+): Promise<void> {
   const sequence = `${quoteText(name)}::regclass`
   await db.query(`discard sequences; select from (
     select nextval(${sequence}) as id from (select generate_series(1, ${stepsMax})) steps where (select meridian.next_of(${sequence})) <= ${floor}
     ) drawn where id > ${floor - step} limit 1`)
 }
 
-/** As {@link draw}, in one statement for many sequences that cache no values. */
-export async function drawAll(db: Database, floors: ReadonlyMap<IdSequence, bigint>): Promise<void> {
+/** As {@link skipValues}, in one statement for many sequences that cache no values. */
+export async function skipValuesOfAll(db: Database, floors: ReadonlyMap<IdSequence, bigint>): Promise<void> {
   const due = [...floors].map(([sequence, floor]) => ({
     sequence: sequence.name,
     steps: String(stepsTo(sequence, floor)),

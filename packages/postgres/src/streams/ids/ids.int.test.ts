@@ -14,7 +14,7 @@ let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres({ settings: { max_connections: '200' } })))
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** The three databases have the offsets 1, 2 and 3. */
+/** Creates sequences with which the three databases generate ids at the offsets 1, 2 and 3. */
 const SEQUENCES = `do $$
 declare
   own text := format('increment 16 start %s', ascii(right(current_database(), 1)) - 96);
@@ -68,7 +68,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   expectAfter(second, first, 2)
   expect([second.wheel, await nextOf(agentB, 'public.tenants')]).toEqual([18, 2])
 
-  // Back, while a transaction holds the sequences there. It is ended only for a gap that is too large to draw.
+  // Move back while a transaction uses the sequences there. It is terminated only if the gap is too large for `nextval`.
   const holder = await a.database.session()
   holder.on('error', () => {})
   await holder.query(`begin; select nextval('notes_id_seq')`)
@@ -85,7 +85,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   expect((await insert(a, 1)).big).toBe(fourth.big + 15)
   await expect(holder.query('commit')).rejects.toThrow(/connection/i)
 
-  // Standbys follow, but not beyond the owner, nor to the end of a sequence.
+  // The standbys' sequences advance too, but neither beyond the owner's, nor to their maximum.
   const follow = (db: typeof agentA) => new IdFollower(clock).look(db)
   // Each gap is large: the standby may follow an older value first, and leaves a small gap as it is.
   await agentA.query(`select setval('public.notes_id_seq', 1920001), setval('public."Big ""one"', 48e12::bigint + 1)`)
@@ -100,7 +100,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   expect(await follow(agentC)).toEqual([expect.stringMatching(/public.cached stays behind.*nearly used up/)])
   await agentC.query('alter sequence public.cached no maxvalue')
 
-  // A takeover finds the rows of which nobody has told. It does not pass an id that was set by hand.
+  // A takeover finds ids that the owner never reported. It does not advance past an id that was set by hand.
   const fifth = await insert(a, 2, 1000)
   await a.sql('insert into notes (tenant, id, big, cached) values (2, 2147483647, 0, 0)')
   await arrives(c, { ...fifth, id: 2147483647 })
@@ -113,13 +113,13 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   expect([sixth.id % 16, sixth.id > fifth.id, sixth.big > fifth.big]).toEqual([3, true, true])
   expect(sixth.id).toBeLessThanOrEqual(fifth.id + margin + 2)
 
-  // Rows that cannot be read in time leave a margin.
-  const told = await value<number>(agentB, `select max((ids -> 'public.notes_id_seq')::int) from meridian.drawn`)
+  // If the rows cannot be scanned in time, the sequence skips a margin.
+  const reported = await value<number>(agentB, `select max((ids -> 'public.notes_id_seq')::int) from meridian.drawn`)
   await b.sql('begin; lock table notes')
   const base = { node: A, term: '', generation: 1, epoch: 1, n: 1, wallMs: 0 }
   await passIds({ db: agentB, clock, log: silentLogger }, [base])
   await b.sql('commit')
-  expect(await nextOf(agentB, 'public.notes_id_seq')).toBeGreaterThan((told ?? Infinity) + 16e6)
+  expect(await nextOf(agentB, 'public.notes_id_seq')).toBeGreaterThan((reported ?? Infinity) + 16e6)
 })
 
 it('passes the ids of many sequences in a few statements', async () => {

@@ -3,7 +3,15 @@ import { rows, transaction, value } from '../../db/connection.ts'
 import type { Position } from '../../stored/state.ts'
 import type { StepContext } from '../steps/context.ts'
 import { findHighestIds } from './highest-ids.ts'
-import { draw, drawAll, jump, OF_THIS_SCHEMA, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
+import {
+  skipValues,
+  skipValuesOfAll,
+  jump,
+  OF_THIS_SCHEMA,
+  readIdSequences,
+  stepsTo,
+  whyStuck,
+} from './id-sequences.ts'
 import type { IdSequence } from './id-sequences.ts'
 
 /** Up to `few` steps, `nextval` is as quick as `ALTER SEQUENCE`. `most` steps take about a second. */
@@ -23,28 +31,29 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
   const { db, clock, log } = context
   const sequences = bases.length === 0 ? [] : await readIdSequences(db)
   if (sequences.length === 0) return
-  const tellers = await rows<{ source: string; n: number }>(
+  const reports = await rows<{ source: string; n: number }>(
     db,
     `select source, n::float8 from meridian.drawn where ${OF_THIS_SCHEMA}`,
   )
-  const isTold = ({ node, n, barrier }: Position): boolean =>
-    barrier !== undefined && tellers.some((each) => each.source === node && each.n >= n)
-  const highest = bases.every(isTold) ? undefined : await findHighestIds(db, sequences, clock)
+  const isReported = ({ node, n, barrier }: Position): boolean =>
+    barrier !== undefined && reports.some((each) => each.source === node && each.n >= n)
+  const highest = bases.every(isReported) ? undefined : await findHighestIds(db, sequences, clock)
   if (highest?.unread.length)
     log.warn({ tables: highest.unread }, 'the highest ids were not found in time, so the sequences skip a margin')
   const near = new Map<IdSequence, bigint>()
   for (const sequence of sequences) {
-    const [told, found] = [sequence.told, highest?.floors.get(sequence.name)]
-    const floor = found !== undefined && found > (told ?? found - 1n) ? found : told
+    const [reported, found] = [sequence.reported, highest?.floors.get(sequence.name)]
+    const floor = found !== undefined && found > (reported ?? found - 1n) ? found : reported
     if (floor === undefined) continue
     const [why, steps] = [whyStuck(sequence, floor), stepsTo(sequence, floor)]
     if (why !== undefined) log.warn({ reason: why }, 'a sequence was not moved on')
     else if (steps > STEPS.few || sequence.cache > 1n) await pass(context, sequence, floor)
     else if (steps > 0n) near.set(sequence, floor)
   }
-  if (near.size > 0) await transaction(db, () => drawAll(db, near), { lock_timeout: LAST_WAIT })
+  if (near.size > 0) await transaction(db, () => skipValuesOfAll(db, near), { lock_timeout: LAST_WAIT })
 }
 
+/** Advances one sequence that is far behind or caches values: by `setval` if it can be locked, and else by `nextval`. */
 async function pass({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
   const { name } = sequence
   const steps = stepsTo(sequence, floor)
@@ -56,15 +65,16 @@ async function pass({ db, log }: Context, sequence: IdSequence, floor: bigint): 
     if (sessions) log.warn({ sequence: name, sessions }, 'sessions ended: their transactions held up a sequence')
     if (await jump(db, sequence, floor, LAST_WAIT)) return
   }
-  await transaction(db, () => draw(db, sequence, floor, STEPS.most), { lock_timeout: LAST_WAIT })
+  await transaction(db, () => skipValues(db, sequence, floor, STEPS.most), { lock_timeout: LAST_WAIT })
   if (steps > STEPS.most)
     throw new MeridianError(
       'UNAVAILABLE',
       `the sequence ${name} is far behind that of the former owner, and the agent cannot alter it. ` +
-        `End the transactions that have drawn from it (see pg_locks), or let the agent's role own it`,
+        `End the transactions that have used it (see pg_locks), or let the agent's role own it`,
     )
 }
 
+/** Terminates the application's sessions whose open transactions have used the sequence `$1`. */
 const END_HOLDERS = `
 select count(pg_terminate_backend(pid))::int from pg_stat_activity a
 where pid in (select pid from pg_locks where relation = $1::regclass and database = a.datid and granted and mode = 'RowExclusiveLock')
