@@ -5,6 +5,9 @@ import type { KeyType } from '../../db/keys.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Relation, RowMessage, Tuple } from './pgoutput.ts'
 
+// After a region failover, the former owner of a tenant decodes from its WAL the commits that never reached the new
+// owner, and lists them for the operator. This file turns one pgoutput row message into the JSON form of that list.
+
 /** Values as PostgreSQL prints them, by column. */
 type Row = Readonly<Record<string, string | null>>
 
@@ -13,24 +16,25 @@ export interface Change {
   readonly operation: RowMessage['kind']
   readonly schema: string
   readonly table: string
-  /** The lowest one for a global row. Null if it is not known. */
+  /** The row's tenant. A global row, which has no tenant, counts as the lowest tenant. Null if the tenant is not known. */
   readonly tenant: string | null
-  /** Only if an update gives the row to another tenant. */
+  /** Set only if an update moves the row to another tenant. */
   readonly newTenant?: string
-  /** Finds the row of an update or a delete. */
+  /** The values that identify the row of an update or a delete. */
   readonly key?: Row
-  /** Only with `REPLICA IDENTITY FULL`. */
+  /** The old row, which is known only with `REPLICA IDENTITY FULL`. */
   readonly old?: Row
-  /** An update leaves out large values that it did not change. */
+  /** The new row. An update leaves out TOAST values that it did not change. */
   readonly new?: Row
 }
 
 /** What the catalog says about a table. */
 export interface TableFacts extends QualifiedName {
+  /** The name of the tenant column, or `NO_TENANT` for a global table. */
   readonly tenant: string
-  /** Without generated ones. */
+  /** The names of all columns that are not generated. */
   readonly columns: readonly string[]
-  /** Empty for a deferrable one: within a transaction it is not unique. */
+  /** The columns of the primary key. Empty if it is deferrable, because it is then not unique within a transaction. */
   readonly primaryKey: readonly string[]
   /** Identity columns that no UPDATE may set. */
   readonly fixed: readonly string[]
@@ -38,6 +42,7 @@ export interface TableFacts extends QualifiedName {
   readonly printed: readonly string[]
 }
 
+/** Stands in for a table that has been dropped since the change. */
 export const DROPPED: TableFacts = {
   schema: '',
   name: '',
@@ -48,7 +53,7 @@ export const DROPPED: TableFacts = {
   printed: [],
 }
 
-/** Of the sharded tables, by their oid. */
+/** Reads the facts of all replicated tables, by oid. */
 export async function tableFacts(db: Database): Promise<Map<number, TableFacts>> {
   const columns = (condition: string): string =>
     `array(select attname::text from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition})`
@@ -80,7 +85,7 @@ export function changeOf(
         return text !== undefined && wanted(column) ? [[column.name, text]] : []
       }),
     )
-  // With the whole row as its identity, every column counts as key. Some types cannot be compared.
+  // With REPLICA IDENTITY FULL, pgoutput flags every column as key. Prefer the primary key, as some types cannot be compared.
   const isKey: Parameters<typeof rowOf>[1] = relation.columns.every((column) => column.isKey)
     ? ({ name }) => table.primaryKey.length === 0 || table.primaryKey.includes(name) || name === table.tenant
     : (column) => column.isKey

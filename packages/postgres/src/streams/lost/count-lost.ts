@@ -12,10 +12,19 @@ import type { DatabaseState } from '../../stored/state.ts'
 import { ownOwnerships } from '../plan/copy-index.ts'
 import { UNLISTED } from './list-lost.ts'
 
+// Counts, for the report of an outage, how many transactions each tenant lost in a takeover (region failover). It runs
+// at the former owner, whose quarantine, the table `meridian.lost`, lists the commits that never reached the new owner.
+// A range's generation rises with each new owner, so an entry's `generation` and `superseded_by` show which takeover
+// lost it.
+
 const COLUMNS = 'generation, superseded_by, id, committed_ms, tenant'
 const INCOMPLETE = 'its list is not complete: see meridian quarantine list'
 
-/** Call it before entries of the quarantine are deleted, so that a report still tells who lost how much. @param condition with $1 */
+/**
+ * Saves the ids and tenants of quarantine entries that are about to be deleted, so that reports can still count them.
+ *
+ * @param condition SQL that selects the entries, with `value` as `$1`
+ */
 export async function keepLostCounts(db: Database, condition: string, value: unknown): Promise<void> {
   await db.query(`delete from meridian.lost_dropped where committed_ms < ${KEPT_SINCE_MS}`)
   await db.query(
@@ -24,7 +33,11 @@ export async function keepLostCounts(db: Database, condition: string, value: unk
   )
 }
 
-/** What the takeovers of these keys have lost. @param local read before the call, so that the tables have each list that it calls stored */
+/**
+ * Counts what the requested takeovers have lost. If an exact count is impossible, `unknown` says why.
+ *
+ * @param local must have been read before the call, so that the tables contain every list that it shows as stored
+ */
 export async function countLost(
   db: Database,
   local: DatabaseState,
@@ -55,7 +68,7 @@ export async function countLost(
   const byKey = new Map<Key, { readonly tenant: string; readonly transactions: number }>()
   for (const { before, after, tenant, ids } of found) {
     const isOfIt = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
-    // Without a successor, such an entry has the same generation twice.
+    // An `unlisted` entry that was stored without a known new owner has the same generation in both columns, hence the + 1.
     if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
       return { ...none, unknown: INCOMPLETE }
     const key = keyOrNone(local.keyType, tenant)

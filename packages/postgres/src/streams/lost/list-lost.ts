@@ -19,6 +19,15 @@ import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 import { scriptOf } from './script.ts'
 
+// Prevents a takeover (region failover) from losing acknowledged transactions silently.
+//
+// Example: us has committed up to LSN 900 when it is cut off, and its standby eu takes over at 800. When us returns,
+// its agent decodes the WAL from 800 on, with a copy of a slot that has kept it. It stores each transaction on the
+// affected keys in the quarantine, the table `meridian.lost`, as JSON and as SQL that the operator can replay.
+//
+// An ownership is the time for which one database takes the writes of a key range, and its successor is the next
+// owner's. A list has a `gap` if some of its transactions cannot be decoded.
+
 /** A transaction, or a part of a large one. */
 interface Entry {
   readonly id: string
@@ -32,7 +41,10 @@ export const UNLISTED = 'unlisted'
 
 export const unlistedText = (why: string): string => `Transactions may be missing from this list: ${why}.`
 
-/** The document of such an entry. Its keys, in hex, tell whom it concerns after its shard is gone. */
+/**
+ * The document of an {@link UNLISTED} entry. It has the key range in hex, which names the tenants even after the shard
+ * is gone.
+ */
 export function unlistedDocument(unlisted: string, { start, end }: KeyRange, changes?: readonly object[]): string {
   const keys = [start, end].map((key) => Buffer.from(keyBytes(key)).toString('hex'))
   return JSON.stringify({ unlisted, keys, changes })
@@ -40,7 +52,7 @@ export function unlistedDocument(unlisted: string, { start, end }: KeyRange, cha
 
 /** An entry ends after this many characters. A character has up to three bytes. */
 const ENTRY_CHARS_MAX = 256 * 1024
-/** Every server reads values in these forms alike. `meridian.replay` sets the same. */
+/** Settings under which values are printed in forms that every server parses alike. `meridian.replay` sets the same. */
 export const OUTPUT = {
   datestyle: 'ISO',
   intervalstyle: 'iso_8601',
@@ -51,7 +63,7 @@ export const OUTPUT = {
 
 type List = ActionOf<'list-lost'>
 
-/** Stores the transactions that the successors lack, by one pass over the WAL. In the same commit, the ownerships stop owing them. */
+/** Stores the transactions that the new owners lack, in one pass over the WAL. The same commit records that they are listed. */
 export async function listLost({ db, local, log }: StepContext, lists: readonly List[]): Promise<void> {
   const parts = lists
     .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
@@ -94,7 +106,10 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     )
 }
 
-/** What the rows of an ownership are once it has its list. */
+/**
+ * The state of a former owner's rows once its list is stored. They are `kept` if the list has a gap, `sealed` (fit to
+ * resume replication) if they equal what the new owner began with, and otherwise given up.
+ */
 export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
   const { position, history, tables } = copy
   const still = { ...keysOf(copy), shard: successor.shard, history, tables }
@@ -104,14 +119,15 @@ export function listed({ copy, successor, unchanged, gap }: List, hasLost: boole
     : { ...still, state: 'sealed', position: unchanged }
 }
 
-/** Keys whose transactions count from an LSN on. */
+/** A key range whose transactions are lost from this LSN on. */
 interface Part extends KeyRange {
   readonly lsn: number
 }
 
 /**
- * The transactions that changed rows of these parts, in the order of their commits. It needs a transaction. A document has the LSN of
- * its commit, and the place of each change in the transaction. With these, a reader puts the entries of several shards together.
+ * Decodes the transactions that changed rows of these parts, in commit order. Call it in a transaction. Each document
+ * has its commit LSN and the ordinal of each change, so that a reader can reassemble a transaction that spans several
+ * shards.
  */
 export async function* decode<P extends Part>(
   db: Database,
@@ -136,7 +152,7 @@ export async function* decode<P extends Part>(
         for (const part of partsOf(change, keyType, parts)) {
           if (head.commitLsn < part.lsn) continue
           getOrInsert(found, part, () => new Map()).set(place, change)
-          // Its statement is about as long.
+          // Count twice, because the change's SQL statement is about as long as its JSON.
           chars += 2 * JSON.stringify(change).length
         }
       }
@@ -162,7 +178,7 @@ function byPart(change: Change, type: KeyType, parts: readonly Part[]): Change[]
   return [{ ...rest, schema, table, operation: 'delete' }, inserted]
 }
 
-/** A row whose table was dropped since, or whose tenant column was renamed, is listed for all rather than left out. */
+/** The part that a change belongs to. If its table was dropped or its tenant column renamed, it is listed for all parts. */
 function partsOf<P extends Part>({ tenant }: Change, type: KeyType, parts: readonly P[]): readonly P[] {
   if (tenant === null) return parts
   try {

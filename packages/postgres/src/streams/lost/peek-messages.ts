@@ -8,7 +8,10 @@ const SLICES_PER_FETCH = 500
 /** Messages are fetched in slices of this size, bytes. Otherwise one fetch of 500 large rows could exhaust the agent's memory. */
 const SLICE_BYTES = 64 * 1024
 
-/** Reads the messages of a logical replication slot without consuming them. Call it inside a transaction. */
+/**
+ * Reads the pgoutput messages of a logical replication slot without consuming them. After a region failover, the former
+ * owner lists its lost transactions from them. Call it inside a transaction.
+ */
 export async function* peekMessages(db: Database, slot: string): AsyncGenerator<Message> {
   await db.query(
     `declare messages no scroll cursor for

@@ -1,5 +1,6 @@
-// Version 1 of the messages of logical replication, with values as text. See "Logical Replication Message Formats" in
-// PostgreSQL's manual.
+// Parses pgoutput's protocol version 1, with values as text. See "Logical Replication Message Formats" in PostgreSQL's
+// manual. Meridian reads slots itself to list the transactions that a failover lost, and to find the row that stalls a
+// subscription.
 
 export interface Relation {
   readonly oid: number
@@ -8,7 +9,7 @@ export interface Relation {
   readonly columns: readonly { readonly name: string; readonly isKey: boolean }[]
 }
 
-/** One value for each column. Undefined: a large value that the update did not change. */
+/** One value for each column. Undefined stands for a TOAST value that the update did not change. */
 export type Tuple = readonly (string | null | undefined)[]
 
 export interface RowMessage {

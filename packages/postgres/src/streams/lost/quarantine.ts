@@ -12,6 +12,10 @@ import { UNLISTED } from './list-lost.ts'
 import { readChunk } from './read-chunk.ts'
 import { currentScript } from './script.ts'
 
+// The agent's side of the `meridian quarantine` commands. The quarantine is the table `meridian.lost`: committed
+// transactions that a region failover lost, which the operator reviews and then drops. An entry with the id `unlisted`
+// says that a shard's list is incomplete. The database may then keep that shard's old rows until the entry is dropped.
+
 const ENTRIES_MAX = 1_000
 /** A page ends after so many bytes. An entry that is larger alone is read in chunks. */
 const PAGE_BYTES_MAX = 1_500_000
@@ -69,7 +73,7 @@ export async function listQuarantine(db: Database, request: ListQuarantineReques
   return { entries, more: found.at(-1)?.more ?? false }
 }
 
-/** Also gives up the rows that were kept because their list is not complete. */
+/** Drops all entries of a shard, and returns their number. The rows that were kept for it may then be deleted. */
 export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
   return durably(db, async () => {
     const dropped = await dropWhere(db, 'shard = $1', shard)
@@ -78,7 +82,7 @@ export function dropQuarantine(db: Database, shard: ShardId): Promise<number> {
   })
 }
 
-/** Drops the entries with these indexes, all or none. Kept rows go with the last entry of their shard that tells of them. */
+/** Drops the entries with these indexes, all or none. A shard's kept rows are given up with its last `unlisted` entry. */
 export function dropEntries(db: Database, indexes: readonly bigint[]): Promise<number> {
   return durably(db, async () => {
     const dropped = await dropWhere(db, 'n = any($1::bigint[])', indexes.map(String))

@@ -5,6 +5,10 @@ import type { Database } from '../../db/connection.ts'
 import { tableFacts } from './changes.ts'
 import { currentScript, SCRIPT_HEAD } from './script.ts'
 
+// The quarantine, the table `meridian.lost`, lists the transactions that a region failover lost, each as a JSON
+// document and as an SQL script. Clients fetch large entries from the agent in chunks. A script in an old release's
+// format is regenerated.
+
 /** The size of each of the two texts in a chunk, bytes. Together they fit into a gRPC message of the default size. */
 const CHUNK_BYTES = 1_900_000
 /** No value in PostgreSQL is longer, bytes. */

@@ -11,6 +11,8 @@ import { countLost } from './count-lost.ts'
 import { dropEntries, dropQuarantine } from './quarantine.ts'
 import { listTakenKeys, noteTaken } from './taken-keys.ts'
 
+// Tests the records behind an outage report: when a range opened after a takeover (region failover), and what was lost.
+
 const from = (tenant: string): KeyRange => ({ ...EVERY_KEY, start: keyOfTenant('bigint', tenant) })
 
 it('remembers the first opening after a takeover, and counts what it lost for each tenant', async () => {

@@ -16,12 +16,14 @@ import { decode, OUTPUT } from './list-lost.ts'
 import { listQuarantine } from './quarantine.ts'
 import { readChunk } from './read-chunk.ts'
 
+// Tests the SQL scripts that are generated from the WAL so that an operator can replay transactions lost in a failover.
+
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres()))
 afterAll(() => server[Symbol.asyncDispose]())
 
 const SHARD = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }
-/** By type. Some are equal and yet not the same. */
+/** Sample values by type. Some compare as equal although their text differs. */
 const VALUES = {
   numeric: ['1.0', '1.00', 'NaN'],
   float8: ['0', '-0', '0.30000000000000004'],
@@ -109,7 +111,7 @@ async function owner() {
   return { db, state, app: await database.session(), operator: await database.session('meridian') }
 }
 
-/** The entries of what `work` commits. */
+/** Decodes what `work` commits into entries of the list of lost transactions. */
 async function lose(db: Database, work: () => Promise<unknown>) {
   await db.query(`select pg_create_logical_replication_slot('lost', 'pgoutput', true)`)
   await work()
@@ -122,7 +124,7 @@ async function scriptFor({ db, app }: Awaited<ReturnType<typeof owner>>, sql: st
   return (await lose(db, () => app.query(sql))).map(({ statements }) => statements).join('\n')
 }
 
-/** Line by line, as psql does. */
+/** Runs a script line by line, as psql does. */
 const run = (db: Database, script: string, beforeCommit?: () => Promise<unknown>): Promise<void> =>
   transaction(db, async () => {
     for (const line of script.split('\n')) await db.query(line)

@@ -3,16 +3,23 @@ import { isSame } from '../../setup/catalog.ts'
 import { DROPPED } from './changes.ts'
 import type { Change, TableFacts } from './changes.ts'
 
+// Generates the SQL script with which an operator replays a transaction that a region failover has lost. The changes
+// come from logical decoding, so they include the effects of triggers and cascades. The script therefore first calls
+// `meridian.replay` for each table and operation, which makes sure that these do not act a second time.
+
 /** The first line of every script, except those that release 0.4.0 stored. */
 export const SCRIPT_HEAD = '-- Triggers and cascades do not run again: their rows are among these.'
 
-/** A statement that makes a change again. It is one line, and has no character that a terminal would hide. */
+/** A statement that replays a change. It is one line, and has no character that a terminal would hide. */
 interface Redo {
   readonly operations: readonly Change['operation'][]
   readonly sql: string
 }
 
-/** The statements for the changes of a transaction, or of a part of one. They need a transaction block. It ends with one line for each change. */
+/**
+ * The script for a transaction, or for a part of one. It must run in a transaction block, and ends with one line for
+ * each change.
+ */
 export function scriptOf(
   changes: readonly Change[],
   tables: readonly TableFacts[],
@@ -38,7 +45,10 @@ export function scriptOf(
   return [SCRIPT_HEAD, ...encoding, ...calls, ...settings, ...statements].join('\n')
 }
 
-/** Release 0.4.0 stored bare statements, and money as the database prints it. Such a script is made again from its changes. */
+/**
+ * Returns a stored script, or regenerates one of release 0.4.0, which had bare statements and money in the database's
+ * locale.
+ */
 export function currentScript(document: string, stored: string, tables: readonly TableFacts[]): string {
   if (stored === '' || stored.startsWith(SCRIPT_HEAD)) return stored
   const { changes } = JSON.parse(document) as { changes?: Change[] }
@@ -57,28 +67,29 @@ function redosOf(change: Change, facts: TableFacts): Redo[] {
   const where = whereOf(change, table, facts)
   if (operation === 'delete') return [plain(`DELETE FROM ${table} WHERE ${where};`)]
 
-  // No UPDATE can give an identity column a certain value.
+  // No UPDATE can set a GENERATED ALWAYS identity column to a given value, so the row is deleted and inserted.
   const replaced = (condition: string): Redo => {
     const kept = facts.columns.filter((column) => !Object.hasOwn(row, column))
     const insert = `${into([...Object.keys(row), ...kept])} SELECT ${[...values, ...kept.map(name)].join(', ')} FROM gone`
     const sql = `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING *) ${insert};`
     return { operations: ['delete', 'insert'], sql }
   }
-  // A partition with a narrower identity than its root sends an old row only for a new key, with NULL in the other columns.
+  // A partition with a narrower replica identity than its root sends an old row only if the key changes, and with NULL
+  // in the other columns.
   const hasNewKey = facts.primaryKey.some((column) => old[column] !== row[column])
   const mayDiffer = ([column, text]: [string, string | null]): boolean =>
     old[column] !== text || (hasNewKey && text === null)
-  const drawn = entries.filter((entry) => facts.fixed.includes(entry[0]) && mayDiffer(entry))
+  const identities = entries.filter((entry) => facts.fixed.includes(entry[0]) && mayDiffer(entry))
   const settable = entries.filter(([column]) => !facts.fixed.includes(column))
-  if (settable.length === 0 || drawn.some(([column]) => Object.hasOwn(old, column))) return [replaced(where)]
+  if (settable.length === 0 || identities.some(([column]) => Object.hasOwn(old, column))) return [replaced(where)]
   const sets = (settable.some(mayDiffer) ? settable.filter(mayDiffer) : settable).map(equation)
   const update = plain(`UPDATE ${table} SET ${sets.join(', ')} WHERE ${where};`)
-  if (drawn.length === 0) return [update]
-  // The old value is not in the log.
-  return [replaced(`${where} AND NOT (${drawn.map(equation).join(' AND ')})`), update]
+  if (identities.length === 0) return [update]
+  // The WAL lacks the identity column's old value, so the script itself checks whether it has changed.
+  return [replaced(`${where} AND NOT (${identities.map(equation).join(' AND ')})`), update]
 }
 
-/** Finds one row. Values are compared as they are printed where `=` is missing, or takes 1.0 for 1.00. */
+/** A condition that finds one row. Values are compared as text where `=` may be missing, or would take 1.0 for 1.00. */
 function whereOf({ key = {}, old }: Change, table: string, { tenant, primaryKey, printed }: TableFacts): string {
   const isKeyless = old !== undefined && primaryKey.length === 0
   const { exact = [], texts = [] } = Object.groupBy(Object.entries(isKeyless ? old : key), ([column, text]) =>

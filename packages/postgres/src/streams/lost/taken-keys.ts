@@ -13,7 +13,11 @@ import { isOpenFor } from '../plan/owner.ts'
 import type { ActionOf, Facts } from '../plan/step.ts'
 import type { StepContext } from '../steps/context.ts'
 
-/** An older ownership opens again, and not for the first time, ms. */
+// Records in `meridian.taken` which key ranges this database got by a takeover (region failover), when it opened them
+// for writes, and the time of the former owner's last mark (replicated heartbeat). The report of an outage is built
+// from that.
+
+/** If this database has owned a range for longer than this, an opening is not its first, and is not recorded. */
 const FIRST_OPENING_MS = 3_600_000
 
 const wireKeys = ({ start, end }: KeyRange): TenantKeys => ({
@@ -21,7 +25,7 @@ const wireKeys = ({ start, end }: KeyRange): TenantKeys => ({
   end: Buffer.from(keyBytes(end)),
 })
 
-/** Call it when these steps have opened their shards. After a planned transfer, it sends nothing to the database. */
+/** Records the takeovers among steps that have just opened their shards. After a planned transfer, it runs no query. */
 export async function noteTaken(
   { db, self, local }: StepContext,
   steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
@@ -41,7 +45,7 @@ export async function noteTaken(
   if (taken.length === 0) return
   await durably(db, async () => {
     await db.query(`delete from meridian.taken where opened_ms < ${KEPT_SINCE_MS}`)
-    // A later cut leaves parts that begin inside the keys of a row.
+    // Skip keys that are recorded already: after a split, a part begins inside the range of an existing row.
     await db.query(
       `insert into meridian.taken
        select t.generation, decode(first, 'hex'), decode(last, 'hex'), t.node, t.boot, ms, ${NOW_MS}
@@ -55,6 +59,10 @@ export async function noteTaken(
   })
 }
 
+/**
+ * The takeovers in a period, with the keys that are writable now (`open`), those owned since before the period
+ * (`kept`), and the tenants that this database does not replicate because it could not apply a row (`setAside`).
+ */
 export async function listTakenKeys(
   db: Database,
   { local, assignments }: Facts,
