@@ -5,16 +5,24 @@ import { SPARE_SQL } from '../../stored/names.ts'
 import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
 import type { Standing } from '../../stored/state.ts'
 
-/** What a database shows of the time since its last boot. */
+// Notices that a database may have been restored from a backup, before it accepts writes again. Otherwise an owner
+// restored to 11:00 would write on, although its standby has commits up to 12:00.
+//
+// A boot is one run of the PostgreSQL server, and has a row in `meridian.boot`. The agent records it when it connects,
+// with a standing: `started` after what looks like a plain restart, or `restored` if the replication slots are gone.
+// The planner then asks the other databases, and sets `behind` if one has later writes, or `resumed`, which alone
+// permits writes.
+
+/** Evidence of what has happened since the last recorded boot. The query returns no row if that boot still runs. */
 interface Signs {
   readonly standing: Standing
   readonly lastMs: string
-  /** An agent of 0.4.0, which records no boots, served it a moment ago. */
+  /** An agent of 0.4.0, which records no boots, served this database a moment ago. */
   readonly isUpgraded: boolean
-  /** Backups, dumps and promotions leave the slots behind. */
+  /** The replication slots are gone. Backups, dumps and promotions do not carry them over. */
   readonly lostSlots: boolean
   readonly isOtherSystem: boolean
-  /** The server was a running standby when the last mark was written. */
+  /** The server was a running physical standby when the last mark (heartbeat row) was written. */
   readonly isPromoted: boolean
 }
 
@@ -32,7 +40,7 @@ const SIGNS = `
 
 function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
   if (standing === 'behind' || standing === 'restored') return standing
-  // What a failover inside the region may lose is the choice of whoever runs it.
+  // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose.
   if (isPromoted && !isOtherSystem) return standing
   if (lostSlots) return 'restored'
   return isUpgraded ? 'resumed' : 'started'
@@ -67,7 +75,7 @@ export function recordBoot(db: Database): Promise<void> {
   })
 }
 
-/** A boot that was resumed stays so. */
+/** Sets the standing of the present boot, unless it is `resumed`, which is final. */
 export async function setStanding(db: Database, standing: Standing): Promise<void> {
   const sql = `update meridian.boot set standing = $1 where ended_ms is null and standing <> 'resumed'`
   await durably(db, () => db.query(sql, [standing]))
@@ -84,7 +92,10 @@ export async function rejoin(db: Database, acceptsLoss: boolean): Promise<void> 
   if (acceptsLoss) await setStanding(db, 'resumed')
 }
 
-/** Whether {@link rejoin} has run since the server started. It is true once, so two copies cannot take turns. */
+/**
+ * Consumes the permission that {@link rejoin} gave in this boot. It holds once, so two clones cannot keep displacing
+ * each other.
+ */
 export async function takeRejoin(db: Database): Promise<boolean> {
   const sql = 'update meridian.boot set rejoins = false where ended_ms is null and rejoins returning true'
   return (await value(db, sql)) === true

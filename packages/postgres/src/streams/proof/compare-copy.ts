@@ -15,22 +15,27 @@ import type { DifferentRow } from '../verify/compare.ts'
 import { reachMark } from '../verify/reach-mark.ts'
 import { TableRows } from '../verify/table-rows.ts'
 
+// Checks that a standby's copies, its replicated rows of key ranges, equal the rows at the owner, the database that
+// writes them. Logical replication diverges silently, for example by skipping an update of a missing row. The standby's
+// agent compares one checksum for each table first, and searches only the tables that differ. Shared tables are not
+// replicated: the user fills them alike in every region, so they are compared whole.
+
 const LAG_MS_MAX = 30_000
 
 interface ComparedTable {
   readonly table: QualifiedName
-  /** That of the tenant. A shared table has none, and a global one `NO_TENANT`. */
+  /** The tenant column. A shared table has none, and a global table has `NO_TENANT`. */
   readonly column?: string
   readonly rows: TableRows
 }
 
 export interface Difference {
   readonly isShared: boolean
-  /** For people. It goes to other regions, so it has no values of rows. */
+  /** The message for the operator. It is sent to other regions, so it contains no row values. */
   readonly text: string
 }
 
-/** The rows of these keys in each sharded table, without the columns that no stream carries yet. Each range is a part. */
+/** A reader of these keys' rows for each table, with one part for each range. Columns not yet replicated are left out. */
 export async function tablesOf(db: Database, keys: readonly KeyRange[], withShared: boolean): Promise<ComparedTable[]> {
   const installation = await readInstallation(db)
   const { shared, keyType } = installation
@@ -53,7 +58,7 @@ export async function tablesOf(db: Database, keys: readonly KeyRange[], withShar
   })
 }
 
-/** One round trip for all tables. Each has its own transaction, so that no lock is held for long. */
+/** The checksum of each table, in one round trip. Each table has its own transaction, so that no lock is held for long. */
 async function totalsOf(db: Database, tables: readonly ComparedTable[]): Promise<unknown[]> {
   const sql = tables.map((each) => `begin; ${each.rows.totalSql}; commit`)
   return (await rowsOfAll<{ total: string }>(db, sql)).map(({ total }) => total)
@@ -62,14 +67,15 @@ async function totalsOf(db: Database, tables: readonly ComparedTable[]): Promise
 interface Sides {
   readonly owner: Database
   readonly standby: Database
-  /** The one that brings the rows. */
+  /** The name of the subscription that replicates the rows. */
   readonly stream: string
 }
 
 /**
- * Those of a standby's copies that differ from the owner's rows, while the owner takes writes. All share each pass over a table.
+ * Finds the copies that differ from the owner's rows, while the owner takes writes. All copies share each scan of a
+ * table.
  *
- * @param isCurrent false for a copy that has stopped following since: it may differ
+ * @param isCurrent false for a copy that is no longer replicated. It is skipped, because it may rightly differ
  */
 export async function compareCopies<C extends KeyRange>(
   { owner, standby, stream }: Sides,
@@ -104,7 +110,7 @@ export async function compareCopies<C extends KeyRange>(
   return [...found]
 }
 
-/** The keys of the copies, sorted and cut at all their bounds. Those of two transfers may overlap. */
+/** The keys of the copies as sorted, disjoint ranges, split at every bound. The copies of two transfers may overlap. */
 function partsOf(copies: readonly KeyRange[]): KeyRange[] {
   const bounds = [...new Set(copies.flatMap(({ start, end }) => [start, end]))].toSorted()
   return common(

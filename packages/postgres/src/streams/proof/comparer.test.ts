@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
 import { steadyPublication } from '../../stored/names.ts'
-import { sourceOf } from './comparer.ts'
+import { fingerprintOf } from './comparer.ts'
+
+// A standby must not compare its rows with an owner that may have been restored: the difference would disqualify the
+// good copy.
 
 const stream = { name: 'meridian_a_eu', kind: 'steady', tables: 't', timeline: '1' }
 const form = { tables: 't', columns: 'c', schema: { freezes: 0 }, timeline: '1', nowMs: 9_000 }
@@ -23,5 +26,5 @@ it.each([
   ['lacks only writes that this standby never got', 'behind', 5_000, true],
 ])('an owner that %s (%s, last mark %s) is compared with: %s', (_, standing, endedMs, isCompared) => {
   const owner = { ...form, standing, publications, boots: [{ id: 'first', endedMs, endedLsn: null }] }
-  expect(sourceOf(standby, stream, owner) !== undefined).toBe(isCompared)
+  expect(fingerprintOf(standby, stream, owner) !== undefined).toBe(isCompared)
 })

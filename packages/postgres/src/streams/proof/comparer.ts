@@ -20,30 +20,38 @@ import { changeCopies } from '../steps/copies.ts'
 import { compareCopies } from './compare-copy.ts'
 import type { Difference } from './compare-copy.ts'
 
-const LOOK_EVERY_MS = 500
-/** A stream that is further behind is not compared, ms. */
+// Prevents a standby whose rows have silently diverged from becoming the owner of a range. For example, somebody skips
+// a transaction with ALTER SUBSCRIPTION ... SKIP: replication goes on, and only a comparison shows the missing rows.
+//
+// A copy is the standby's record of its rows of a key range; its field `unproven` says that it awaits a comparison, or
+// has failed one. A stream is a subscription, and marks are the numbered heartbeat rows in it. A hole is a run of
+// skipped transactions. A transfer, the planned move of a range, polls for a comparison. Other comparisons run in the
+// background.
+
+const POLL_EVERY_MS = 500
+/** A stream that lags by more than this is not compared. */
 const BEHIND_MS_MAX = 5_000
-/** A transfer that has not asked for so long has ended, ms. */
+/** A transfer that has not polled for this long counts as ended. */
 const ASKED_MS_MAX = 15_000
-/** After this time a transfer goes on, although its standbys will have to copy again, ms. */
+/** After this time a transfer goes on despite `isReady`, although its standbys will have to copy the rows again. */
 const UNREADY_MS_MAX = 60_000
-/** Unasked, a database rests so many times as long as it has compared. */
+/** After a background comparison, the next one waits this many times as long as it took. */
 const REST_FACTOR = 20
 const RUNNING_MAX = 2
-/** After so many failures in a row, a transfer is told why. */
+/** After this many failed comparisons in a row, the error is reported to the transfer. */
 const FAILURES_MAX = 3
 const LOCK_WAIT = `set lock_timeout = '5s'`
 
 export interface ComparerOptions {
   readonly session: Session
   readonly peers: ReadonlyMap<NodeId, Peer>
-  /** How long a new copy follows before it is compared unasked, ms. */
+  /** How long a new copy is replicated before its first background comparison. */
   readonly idleMs: number
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** What a transfer wants to know of one shard. */
+/** A transfer's request to compare one shard. */
 interface Question {
   readonly operation: string
   readonly copies: readonly StreamCopy[]
@@ -56,7 +64,7 @@ interface Question {
   answer?: 'equal' | Difference | undefined
 }
 
-/** One pass over copies of one stream. Without questions, nobody has asked for it. */
+/** One comparison of copies of one stream. A background pass has no questions. */
 interface Pass {
   readonly stream: Stream
   readonly copies: readonly StreamCopy[]
@@ -65,7 +73,7 @@ interface Pass {
   readonly stop: LinkedAbort
 }
 
-const formOf = ({ tables, columns, schema }: Overview): string => `${tables} ${columns} ${schema.freezes}`
+const schemaDigestOf = ({ tables, columns, schema }: Overview): string => `${tables} ${columns} ${schema.freezes}`
 
 function workerOf(local: Overview, stream: string): string {
   const subscription = subscriptionOf(local, stream)
@@ -73,12 +81,24 @@ function workerOf(local: Overview, stream: string): string {
 }
 
 /**
- * Marks show no hole that lies between two of them. But whatever makes one, another reader of the slot, a skipped transaction
- * or a changed publication, also changes this. Undefined: the rows cannot be compared now.
+ * A fingerprint of the stream's subscription, apply worker and publication. A comparison holds while it stays the same.
+ * Marks cannot reveal a hole between two of them, but every cause of one changes the fingerprint: another reader of the
+ * slot, a skipped transaction, or a changed publication.
+ *
+ * @returns undefined if the rows cannot be compared now
  */
-export function sourceOf(local: Overview, stream: Stream, owner: Overview | string | undefined): string | undefined {
+export function fingerprintOf(
+  local: Overview,
+  stream: Stream,
+  owner: Overview | string | undefined,
+): string | undefined {
   const { node, columns } = local
-  if (typeof owner !== 'object' || formOf(owner) !== formOf(local) || columns === UNFENCED || node === null)
+  if (
+    typeof owner !== 'object' ||
+    schemaDigestOf(owner) !== schemaDigestOf(local) ||
+    columns === UNFENCED ||
+    node === null
+  )
     return undefined
   // A restored owner lacks rows. That difference would bar the one copy that has them from taking over.
   const mark = markOf(local, stream.name)
@@ -98,14 +118,14 @@ function partsNow(local: DatabaseState, copy: StreamCopy): StreamCopy[] | undefi
   return holds(parts, copy) ? parts : undefined
 }
 
-/** Compares a standby's rows with the owner's: before a transfer, after a first copy, and whenever their stream has begun anew. */
+/** Schedules a standby's comparisons: before a transfer, after an initial copy, and whenever a stream's fingerprint changes. */
 export class Comparer {
   readonly #options: ComparerOptions
   readonly #sleep: InterruptibleSleep
-  /** By shard. */
+  /** The requests of transfers, by shard id. */
   readonly #questions = new Map<string, Question>()
   readonly #passes = new Set<Pass>()
-  /** Since when copies of each stream wait for an unasked pass. */
+  /** By stream, since when its copies have been waiting for a background pass. */
   readonly #dueMs = new Map<string, number>()
   #restsUntilMs = -Infinity
   /** The end of the shorter rest that holds for copies in doubt. */
@@ -117,7 +137,8 @@ export class Comparer {
   }
 
   /**
-   * The position as a transfer gets it. Its first question starts the comparison.
+   * Adds the state of the comparison to the position that is reported to a transfer. The first call starts the
+   * comparison.
    *
    * @param isReady while it is false, the transfer is kept waiting, for a limited time
    */
@@ -169,7 +190,7 @@ export class Comparer {
 
   async run(signal: AbortSignal): Promise<void> {
     for (;;) {
-      await this.#sleep.wait(LOOK_EVERY_MS, signal)
+      await this.#sleep.wait(POLL_EVERY_MS, signal)
       const {
         session: { state },
         clock,
@@ -178,9 +199,9 @@ export class Comparer {
       for (const [shard, question] of this.#questions) if (isOver(question)) this.#questions.delete(shard)
       for (const { questions, form, stop } of this.#passes) {
         if (questions.length > 0 && questions.every(isOver)) stop.abort(new Error('nobody needs the comparison'))
-        else if (form !== formOf(state)) stop.abort(new Error('the tables changed'))
+        else if (form !== schemaDigestOf(state)) stop.abort(new Error('the tables changed'))
       }
-      for (const stream of state.streams) if (stream.kind === 'steady') this.#look(stream, signal)
+      for (const stream of state.streams) if (stream.kind === 'steady') this.#startDuePass(stream, signal)
     }
   }
 
@@ -188,14 +209,14 @@ export class Comparer {
     return [...this.#passes].filter(({ questions }) => questions.length > 0)
   }
 
-  #look(stream: Stream, signal: AbortSignal): void {
+  #startDuePass(stream: Stream, signal: AbortSignal): void {
     const { session, peers, clock, idleMs } = this.#options
     const [local, peer, nowMs] = [session.state, peers.get(stream.source), clock.nowMs()]
-    const [mark, source] = [markOf(local, stream.name), sourceOf(local, stream, peer?.state)]
+    const [mark, source] = [markOf(local, stream.name), fingerprintOf(local, stream, peer?.state)]
     if (!peer || !mark || source === undefined || local.nowMs - mark.wallMs > BEHIND_MS_MAX) return
     const begin = (copies: readonly StreamCopy[], questions: readonly Question[] = []): void =>
       void this.#pass(
-        { stream, copies, questions, form: formOf(local), stop: new LinkedAbort(signal, peer.silence) },
+        { stream, copies, questions, form: schemaDigestOf(local), stop: new LinkedAbort(signal, peer.silence) },
         peer,
         source,
       )
@@ -210,11 +231,11 @@ export class Comparer {
         open,
       )
 
-    // A person may have mended rows that differed, so they stay unproven.
+    // Copies that differed stay unproven and are compared again, because an operator may have repaired the rows.
     const isAnew = mark.compared !== source
     const due = copiesOn(local, stream.name).filter(({ unproven }) => isAnew || (unproven && !unproven.lasts))
     if (due.length === 0 && !isAnew) return void this.#dueMs.delete(stream.name)
-    // A stream that was sound and has broken off is the likeliest to have a hole.
+    // A stream that was compared before and has restarted is the likeliest to have a hole, so it gets no delay.
     const waitMs = isAnew && (mark.compared || due.length === 0) ? 0 : idleMs
     const restedMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
     // A copy in doubt cannot take over, so it does not wait for the rest to end.
@@ -235,7 +256,7 @@ export class Comparer {
       for (const question of questions) {
         const own = question.copies.map((copy) => answers.get(copy))
         question.answer = own.every((each) => each === 'equal') ? 'equal' : own.find((each) => typeof each === 'object')
-        // Its copy has stopped following. The transfer's next question begins anew.
+        // The copy is no longer replicated. Expire the question, so that the transfer's next poll starts a new one.
         if (question.answer === undefined) question.askedMs = -Infinity
       }
       const difference = answers.values().find((each) => typeof each === 'object')?.text
@@ -261,7 +282,7 @@ export class Comparer {
     this.#urgentFromMs = clock.nowMs() + tookMs
   }
 
-  /** Stores what it finds. A copy that has stopped following meanwhile gets no answer. */
+  /** Compares the copies and stores the results. A copy whose replication has stopped meanwhile gets no answer. */
   async #compare(
     { stream, copies, questions, form, stop }: Pass,
     peer: Peer,
@@ -272,7 +293,7 @@ export class Comparer {
       connectUntil(peer.address, { applicationName: 'meridian compare' }, stop.signal),
       session.connect(stop.signal),
     ])
-    // So the server ends a long reading when it is given up. Some systems lack that setting.
+    // The check interval makes the server end a long query when we disconnect. Some platforms do not support it.
     const settings = `${LOCK_WAIT}; set client_connection_check_interval = '1s'`
     await Promise.all([owner, standby].map((db) => db.query(settings).catch(() => db.query(LOCK_WAIT))))
     const answers = new Map<StreamCopy, 'equal' | Difference>(copies.map((copy) => [copy, 'equal']))
@@ -289,8 +310,8 @@ export class Comparer {
       isCurrent,
     )
     const [theirs, ours] = await Promise.all([readOverview(owner), session.observe()])
-    if (sourceOf(ours, stream, theirs) !== source || formOf(ours) !== form)
-      throw new MeridianError('UNAVAILABLE', 'the stream or its source began anew meanwhile')
+    if (fingerprintOf(ours, stream, theirs) !== source || schemaDigestOf(ours) !== form)
+      throw new MeridianError('UNAVAILABLE', 'the subscription restarted, or its source changed, during the comparison')
     for (const [copy, difference] of differences) if (isCurrent(copy)) answers.set(copy, difference)
     await session.forSteps.use((db) =>
       durably(db, async () => {
@@ -308,12 +329,12 @@ export class Comparer {
   }
 }
 
-/** The parts of a copy that an answer changes. Without an answer, they are still to be compared. */
+/** The parts of a copy whose `unproven` changes with this answer. Without an answer, they are flagged for a later pass. */
 function judged(state: DatabaseState, copy: StreamCopy, answer: Question['answer']): StreamCopy[] {
   if (answer === undefined)
     return following(state, copy).flatMap((part) => (part.unproven ? [] : [{ ...part, unproven: {} }]))
   const unproven = answer === 'equal' || answer.isShared ? undefined : { difference: answer.text }
-  // The rows may have been read before the change that a later doubt is about.
+  // A doubt that arose during the comparison stays: the rows may have been read before the change that caused it.
   const staysInDoubt = ({ unproven: doubt }: StreamCopy): boolean =>
     doubt?.lasts === true || (doubt?.since !== undefined && doubt.since !== copy.unproven?.since)
   return (partsNow(state, copy) ?? []).flatMap((part) =>

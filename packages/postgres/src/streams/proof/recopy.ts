@@ -8,10 +8,14 @@ import type { Copy } from '../../stored/state.ts'
 import { storeCopies } from '../steps/copies.ts'
 import { detach, detached } from '../steps/detach.ts'
 
+// Implements `meridian postgres recopy`, by which an operator has a standby copy a shard's rows from their owner again.
+// It only flags the records in `meridian.copy`; the database's agent does the copying. A copy with a `refusal` belongs
+// to a tenant that is set aside: the standby skips its changes, because one of its rows could not be applied.
+
 /** A standby's copy of a shard. */
 export interface StandbyCopy {
   readonly shard: ShardId
-  /** Its agent has found that it differs from the owner's. If no copy does: it has a tenant that is set aside. */
+  /** The copy was found to differ from the owner's rows. If no copy differs, true for those with a tenant that is set aside. */
   readonly differs: boolean
 }
 
@@ -20,7 +24,10 @@ const isStandby = (copy: Copy): boolean => hasStream(copy) || isRefused(copy)
 const differs = (copy: Copy): boolean =>
   copy.refusal?.differs ?? (hasStream(copy) && copy.unproven?.difference !== undefined)
 
-/** A new copy of a tenant that is set aside may fail, and then it has none. So it is not replaced along with those that differ. */
+/**
+ * The copies that differ, or else those that are set aside. Copying a tenant that is set aside may fail and leave it
+ * without a copy, so it is not replaced along with those that differ.
+ */
 const faultyOf = (copies: readonly Copy[]): Copy[] => copies.filter(copies.some(differs) ? differs : isRefused)
 
 export async function standbyCopies(db: Database): Promise<StandbyCopy[]> {
@@ -34,7 +41,8 @@ export async function standbyCopies(db: Database): Promise<StandbyCopy[]> {
 }
 
 /**
- * Makes the agent replace the copy, as after a hole in its stream. It deletes nothing while the owner is away.
+ * Stops replicating the shard and flags its copy as doubted, so that the agent replaces it. The agent deletes nothing
+ * while the owner is unreachable.
  *
  * @param isWhole false keeps the parts that are not known to differ
  */
