@@ -11,6 +11,8 @@ import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
 import { Blockers } from './blockers.ts'
 
+// Tests that the agent ends local transactions whose locks block an apply worker for too long, and spares all others.
+
 const SCHEMA = `create table users (id int primary key, logins int); insert into users values (1, 0), (2, 0);
   create table notes (author int references users); create table orgs (t int primary key)`
 const STREAM = 'meridian_0123456789ab_0123456789ab'
@@ -20,7 +22,7 @@ let server: PostgresServer
 let standby: TestDatabase
 let home: Client
 let agent: Client
-let look: (msMax?: number) => Promise<void>
+let poll: (msMax?: number) => Promise<void>
 let logins = 0
 
 beforeAll(async () => {
@@ -41,7 +43,7 @@ beforeAll(async () => {
     log: silentLogger,
     signal: new AbortController().signal,
   })
-  look = (msMax = 1) => blockers.look(new Map([[subscription, msMax]]))
+  poll = (msMax = 1) => blockers.poll(new Map([[subscription, msMax]]))
 })
 afterAll(() => server[Symbol.asyncDispose]())
 
@@ -61,7 +63,7 @@ const arrives = (): Promise<boolean> =>
   waitFor(
     'the login arrives',
     async () => {
-      await look()
+      await poll()
       return (await value(agent, 'select logins from public.users where id = 1')) === logins
     },
     WAITS,
@@ -76,7 +78,7 @@ it('ends those who refer to the row after the limit, a superuser too, and nobody
     await holding('insert into notes values (2)', 'postgres'),
   ]
   await logIn()
-  await look(60_000)
+  await poll(60_000)
   expect(await Promise.all(sessions.map(isAlive))).toEqual([true, true, true])
   await arrives()
   expect(await Promise.all(sessions.map(isAlive))).toEqual([false, false, true])
@@ -94,7 +96,7 @@ it('lets the stream pass short transactions that overlap, and ends none', async 
   let [hasArrived, hasWaited] = [false, false]
   const arrived = arrives().finally(() => (hasArrived = true))
   const isHeldBack = `select true from pg_locks where mode = 'RowShareLock' and not granted`
-  // Each begins before the other ends, unless it has to wait. A slow worker can miss such a gap, so they go on.
+  // Each transaction begins before the other ends, unless it has to wait. A slow worker can miss such a gap, so they repeat.
   do {
     let hasBegun = false
     const begun = next.query(refer).then(() => (hasBegun = true))

@@ -5,26 +5,31 @@ import { READ_LEASE } from '../../stored/fence/read-lease.ts'
 import { BLOCKERS } from '../../stored/sql/blocker-sql.ts'
 import type { Examiner } from './examiner.ts'
 
-// A worker locks each row as for a delete, before it knows which columns change. So it waits even for a transaction that
-// only refers to the row by a foreign key, and all tenants of its stream wait with it. No setting of PostgreSQL changes that.
+// Prevents a local transaction from blocking a stream, the subscription that carries all tenants from another region.
+//
+// An apply worker locks each row as for a delete, before it knows which columns change. So it waits even for a
+// transaction that only refers to the row by a foreign key, such as an open insert of an order while the worker updates
+// its user. All tenants of the stream wait with it, and no setting of PostgreSQL changes that.
 
 /** How long a stream may wait for transactions of this database, ms. If it is synchronous, every commit of its source waits too. */
 export const STREAM_WAIT_MS = { asynchronous: 10_000, synchronous: 3_000 }
-/** After that: how long they get to finish while no new ones come, and how long a proxy gets to roll one back, ms. */
+/** Once that limit is reached, how long the blockers get to finish while new transactions are held back. */
 const GRACE_MS = 1_000
+/** How long Meridian's proxy gets to roll a blocker back, before its backend is terminated. */
 const ABORT_MS = 500
-/** New transactions are held back for at most so long, ms. */
+/** The longest time for which new transactions are held back. */
 const HOLD_MS_MAX = 4_000
-const LOOK_EVERY_MS = 400
-const POLL_MS = 25
-/** A longer time between two looks counts as this, because nobody knows what has happened in it. */
+const POLL_EVERY_MS = 400
+const RECHECK_MS = 25
+/** A longer gap between two polls counts as only this much waiting, because nobody knows what happened in it. */
 const STEP_MS_MAX = 2_000
 
 interface Blocker {
   readonly subid: number
   readonly worker: number
-  /** The worker's. */
+  /** The apply worker's current transaction. */
   readonly transaction: string
+  /** The pid of the backend that blocks the worker. */
   readonly holder: number
   readonly isSuperuser: boolean
 }
@@ -33,31 +38,31 @@ const ENDABLE = `select subid, worker, transaction, holder, "isSuperuser" from (
     lateral (select rolsuper and not current_setting('is_superuser')::boolean as "isSuperuser"
              from pg_stat_activity join pg_roles on pg_roles.oid = usesysid where pid = holder) role
   where may_end and (not "isSuperuser" or has_function_privilege(to_regprocedure('meridian.end_blocker(integer)'), 'execute'))`
-/** Who waits for a row holds the lock on its place. */
+/** Finds the table of the row that the backend `$1` waits for. A waiter holds a `tuple` lock on that row. */
 const TABLE_OF_ROW = `select relation::regclass::text from pg_locks where pid = $1 and locktype = 'tuple'`
 
-/** A subscription that is behind, and how long it may wait, ms. */
-type Patience = ReadonlyMap<number, number>
+/** How long each lagging subscription may wait for locks, in ms, by its oid. */
+type WaitLimits = ReadonlyMap<number, number>
 
 /** Ends the transactions that hold up a stream for too long, as a physical standby does after `max_standby_streaming_delay`. */
 export class Blockers {
   readonly #examiner: Pick<Examiner, 'connections' | 'clock' | 'log' | 'signal'>
-  /** By subscription: the time it has waited, less the time it has run since. So many short waits count as a long one. */
+  /** By subscription, the time it has waited minus the time it has run since. Thus many short waits add up to a long one. */
   #waitedMs = new Map<number, number>()
-  #lookedMs = -Infinity
-  #isLooking = false
+  #polledMs = -Infinity
+  #isPolling = false
 
   constructor(examiner: Pick<Examiner, 'connections' | 'clock' | 'log' | 'signal'>) {
     this.#examiner = examiner
   }
 
-  /** Call it about twice a second. It never rejects. */
-  async look(behind: Patience): Promise<void> {
+  /** Updates the waiting times, and ends blockers at the limit. Call it about twice a second. It never rejects. */
+  async poll(behind: WaitLimits): Promise<void> {
     const { connections, clock, log, signal } = this.#examiner
-    const sinceMs = clock.nowMs() - this.#lookedMs
-    if (this.#isLooking || sinceMs < LOOK_EVERY_MS) return
-    this.#isLooking = true
-    this.#lookedMs = clock.nowMs()
+    const sinceMs = clock.nowMs() - this.#polledMs
+    if (this.#isPolling || sinceMs < POLL_EVERY_MS) return
+    this.#isPolling = true
+    this.#polledMs = clock.nowMs()
     try {
       const found = behind.size === 0 ? [] : await connections.use((db) => rows<Blocker>(db, ENDABLE))
       const stepMs = Math.min(sinceMs, STEP_MS_MAX)
@@ -73,18 +78,18 @@ export class Blockers {
     } catch (error) {
       if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'cannot end a transaction that holds up a stream')
     } finally {
-      this.#isLooking = false
+      this.#isPolling = false
     }
   }
 
-  /** Clears the way for the present transaction of that worker. */
+  /** Ends the transactions that block the apply worker's current transaction. */
   async #free(db: Database, { worker, transaction }: Blocker): Promise<void> {
     const { clock, log, signal } = this.#examiner
     const endMs = clock.nowMs() + HOLD_MS_MAX
     const ofWorker = `${ENDABLE} and worker = $1 and transaction = $2`
-    /** @returns one that is in the way after that time. With a process, only that one counts */
+    /** Waits up to `ms` for the blockers to go, or only for the pid `holder`. Returns one that is still there. */
     const after = async (ms: number, holder?: number): Promise<Blocker | undefined> => {
-      for (const untilMs = clock.nowMs() + ms; ; await clock.sleep(POLL_MS, signal)) {
+      for (const untilMs = clock.nowMs() + ms; ; await clock.sleep(RECHECK_MS, signal)) {
         const found = await rows<Blocker>(db, ofWorker, [worker, transaction])
         const left = found.find((each) => holder === undefined || each.holder === holder)
         if (left === undefined || clock.nowMs() >= untilMs) return left
@@ -103,8 +108,10 @@ export class Blockers {
   }
 
   /**
-   * A shared lock on a row passes the worker that waits for it, so short transactions could keep it waiting for ever. They do
-   * queue behind this request for the table, which is never used. Plain reads and those who have the table already go on.
+   * Holds new lockers of the contested table back until the result is disposed. A shared row lock overtakes the waiting
+   * worker, so overlapping short transactions could starve it. But they do queue behind a request for an EXCLUSIVE
+   * table lock, which is made only for that purpose. Plain reads, and transactions that have locked the table already,
+   * go on.
    */
   async #holdNewcomers(db: Database, worker: number): Promise<AsyncDisposable | undefined> {
     const table = await value<string>(db, TABLE_OF_ROW, [worker])
@@ -118,7 +125,7 @@ export class Blockers {
           `begin; set local lock_timeout = ${HOLD_MS_MAX}; lock table only ${table} in exclusive mode; rollback`,
         )
       } finally {
-        // The connection is not lent again, so its process can be ended at any time.
+        // The pool does not reuse a connection after an error, so its backend can be terminated at any time.
         over.abort()
       }
       over.signal.throwIfAborted()

@@ -12,13 +12,17 @@ import { NO_RIGHT } from './remedy.ts'
 import { badRowsOf, inTrial } from './trial.ts'
 import type { BadRow, Sides } from './trial.ts'
 
-/** `srsubstate`: its first copy runs; it catches up on a slot of its own; it gets the changes of the stream. */
+// Finds out why a subscription makes no progress, which PostgreSQL says only in its log. The standby's agent reads the
+// pending rows from the publisher (`owner`), and applies them to its own database (`db`) in a trial: a transaction that
+// it rolls back.
+
+/** Values of `srsubstate`: the table is being copied, catches up on its own slot, or is served by the apply worker. */
 const STATES = { copying: 'd', catchingUp: 'f', streamed: ['r', 's'] }
 
 interface Progress extends SlotPlace {
-  /** That of its rows comes first. */
+  /** The subscription's publications. The first one has the application's rows. */
   readonly publications: readonly [string, ...string[]]
-  /** One whose first copy fails has no worker or a young one, and comes first. */
+  /** Tables with no synchronization worker or a young one come first, because their copy is the likeliest to be failing. */
   readonly tables: (QualifiedName & SlotPlace & { readonly state: string })[]
 }
 
@@ -35,8 +39,8 @@ async function progressOf(db: Database, subscription: number): Promise<Progress 
 }
 
 /**
- * The rows at which a subscription fails, or a text if it cannot read them. If it succeeds meanwhile, the trial meets its
- * rows, and does not count.
+ * The rows at which a subscription fails, or a message if a privilege is missing for the initial copy. If the
+ * subscription advances meanwhile, the trial conflicts with the rows that it has applied, so the result is discarded.
  */
 export async function findBadRows({ db, owner }: Sides, subscription: number): Promise<BadRow[] | string> {
   const before = await progressOf(db, subscription)
@@ -66,7 +70,7 @@ export async function findBadRows({ db, owner }: Sides, subscription: number): P
   return (await progressOf(db, subscription))?.lsn === before.lsn ? found : []
 }
 
-/** Who keeps a worker of the subscription waiting, other than the agent and its streams. */
+/** A message that names a process which blocks a worker of the subscription. The agent and other workers do not count. */
 export async function heldLock(db: Database, subscription: number): Promise<string | undefined> {
   const sql = `select holder from pg_stat_get_subscription(null) w, unnest(pg_blocking_pids(w.pid)) holder where subid = $1
     and not exists (select from pg_stat_get_subscription(null) where pid = holder)

@@ -8,7 +8,10 @@ import type { Peer } from '../../stored/peers.ts'
 import type { Assignment } from '../plan/step.ts'
 import type { Sides } from './trial.ts'
 
-/** What the watchers of streams and of tenants that are set aside work with. */
+// Connections and pacing for trials. In a trial, a standby's agent applies rows from another region's database (a peer)
+// in a transaction that it rolls back, to learn which row a subscription fails at, or whether that row still fails.
+
+/** The dependencies of the classes that watch stalled subscriptions and retry tenants whose rows failed. */
 export interface Examiner {
   readonly self: NodeId
   readonly connections: Connections
@@ -27,7 +30,12 @@ export const PAUSE = { factor: 10, msMin: 2_000, msMax: 300_000 }
 export const afterPause = (clock: Clock, begunMs: number): number =>
   clock.nowMs() + Math.min(PAUSE.msMax, Math.max(PAUSE.msMin, PAUSE.factor * (clock.nowMs() - begunMs)))
 
-/** Gives a trial its connections. @returns undefined if it could not be finished */
+/**
+ * Runs a trial with connections to both databases. It is cancelled when `outdated` aborts, the peer goes silent, or
+ * time runs out.
+ *
+ * @returns undefined if the trial failed or was cancelled
+ */
 export async function withSides<T>(
   { connections, log, signal }: Examiner,
   peer: Peer,
@@ -43,7 +51,7 @@ export async function withSides<T>(
     )
     return await connections.use((db) => trial({ db, owner }), done.signal)
   } catch (error) {
-    // Only the code: the message may hold the application's values.
+    // Log only the code: the message may contain the application's values.
     if (!signal.aborted && !outdated.aborted) log.warn({ code: codeOf(error) }, 'a trial of rows has failed')
     return undefined
   } finally {

@@ -8,7 +8,9 @@ import { newId } from '../../stored/names.ts'
 import { parseMessage } from '../lost/pgoutput.ts'
 import type { Relation, RowMessage, Tuple } from '../lost/pgoutput.ts'
 
-// Reads at the owner what a stream has to bring next.
+// Reads from the publisher (`owner`) what a subscription has yet to apply, without disturbing its slot. A standby's
+// agent replays these rows to find the one at which the subscription fails, and also uses them for copies that it makes
+// itself.
 
 /** Values as text, by column. */
 export type Row = ReadonlyMap<string, string | null>
@@ -18,22 +20,23 @@ export interface Pending {
   readonly table: QualifiedName
   /** The replica identity before an update or a delete. */
   readonly key: Row
-  /** Empty for a delete. An update leaves out large values that it did not change. */
+  /** The new row, which is empty for a delete. An update leaves out TOAST values that it did not change. */
   readonly row: Row
 }
 
 const MESSAGES_PER_READING = 5_000
 const FETCH = { rowsFirst: 50, rowsMax: 2_000, bytes: 8 * 2 ** 20 }
 
-/** Where a worker reads. `lsn` is the end of the last transaction that it has applied. */
+/** A worker's position in its replication slot. `lsn` is the end of the last transaction that it has applied. */
 export interface SlotPlace {
   readonly slot: string
   readonly lsn: string | null
 }
 
 /**
- * The changes from that place up to the next mark, if the publications have marks. A stream whose mark stands still fails
- * before that. It reads a copy of the slot, which ends with the connection at the latest.
+ * Decodes the changes from that position up to the next mark, if the publications carry marks: heartbeat rows in the
+ * schema `meridian`. A stalled subscription has not applied that mark, so the failing change comes before it. The
+ * changes are read from a temporary copy of the slot, which ends with the connection at the latest.
  */
 export async function* pendingChanges(
   owner: Database,
@@ -74,7 +77,11 @@ export async function* pendingChanges(
   await owner.query('select pg_drop_replication_slot($1)', [copy])
 }
 
-/** The rows that a first copy of the table would bring, as far as they meet the condition. @param snapshot an exported one */
+/**
+ * The rows that an initial copy of the table would insert, and that meet the condition.
+ *
+ * @param snapshot the name of an exported snapshot to read at
+ */
 export async function* pendingRows(
   owner: Database,
   publication: string,
@@ -105,7 +112,7 @@ export async function* pendingRows(
 export const rowOf = (names: readonly string[], values: Tuple): Row =>
   new Map(names.flatMap((name, at) => (values[at] === undefined ? [] : [[name, values[at]] as const])))
 
-/** The column `data` of a query. Large rows come in small batches. */
+/** Fetches the column `data` of a query through a cursor. The larger the rows, the smaller the batches. */
 async function* inBatches<T extends Buffer | string>(
   db: Database,
   select: string,

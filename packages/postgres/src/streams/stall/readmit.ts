@@ -16,18 +16,22 @@ import { explain, refusalOf } from './remedy.ts'
 import { badRowsOf, errorOf, inTrial, valueOf } from './trial.ts'
 import type { BadRow, Sides } from './trial.ts'
 
+// Decides whether tenants that are set aside can be replicated again. A standby sets a tenant aside when it cannot
+// apply one of its rows: it keeps the old rows, skips further changes, and stores a `refusal` in its record of them
+// (the copy). The agent periodically tries the owner's current rows in a trial, a transaction that it rolls back.
+
 interface Context extends Sides {
   readonly self: NodeId
   readonly local: DatabaseState
-  /** The last that was found of each tenant. Trials change it. */
+  /** The last row that failed, by tenant. Trials update this map. */
   readonly badRows: Map<string, BadRow>
 }
 
 /**
- * Clears the refusals of those copies whose first copy would now succeed, so that the plan makes it. It would delete rows
- * that can still take over, so it must not begin on a guess.
+ * Clears the refusal of each tenant whose initial copy would now succeed, so that the planner starts that copy. It
+ * deletes old rows that a failover could still use, so it must not begin on a guess.
  *
- * @returns their tenants
+ * @returns the readmitted tenants
  */
 export async function readmit(context: Context, copies: readonly RefusedCopy[]): Promise<string[]> {
   const { db, local, badRows } = context
@@ -38,28 +42,28 @@ export async function readmit(context: Context, copies: readonly RefusedCopy[]):
     const refusal = refusalOf(bad, await explain(context, local, bad))
     if (refusal.text !== copy.refusal.text) changed.push({ ...copy, refusal })
   }
-  const hopeful = new Set(copies)
+  const candidates = new Set(copies)
   for (const copy of copies) {
     const known = badRows.get(copy.refusal.tenant)
     const bad = known && (await tryRow(context, tables, known))
     if (bad === undefined) continue
-    // A new copy may replace the row that is in the way.
+    // The conflicting row belongs to a tenant that is also tried here, whose new copy may replace it.
     const { rival } = await explain(context, local, bad)
     if (copies.some(({ refusal }) => refusal.tenant === rival)) continue
-    hopeful.delete(copy)
+    candidates.delete(copy)
     await keep(copy, bad)
   }
   // The old rows of a tenant that fails stay, and may be in the way of the others.
-  for (let size = Infinity; hopeful.size > 0 && hopeful.size < size;) {
-    size = hopeful.size
-    for (const [copy, bad] of await tryCopies(context, tables, [...hopeful])) {
-      hopeful.delete(copy)
+  for (let size = Infinity; candidates.size > 0 && candidates.size < size;) {
+    size = candidates.size
+    for (const [copy, bad] of await tryCopies(context, tables, [...candidates])) {
+      candidates.delete(copy)
       if (bad !== undefined) await keep(copy, bad)
     }
   }
-  for (const copy of hopeful) changed.push({ ...copy, refusal: undefined })
+  for (const copy of candidates) changed.push({ ...copy, refusal: undefined })
   if (changed.length > 0) await durably(db, () => storeCopies(db, local, changed))
-  return [...hopeful].map(({ refusal }) => refusal.tenant)
+  return [...candidates].map(({ refusal }) => refusal.tenant)
 }
 
 /** Tries a bad row as the owner has it now. While it fails, the rest of its tenant need not be read. */
@@ -71,7 +75,7 @@ async function tryRow(
   const { table, kind } = change
   if (!table.indexes.some(({ primary, identity }) => primary || identity)) return undefined
   const key = new Map(namingColumns(table, table.fencedBy ?? '').map((name) => [name, valueOf(change, name) ?? null]))
-  // The operators of other types are not on the search path.
+  // Types that are not built in are compared as text, because their operators are not on the search path.
   const cast = (column: string): string => (table.columns.find(({ name }) => name === column)?.base ? '' : '::text')
   const condition = [...key]
     .map(([name, text]) => `${quoteName(name)}${cast(name)} ${text === null ? 'is null' : `= ${quoteText(text)}`}`)
@@ -87,7 +91,11 @@ async function tryRow(
   return (await inTrial(db, undefined, () => badRowsOf(db, tables, [changes])))[0]
 }
 
-/** Does what a first copy does. @returns copies that fail; without a row, if their old rows cannot be deleted */
+/**
+ * Deletes the tenants' rows and inserts the owner's, in a trial.
+ *
+ * @returns the copies that fail, each with its bad row, or without one if its old rows cannot be deleted
+ */
 function tryCopies(
   { db, owner, self, local }: Context,
   tables: readonly Relation[],

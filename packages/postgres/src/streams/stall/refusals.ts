@@ -13,13 +13,18 @@ import type { BadRow } from './trial.ts'
 /** A tenant that is set aside again within this time waits twice as long for its first trial, ms. */
 const RELAPSE_MS = 600_000
 
-/** Tries the tenants that are set aside again and again, those of one owner at a time. */
+/**
+ * Schedules the retries of tenants that are set aside. A standby sets a tenant aside, and skips its changes, when it
+ * cannot apply one of its rows. A retry is a trial: the owner's current rows are inserted and rolled back. If that
+ * succeeds, the tenant is copied again. One trial runs at a time, for the tenants of one owning database.
+ */
 export class Refusals {
-  /** Those that this database is to follow. */
+  /** The records of the tenants that are set aside, and of which this database is still an assigned standby. */
   copies: readonly RefusedCopy[] = []
   readonly #examiner: Examiner
-  /** This and the next are by tenant. */
+  /** The last row that failed, by tenant. */
   readonly #badRows = new Map<string, BadRow>()
+  /** When the next trial is due, and the delay before the first one, by tenant. */
   readonly #times = new Map<string, { dueMs: number; readonly waitMs: number }>()
   #trial: { readonly copies: readonly RefusedCopy[]; readonly outdated: AbortController } | undefined
 
@@ -27,14 +32,15 @@ export class Refusals {
     this.#examiner = examiner
   }
 
-  /** Its tenant is being set aside. */
+  /** Schedules the first trial for the tenant of this row, which is being set aside. */
   add(bad: BadRow): void {
     const waitMs = Math.min(PAUSE.msMax, 2 * (this.#times.get(bad.tenant)?.waitMs ?? PAUSE.msMin / 2))
     this.#times.set(bad.tenant, { waitMs, dueMs: this.#examiner.clock.nowMs() + waitMs })
     this.#badRows.set(bad.tenant, bad)
   }
 
-  look(local: DatabaseState): void {
+  /** Starts a trial if one is due. Call it with each new state of the database. */
+  poll(local: DatabaseState): void {
     const { assignments, peers, clock } = this.#examiner
     const nowMs = clock.nowMs()
     this.copies = refusedCopies(local.copies).filter((copy) =>
@@ -45,7 +51,7 @@ export class Refusals {
       if (!aside.has(tenant) && nowMs - dueMs > RELAPSE_MS)
         for (const map of [this.#times, this.#badRows]) map.delete(tenant)
     if (this.#trial !== undefined) {
-      // After a takeover, its locks would keep writes waiting.
+      // Cancel the trial if this database may have taken a tenant over: its locks would block that tenant's writes.
       if (this.#trial.copies.some(({ refusal }) => !aside.has(refusal.tenant))) this.#trial.outdated.abort()
       return
     }
@@ -62,6 +68,7 @@ export class Refusals {
     }))
   }
 
+  /** Whether the peer owns the tenant, publishes it to this database, and has the same schema. */
   #isSentBy({ state }: Peer, local: DatabaseState, copy: RefusedCopy): boolean {
     if (typeof state !== 'object' || state.standing !== 'resumed' || otherForm(local, state) !== undefined) return false
     return holds(ledIn(state, copy), copy) && holds(filterFor(state, this.#examiner.self)?.keys ?? [], copy)
@@ -77,7 +84,7 @@ export class Refusals {
     if (tenants?.length) log.info({ tenants }, 'tenants that were set aside are copied again')
     for (const copy of copies) {
       this.#timesOf(copy).dueMs = afterPause(clock, begunMs)
-      // Its table may have another form by now.
+      // The trial did not finish. Forget the row, because its table may have been altered.
       if (tenants === undefined) this.#badRows.delete(copy.refusal.tenant)
     }
     this.#trial = undefined

@@ -12,7 +12,9 @@ import type { DatabaseState, Refusal } from '../../stored/state.ts'
 import { valueOf } from './trial.ts'
 import type { BadRow, Sides } from './trial.ts'
 
-// These texts leave the region. So of a row's values they show only the key.
+// Turns the error of a row that a standby cannot apply into a cause and a remedy for the operator. The owner is the
+// database that wrote the row. A tenant is set aside when the standby skips its changes, so that the other tenants of
+// the subscription go on. These texts leave the region, so they show only the key of a row, and no other value.
 
 /** The SQLSTATEs of unique and exclusion constraints. */
 export const CONFLICTS = new Set(['23505', '23P01'])
@@ -25,7 +27,7 @@ interface Explanation {
   readonly remedy: string
   /** The tenant of the row that is in the way. */
   readonly rival?: string
-  /** See {@link Refusal}. */
+  /** The conflicting row exists only at the standby. A new copy would delete it, so an operator must ask for that. */
   readonly differs?: true
 }
 
@@ -37,6 +39,7 @@ export function placeOf(bad: BadRow): string {
   return `the row ${formatRow(columns, values)} of ${formatTable(bad.change.table)}`
 }
 
+/** The record that is stored with a tenant that is set aside. */
 export function refusalOf(bad: BadRow, { cause, remedy, differs }: Explanation): Refusal {
   const isGlobal = (valueOf(bad.change, bad.change.table.fencedBy ?? NO_TENANT) ?? null) === null
   const who = `tenant ${formatTenant(bad.tenant)}${isGlobal ? ', which has the global rows,' : ''}`
@@ -105,7 +108,7 @@ async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: 
   if (rival === bad.tenant) {
     const [ours, theirs] = [await brokenRule(db, bad), await brokenRule(owner, bad)]
     if (holder?.state !== 'following' || !isDeepStrictEqual(ours, theirs)) return { cause, remedy: ALIGN, rival }
-    // The owner made the same change under the same rule, so it had no such row.
+    // The owner made the same change under the same constraint, so it did not have the conflicting row.
     const remedy = "If that row is not needed, run `meridian postgres recopy URL` for the standby's database"
     return { cause: `${cause} that the standby has`, remedy, rival, differs: true }
   }
@@ -126,7 +129,7 @@ async function brokenRule(
   return rules.find((each) => each.name === error.constraint && each.table.schema === error.schema)
 }
 
-/** These columns of the row that is in the way. */
+/** Finds the local row with which the change conflicts in a unique or exclusion constraint, and returns these columns of it. */
 async function conflictingRow(
   db: Database,
   { change, error }: BadRow,

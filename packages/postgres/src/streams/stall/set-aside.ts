@@ -12,7 +12,15 @@ import { explain, placeOf, refusalOf } from './remedy.ts'
 import { ASIDE_MAX } from './trial.ts'
 import type { BadRow, Sides } from './trial.ts'
 
-/** Why a stream stands still for all its tenants, for people. */
+// Prevents one bad row from stopping the replication of all tenants. A stream, the subscription to another region's
+// database, retries a failing transaction for ever. If a row of tenant 42 violates a unique index only at this standby,
+// the agent sets 42 aside: it detaches the record of its rows (the copy) from the stream. A replica trigger then skips
+// that tenant's changes.
+//
+// A `steady` stream is permanent. A `temporary` one makes a standby's initial copy, and a `fetch` one that of a new
+// owner.
+
+/** Why a stream stays stalled for all its tenants, as a message for the operator. */
 export interface Stop {
   readonly reason: string
   readonly remedy?: string
@@ -21,14 +29,17 @@ export interface Stop {
 /** The class of SQLSTATE for a column or a right that is missing. */
 export const OF_THE_TABLE = /^42/
 
-/** Such a version can still be taken back. Then the stream goes on, and nothing has to be copied. */
+/**
+ * Whether a schema version is being rolled out, but is not active yet. It can still be rolled back. The stream then
+ * goes on, and nothing has to be copied again.
+ */
 async function isBeforeGate(db: Database): Promise<boolean> {
   const sql =
     'select exists (select from meridian.schema, meridian.schema_version where version > greatest(active, completed))'
   return (await value(db, sql)) === true
 }
 
-/** What is to leave a stream. */
+/** The copies to detach from a stream, with the rows and the state that led to this decision. */
 interface Aside {
   readonly badRows: readonly BadRow[]
   readonly seen: DatabaseState
@@ -38,7 +49,7 @@ interface Aside {
 export const setAside = (db: Database, { seen, copies }: Aside): Promise<void> =>
   detach(db, seen, copies, (copy, at) => ({ ...detached(copy, at), refusal: copy.refusal }))
 
-/** Finds the tenants at whose rows a stream fails, and whether it can go on without them. Undefined: no row fails. */
+/** Finds the tenants at whose rows a stream fails, and decides whether it can go on without them. Undefined if no row fails. */
 export async function judgeStream(
   sides: Sides,
   stream: Stream,
@@ -74,7 +85,7 @@ export async function judgeStream(
     const refusal = refusalOf(bad, await explain(sides, local, bad))
     refused.push(...within(copies, spanOfTenant(local.keyType, bad.tenant)).map((copy) => ({ ...copy, refusal })))
   }
-  // The others begin again, on a stream that does not send these tenants.
+  // If the trigger cannot skip a bad row, the other tenants restart their copy on a stream that does not send it.
   const others = found.every(({ isSkippable }) => isSkippable) ? [] : minus(copies, union(refused))
   return { badRows: found, seen: local, copies: [...refused, ...others] }
 }

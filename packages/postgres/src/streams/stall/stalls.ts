@@ -12,31 +12,36 @@ import { Refusals } from './refusals.ts'
 import { judgeStream, setAside } from './set-aside.ts'
 import type { Stop } from './set-aside.ts'
 
-/** A stream is examined after it has stood still for so long, with and without a failure, ms. */
+// Watches a standby's streams: its subscriptions to other regions' databases. A healthy stream delivers several marks
+// (heartbeat rows) a second. When they stop, the agent checks for a blocking lock, and then runs a trial: it replays
+// the pending changes and rolls them back. The tenant of a row that fails is set aside, which means that its changes
+// are skipped so that the other tenants go on. Any other cause is reported to the operator as an obstacle.
+
+/** How long a stream must make no progress before it is examined, with and without errors of its subscription. */
 const STILL_MS = { failing: 500, waiting: 3_000 }
 /** A stream whose last mark is older may be waiting for a lock, ms. */
 const BEHIND_MS = 1_000
 /** One failure may be a broken connection. */
 const FAILURES_MIN = 2
 
-/** A stream that runs brings several marks a second, ms. */
+/** A stream that applies no mark for this long, for no known reason, is reported as silent. */
 const SILENT_MS = 10_000
 export const SILENT = `its stream has applied nothing for more than ${SILENT_MS / 1000} s: the owner is away, the link drops packets, or a transaction is large`
 
-/** A stream, for as long as it is at one place. */
-interface Stay {
+/** What is known of a stream while it remains at one position. It is replaced when the stream advances. */
+interface StreamWatch {
   readonly stream: Stream
   readonly place: string
   readonly sinceMs: number
   readonly moved: AbortController
-  /** As last read. */
+  /** The subscription as it was last read. */
   subscription: Subscription
-  /** Those of its subscription that need no trial. */
+  /** The subscription's error count that is accounted for. Only further errors cause a trial. */
   errors: number
   /** Trials in a row that have found nothing. */
   misses: number
   dueMs: number
-  /** When it last had a reason to stand still. */
+  /** When the stream last had a known reason to make no progress. */
   excusedMs: number
   stop?: Stop | undefined
   heldLock?: string | undefined
@@ -44,12 +49,12 @@ interface Stay {
 
 const textOf = ({ reason, remedy }: Stop): string => (remedy === undefined ? reason : `${reason}. ${remedy}`)
 
-/** Finds out why streams stand still, and sets the tenants of bad rows aside. What it knows of a stream is forgotten when that moves. */
+/** Finds out why streams are stalled, and sets the tenants of bad rows aside. */
 export class Stalls {
   readonly #examiner: Examiner
   readonly #refusals: Refusals
   readonly #blockers: Blockers
-  #stays: readonly Stay[] = []
+  #watches: readonly StreamWatch[] = []
 
   constructor(examiner: Examiner) {
     this.#examiner = examiner
@@ -57,53 +62,55 @@ export class Stalls {
     this.#blockers = new Blockers(examiner)
   }
 
-  /** Adds its own obstacles. A shard shows its first, so what is known to stop a whole stream comes before all others. */
+  /** Merges the stalls into other obstacles. A shard shows only its first, so a known cause that stops a whole stream leads. */
   among(others: readonly Obstacle[]): Obstacle[] {
     const nowMs = this.#examiner.clock.nowMs()
-    const told = (text: (stay: Stay) => string | undefined): Obstacle[] =>
-      this.#stays.flatMap((stay) => {
-        const obstacle = text(stay)
-        return obstacle === undefined ? [] : [{ on: stay.stream.name, obstacle }]
+    const obstaclesOf = (text: (watch: StreamWatch) => string | undefined): Obstacle[] =>
+      this.#watches.flatMap((watch) => {
+        const obstacle = text(watch)
+        return obstacle === undefined ? [] : [{ on: watch.stream.name, obstacle }]
       })
     return [
-      ...told((stay) => stay.heldLock ?? (stay.stop && textOf(stay.stop))),
+      ...obstaclesOf((watch) => watch.heldLock ?? (watch.stop && textOf(watch.stop))),
       ...others,
-      ...told((stay) => (!stay.heldLock && !stay.stop && nowMs - stay.excusedMs > SILENT_MS ? SILENT : undefined)),
+      ...obstaclesOf((watch) =>
+        !watch.heldLock && !watch.stop && nowMs - watch.excusedMs > SILENT_MS ? SILENT : undefined,
+      ),
     ]
   }
 
   /** Table, key and remedy of each row that stops a stream or a tenant. */
   get badRows(): string[] {
     return [
-      ...this.#stays.flatMap(({ stop }) => (stop ? textOf(stop) : [])),
+      ...this.#watches.flatMap(({ stop }) => (stop ? textOf(stop) : [])),
       ...this.#refusals.copies.map(({ refusal }) => refusal.text),
     ]
   }
 
   /** Why a stream fails again and again at one place, although its source answers. */
   get failure(): string | undefined {
-    const stay = this.#stays.find(({ stop, misses }) => stop !== undefined || misses >= FAILURES_MIN)
-    return stay && (stay.stop?.reason ?? `this database refuses a row from ${stay.stream.source} (its log says why)`)
+    const watch = this.#watches.find(({ stop, misses }) => stop !== undefined || misses >= FAILURES_MIN)
+    return watch && (watch.stop?.reason ?? `this database refuses a row from ${watch.stream.source} (its log says why)`)
   }
 
-  /** Call it with each new state. */
+  /** Starts the examinations that are due. Call it with each new state of the database. */
   look(local: DatabaseState): void {
-    const before = this.#stays
-    this.#stays = local.streams.flatMap((stream) => this.#stayOf(local, stream) ?? [])
-    for (const stay of before) if (!this.#stays.includes(stay)) stay.moved.abort()
+    const before = this.#watches
+    this.#watches = local.streams.flatMap((stream) => this.#watchOf(local, stream) ?? [])
+    for (const watch of before) if (!this.#watches.includes(watch)) watch.moved.abort()
     const nowMs = this.#examiner.clock.nowMs()
-    for (const stay of this.#stays)
-      if (nowMs >= Math.max(stay.dueMs, stay.sinceMs + STILL_MS[hasFailed(stay) ? 'failing' : 'waiting']))
-        void this.#examine(stay)
-    this.#refusals.look(local)
+    for (const watch of this.#watches)
+      if (nowMs >= Math.max(watch.dueMs, watch.sinceMs + STILL_MS[hasFailed(watch) ? 'failing' : 'waiting']))
+        void this.#examine(watch)
+    this.#refusals.poll(local)
     // A change of the schema holds its locks on purpose, and has its own limit.
-    void this.#blockers.look(
-      new Map(local.schema.isPaused ? [] : this.#stays.flatMap((stay) => this.#patience(local, stay))),
+    void this.#blockers.poll(
+      new Map(local.schema.isPaused ? [] : this.#watches.flatMap((watch) => this.#waitLimitOf(local, watch))),
     )
   }
 
-  /** For a stream that is behind: its subscription, and how long that may wait. */
-  #patience(local: DatabaseState, { stream, subscription }: Stay): [number, number][] {
+  /** If the stream lags, the oid of its subscription and how many ms it may wait for locks. */
+  #waitLimitOf(local: DatabaseState, { stream, subscription }: StreamWatch): [number, number][] {
     const mark = markOf(local, stream.name)
     if (mark !== undefined && subscription.unready === 0 && local.nowMs - mark.wallMs < BEHIND_MS) return []
     return [
@@ -111,17 +118,17 @@ export class Stalls {
     ]
   }
 
-  #stayOf(local: DatabaseState, stream: Stream): Stay | undefined {
+  #watchOf(local: DatabaseState, stream: Stream): StreamWatch | undefined {
     const [subscription, mark] = [subscriptionOf(local, stream.name), markOf(local, stream.name)]
     if (subscription?.enabled !== true) return undefined
     const { oid, unready, errors, running } = subscription
     const nowMs = this.#examiner.clock.nowMs()
     // Marks also arrive while a first copy fails.
     const place = `${oid} ${unready} ${unready > 0 ? '' : mark?.n}`
-    const last = this.#stays.find((each) => each.stream.name === stream.name)
-    // It may have come to this place and failed there since the last look.
+    const last = this.#watches.find((each) => each.stream.name === stream.name)
+    // Start from the previous error count: the stream may have advanced and failed again since the last poll.
     const known = last?.subscription.errors ?? errors
-    const stay =
+    const watch =
       last?.place === place
         ? last
         : {
@@ -135,52 +142,52 @@ export class Stalls {
             excusedMs: nowMs,
             moved: new AbortController(),
           }
-    stay.subscription = subscription
-    stay.errors = Math.min(stay.errors, errors)
+    watch.subscription = subscription
+    watch.errors = Math.min(watch.errors, errors)
     if (copiesOn(local, stream.name).length === 0 || unready > 0 || !running || mark?.barrier || errors !== known)
-      stay.excusedMs = nowMs
-    return stay
+      watch.excusedMs = nowMs
+    return watch
   }
 
-  async #examine(stay: Stay): Promise<void> {
+  async #examine(watch: StreamWatch): Promise<void> {
     const { connections, peers, clock, log, signal } = this.#examiner
-    const { stream, subscription } = stay
+    const { stream, subscription } = watch
     const [peer, begunMs] = [peers.get(stream.source), clock.nowMs()]
     let isFreed = false
-    stay.dueMs = Infinity
+    watch.dueMs = Infinity
     try {
-      stay.heldLock = await connections.use((db) => heldLock(db, subscription.oid))
+      watch.heldLock = await connections.use((db) => heldLock(db, subscription.oid))
       if (peer === undefined || typeof peer.state === 'string')
-        Object.assign(stay, { errors: subscription.errors, misses: 0 })
-      else if (stay.heldLock === undefined && hasFailed(stay)) isFreed = await this.#free(stay, peer)
+        Object.assign(watch, { errors: subscription.errors, misses: 0 })
+      else if (watch.heldLock === undefined && hasFailed(watch)) isFreed = await this.#free(watch, peer)
     } catch (error) {
       if (!signal.aborted)
         log.warn({ stream: stream.name, reason: messageOf(error) }, 'a stream that stands still was not examined')
     }
-    stay.dueMs = isFreed ? clock.nowMs() + STILL_MS.failing : afterPause(clock, begunMs)
+    watch.dueMs = isFreed ? clock.nowMs() + STILL_MS.failing : afterPause(clock, begunMs)
   }
 
-  /** @returns whether it has set tenants aside */
-  async #free(stay: Stay, peer: Peer): Promise<boolean> {
+  /** Runs a trial, and returns whether tenants were set aside. */
+  async #free(watch: StreamWatch, peer: Peer): Promise<boolean> {
     const { connections, log } = this.#examiner
-    const { stream, subscription, moved } = stay
+    const { stream, subscription, moved } = watch
     const found = await withSides(this.#examiner, peer, moved.signal, (sides) =>
       judgeStream(sides, stream, subscription.oid),
     )
-    stay.misses = found === undefined ? stay.misses + 1 : 0
-    stay.stop = found && 'reason' in found ? found : undefined
+    watch.misses = found === undefined ? watch.misses + 1 : 0
+    watch.stop = found && 'reason' in found ? found : undefined
     // The trial may have waited for a worker that now succeeds. So only new failures are worth another.
-    if (found === undefined) stay.errors = stay.subscription.errors
+    if (found === undefined) watch.errors = watch.subscription.errors
     if (found === undefined || 'reason' in found) return false
     for (const bad of found.badRows) this.#refusals.add(bad)
-    // This may stop the subscription, so it must outlive the stay.
+    // `setAside` may stop the subscription, which aborts `moved`. So it runs without that signal.
     await connections.use((db) => setAside(db, found))
-    stay.errors = stay.subscription.errors
+    watch.errors = watch.subscription.errors
     log.warn({ stream: stream.name, tenants: found.badRows.map(({ tenant }) => tenant) }, 'tenants are set aside')
     return true
   }
 }
 
-/** The trial of a first copy is as long as that copy, so it waits for a second failure. */
-const hasFailed = ({ subscription, errors }: Stay): boolean =>
+/** Whether there are enough new errors for a trial. That of an initial copy takes as long as the copy, so it needs two. */
+const hasFailed = ({ subscription, errors }: StreamWatch): boolean =>
   subscription.errors - errors >= (subscription.unready > 0 ? FAILURES_MIN : 1)

@@ -2,16 +2,22 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { Column, Relation } from '../../setup/catalog.ts'
 import type { Pending } from './pending.ts'
 
+// Turns decoded changes of logical replication into SQL. The agent runs it to reproduce the error of a failing
+// subscription, and to load rows that it copies itself.
+
 const PARAMETERS_MAX = 30_000
 
-/** Makes a value a parameter. So it stays out of the log, where PostgreSQL writes each statement that fails. */
+/** Adds a parameter and returns its placeholder. This keeps values out of the server log, which shows failing statements. */
 type Bind = (text: string | null) => string
 
 export interface Change extends Pending {
   readonly table: Relation
 }
 
-/** SQL that does what a worker does with these changes. Inserts into one table are much faster together. */
+/**
+ * Statements that do what an apply worker does with these changes. Consecutive inserts into a table are combined, for
+ * speed.
+ */
 export function statementsOf(changes: readonly Change[]): { text: string; values: (string | null)[] }[] {
   const runs: [Change, ...Change[]][] = []
   for (const change of changes) {
@@ -45,7 +51,7 @@ function updateOrDeleteOf(change: Change, bind: Bind): string {
     .map(([name, text]) => {
       const column = columnOf(name)
       if (text === null) return `${quoteName(name)} is null`
-      // The operators of other types are not on the search path.
+      // Types that are not built in are compared as text, because their operators are not on the search path.
       if (column?.base === null) return `${quoteName(name)}::text = ${bind(text)}::${column.type}::text`
       return `${quoteName(name)} = ${bind(text)}`
     })

@@ -10,31 +10,38 @@ import type { Pending } from './pending.ts'
 import { statementsOf } from './statements.ts'
 import type { Change } from './statements.ts'
 
-// PostgreSQL says only in its log why a subscription fails. A trial repeats its work, and rolls that back.
+// PostgreSQL says only in its log why a subscription fails. So a standby's agent runs a trial: it repeats the apply
+// worker's changes in a transaction that it rolls back, and bisects them to find the rows that fail. Their tenants can
+// then be set aside. This means that the guard, Meridian's replica trigger on each table, skips their rows, and the
+// other tenants go on.
 
-/** The standby's database, and the owner's. */
+/** Connections to the subscriber (`db`) and to the publisher (`owner`). */
 export type Sides = Readonly<Record<'db' | 'owner', Database>>
 
-/** A change that this database does not take. */
+/** A replicated change that fails in this database. */
 export interface BadRow {
   readonly tenant: string
   readonly change: Change
   readonly error: DatabaseError
-  /** False if it fails before the guard could skip it. */
+  /** False if the change fails before the guard could skip it, as with a missing partition. */
   readonly isSkippable: boolean
 }
 
-/** So many tenants are set aside for the rows of one table. With more, the table is the likely cause. */
+/** The most tenants that are set aside for the rows of one table. With more, the table itself is the likely cause. */
 export const ASIDE_MAX = 20
 /** Classes of SQLSTATE that say nothing about the row: connection, deadlock, resources, locks, cancellation. */
-const ACCIDENT = /^(08|25|40|53|55P03|57)/
-/** No copy has this stream, so the guard skips every row. */
+const TRANSIENT = /^(08|25|40|53|55P03|57)/
+/** Makes the guard skip every row, by posing as a subscription from which no tenant is replicated. */
 const SKIP_ALL = { text: `set local meridian.stream = 'none'; set local meridian.accepted = ''` }
 
 export const valueOf = ({ row, key }: Pending, column: string): string | null | undefined =>
   row.get(column) ?? key.get(column)
 
-/** Runs `work` as a replica, and rolls it back. @param stream the guard admits only its rows; without one, all */
+/**
+ * Runs `work` with the triggers that an apply worker fires, and rolls it back.
+ *
+ * @param stream the guard admits only the tenants of this subscription. If undefined, it admits all
+ */
 export async function inTrial<T>(db: Database, stream: string | undefined, work: () => Promise<T>): Promise<T> {
   await db.query(`begin; set local session_replication_role = replica; set local meridian.stream = ${quoteText(stream ?? '-')};
     set local idle_in_transaction_session_timeout = '5min'`)
@@ -45,7 +52,11 @@ export async function inTrial<T>(db: Database, stream: string | undefined, work:
   }
 }
 
-/** In a trial, makes the changes of these tables. @returns the first bad row of each tenant, up to one more than {@link ASIDE_MAX} */
+/**
+ * Applies the changes that belong to these tables. Call it inside {@link inTrial}.
+ *
+ * @returns the first bad row of each tenant, up to one more than {@link ASIDE_MAX}
+ */
 export async function badRowsOf(
   db: Database,
   tables: readonly Relation[],
@@ -79,7 +90,7 @@ export async function badRowsOf(
   return [...found.values()]
 }
 
-/** In a trial, runs all statements or none. */
+/** Runs the statements under a savepoint. If one is refused, undoes them all and returns the error. Needs a transaction. */
 export async function errorOf(db: Database, statements: readonly QueryConfig[]): Promise<DatabaseError | undefined> {
   await db.query('savepoint attempt')
   try {
@@ -87,7 +98,7 @@ export async function errorOf(db: Database, statements: readonly QueryConfig[]):
     await db.query('release attempt')
     return undefined
   } catch (error) {
-    if (!(error instanceof pg.DatabaseError) || ACCIDENT.test(error.code ?? '')) throw error
+    if (!(error instanceof pg.DatabaseError) || TRANSIENT.test(error.code ?? '')) throw error
     await db.query('rollback to attempt; release attempt')
     return error
   }
