@@ -4,7 +4,12 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import type { Moment, News } from '../news.ts'
 
-/** What a mark has otherwise than the one before it, by column. */
+// Writes marks. A mark is a numbered heartbeat row that a database sends to all its subscribers through logical
+// replication, several times a second. It shows them how far they have applied, and describes the sender's schema. It
+// can also carry news, such as a range's change of owner, which a trigger at the subscriber then applies in commit
+// order.
+
+/** The columns in which a mark differs from the previous one. */
 export interface MarkChanges {
   readonly tables?: string
   readonly columns?: string
@@ -15,7 +20,7 @@ export interface MarkChanges {
   readonly handover?: { readonly stream: string }
 }
 
-/** Begins a mark in this transaction. No other is written until its commit. Call it before any copy is stored. */
+/** Begins a mark in this transaction, and blocks other marks until the commit. Call it before changing `meridian.copy`. */
 export async function nextMark(db: Database, changes: MarkChanges = {}): Promise<Omit<Moment, 'node' | 'id'>> {
   const sql = 'select n::float8, wall_ms::float8 as "wallMs", boot, lsn::float8, tables from meridian.next_mark($1)'
   const [mark] = await rows<Omit<Moment, 'node' | 'id'>>(db, sql, [changes])

@@ -4,9 +4,12 @@ import type { Database } from '../../db/connection.ts'
 import { HAS_OUTLASTED_SQL } from '../../stored/sql/writer-sql.ts'
 import type { StepContext } from './context.ts'
 
+// Waits that the agent makes before it relies on a changed row filter, or deletes a standby's outdated rows to copy
+// them anew. Those rows could still serve a failover, so they should not be deleted while the new copy cannot start.
+
 const PAUSE_MS = { first: 2, most: 200 }
 
-/** Waits until the write transactions have ended that are open now. It holds nothing meanwhile. */
+/** Waits until the write transactions that are open now have ended. It polls, and holds no lock or snapshot meanwhile. */
 export async function outlast(
   { clock, signal, calledOff }: StepContext,
   db: Database,
@@ -19,7 +22,7 @@ export async function outlast(
   }
 }
 
-/** A first copy takes two of each: one for its stream, and one for a table. */
+/** Throws unless two more slots, WAL senders or workers are free: one for the subscription, and one to synchronize a table. */
 async function assertRoom(db: Database, whose: string, setting: string, used: string): Promise<void> {
   if (await value(db, `select count(*) + 2 <= current_setting($1)::int from ${used}`, [setting])) return
   throw new MeridianError('UNAVAILABLE', `a new copy needs two more of ${setting} at ${whose}. Raise that setting`)

@@ -21,7 +21,16 @@ import { storeCopies } from './copies.ts'
 import { beat, nextMark, sendMark } from './marks.ts'
 import type { MarkChanges } from './marks.ts'
 
-/** Changes ownerships, and tells the standbys in the same commit. */
+// The steps by which a database begins, pauses and ends taking the writes of key ranges. Their order ensures that no
+// write commits behind a position that standbys take to be final.
+//
+// An ownership is the unbroken time for which one database writes a range. The fence is the check in the database that
+// refuses all other writes. A mark is a heartbeat row that carries announcements to the standbys through replication,
+// and a barrier is a mark after which the range has no writes. In a move from us to eu, us runs `freeze`: it blocks new
+// writes, waits for the writers, and announces a barrier. When eu has applied the barrier it runs `lead`, and us runs
+// `retire`.
+
+/** Changes ownerships, and announces that to the standbys in the same commit. */
 function announce(
   { db, self, local }: StepContext,
   change: (at: Moment) => readonly OwnershipChange[],
@@ -40,13 +49,16 @@ function announce(
       kind: mark.handover ? 'handover' : 'terms',
       items: changes.map((each) => itemOf(local, each)),
     })
-    // After the mark, at which a worker may wait and must have written nothing.
+    // Send the sequence values after the mark: an apply worker may wait at the mark, and must have written nothing by then.
     if (changes.some(({ ownership }) => ownership.position.barrier !== undefined))
       await db.query('select meridian.tell_ids()')
   })
 }
 
-/** The mark takes every barrier back before the first write can commit. */
+/**
+ * Begins or resumes ownerships: advances the sequences past the former owner's, announces the change, and opens the
+ * fence. The announcement comes first, so that every barrier is withdrawn before a write can commit.
+ */
 export async function lead(
   context: StepContext,
   steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
@@ -89,6 +101,7 @@ const fenceRowsOver = ({ local }: StepContext, ranges: readonly KeyRange[]): Sha
   ...new Set(ranges.flatMap((keys) => overlapping(local.fenceRows, keys).map(({ shard }) => shard))),
 ]
 
+/** Blocks new writes to these shards, and waits for running ones. Sessions that take too long are terminated. */
 async function drain(
   { db, log, calledOff }: StepContext,
   shards: readonly ShardId[],
@@ -106,7 +119,8 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
       steps.map(({ assignment }) => assignment),
     ),
   )
-  // The tenants' last transactions may have seen global rows that came after the plan.
+  // The barrier records which global (tenantless) rows the new owner needs. Read the state again, because the tenants'
+  // last transactions may have seen global rows that arrived after the plan.
   const { db, local } = context
   const drained = local.hasGlobalRows ? await withHomeLsns(db, await observe(db)) : local
   await announce(context, (at) => {
@@ -115,7 +129,10 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
   })
 }
 
-/** Ends ownerships. Their barrier seals the standbys, so nothing that happens to their keys from now on reaches one. */
+/**
+ * Ends ownerships. Standbys stop applying these keys at the barrier, so no later change here, such as a purge, reaches
+ * them.
+ */
 export async function retire(context: StepContext, ownerships: readonly Ownership[]): Promise<void> {
   const fenceRows = fenceRowsOver(context, ownerships)
   await drain(context, fenceRows)
@@ -126,10 +143,14 @@ export async function retire(context: StepContext, ownerships: readonly Ownershi
 export const merge = (context: StepContext, steps: readonly ActionOf<'merge-ownerships'>[]): Promise<void> =>
   announce(context, (at) => steps.map(({ assignment, parts }) => merged(at, assignment, parts)))
 
+/** Sends the mark at which a standby switches ranges from the temporary subscription that copied them to its permanent one. */
 export const handOver = (context: StepContext, { stream, parts }: ActionOf<'hand-over-keys'>): Promise<void> =>
   announce(context, () => parts.map((ownership) => ({ ownership })), { handover: { stream } })
 
-/** Stops all writes for a change of the schema. Its barrier holds for the whole stream, and seals no copy. */
+/**
+ * Stops all writes for a schema change. This barrier covers the whole database, and detaches no range from its
+ * subscription.
+ */
 export async function pause(context: StepContext): Promise<void> {
   const {
     db,

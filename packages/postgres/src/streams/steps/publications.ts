@@ -18,6 +18,11 @@ import type { StepContext } from './context.ts'
 import { nextMark, sendMark } from './marks.ts'
 import { outlast } from './outlast.ts'
 
+// The agent's steps that create and change publications. Each subscribing database, or reader, has a publication whose
+// row filter selects the tenant keys that it may hold. `meridian.filter` records those keys. A transaction that runs
+// while keys are added may be sent only in part, so new keys become `settled`, and usable, only when all older
+// transactions have ended.
+
 /** The row filter for each name of a tenant column. */
 export function conditionsOf(own: Installation, keys: readonly KeyRange[]): Record<string, string> {
   const columns = new Set(copiedTables(own).map(({ column }) => column))
@@ -29,7 +34,10 @@ export async function publish(db: Database, name: string, keys?: readonly KeyRan
   await db.query('select meridian.publish($1, $2)', [name, keys && conditionsOf(await readInstallation(db), keys)])
 }
 
-/** Creates the publication of a temporary stream in another database. With a reader, the agent there keeps its filter. */
+/**
+ * Creates the publication for an initial copy in the source database. With a `reader`, the agent there maintains its
+ * filter.
+ */
 export async function publishAt(
   source: Database,
   own: Installation,
@@ -47,7 +55,7 @@ export async function publishAt(
   )
 }
 
-/** Runs `change` while no publication changes otherwise. */
+/** Runs `change` in a transaction that holds the lock for changing publications. */
 function withFilters(db: Database, change: (filters: readonly Filter[]) => Promise<void>): Promise<void> {
   return durably(db, async () => {
     await lockPublications(db)
@@ -55,7 +63,7 @@ function withFilters(db: Database, change: (filters: readonly Filter[]) => Promi
   })
 }
 
-/** It locks all copies: call it last. */
+/** Records a filter. Taking a version number blocks all changes of `meridian.copy` until the commit, so call it last. */
 async function storeFilter(db: Database, { name, reader, keys, settled }: Filter, isNarrowed = false): Promise<void> {
   await db.query(
     `insert into meridian.filter values ($1, $2, $3, $4, meridian.next_version()) on conflict (name) do update
@@ -64,7 +72,7 @@ async function storeFilter(db: Database, { name, reader, keys, settled }: Filter
   )
 }
 
-/** Gives a publication the present tables, and more keys. Those count only after {@link awaitOldTransactions}. */
+/** Updates a publication's tables, and adds keys to its filter. {@link awaitOldTransactions} settles them later. */
 export function widen(db: Database, { name, reader, added }: ActionOf<'widen-filter'>): Promise<void> {
   if (name === ALL_ROWS) return publish(db, name)
   return withFilters(db, async (filters) => {
@@ -77,8 +85,8 @@ export function widen(db: Database, { name, reader, added }: ActionOf<'widen-fil
 }
 
 /**
- * Waits for this database's transactions that are older than a filter. PostgreSQL may decode them with the old one, and some versions
- * then keep that until the publication changes again.
+ * Waits for this database's transactions that are older than a filter, and then settles its keys. PostgreSQL may decode
+ * those transactions with the old filter, and some versions then keep using it until the publication changes again.
  */
 export async function awaitOldTransactions(context: StepContext, name: string): Promise<void> {
   const { db, local } = context
@@ -94,7 +102,10 @@ export async function awaitOldTransactions(context: StepContext, name: string): 
   })
 }
 
-/** Takes keys out of the publications of one reader, or of all. Its mark seals a copy that still follows. */
+/**
+ * Removes keys from the publications of one reader, or of all. The same commit sends a mark (heartbeat row) that
+ * announces this, so that a reader which still replicates these keys stops treating its rows as current.
+ */
 export function narrow(db: Database, ranges: readonly KeyRange[], reader?: NodeId): Promise<void> {
   const cuts = union(ranges)
   return withFilters(db, async (filters) => {

@@ -5,8 +5,11 @@ import { announceWriteSql, withCopyOrigin } from '../../stored/own-writes.ts'
 import { MAY_REMOVE_STATISTICS, partsSql, rebuildStatistics } from '../../stored/statistics.ts'
 import { errorOf } from '../stall/trial.ts'
 
-// On PostgreSQL 16 and 17, only a superuser can remove the statistics of a table that a purge has emptied. But the statistics
-// of a single row have neither a histogram nor common values. So one transaction inserts a row, runs ANALYZE, and deletes it.
+// A purge deletes the rows of tenants that have left this database. Their values must also leave `pg_statistic`,
+// because the data may no longer be allowed in this region. ANALYZE does that, except for a table that is now empty.
+//
+// On PostgreSQL 16 and 17, only a superuser can remove the statistics of such a table. But the statistics of a single
+// row have neither a histogram nor common values. So one transaction inserts a row, runs ANALYZE, and deletes it.
 
 /** The rows of one table that a purge deletes. */
 export interface PurgedRows {

@@ -12,6 +12,10 @@ import { narrow } from './publications.ts'
 import { purgeStatistics, sampleRows } from './purge-statistics.ts'
 import type { PurgedRows, SampleRows } from './purge-statistics.ts'
 
+// Deletes this database's rows of some ranges of tenant keys. The agent does so before it copies them anew
+// (`deleteRows`), and when the tenants leave the database for good (`purge`). The caller has checked that the rows are
+// no longer needed.
+
 /** One transaction deletes fewer rows than this, or those of so many pages of a table: 16 MB. */
 const BATCH = { rows: 50_000, pages: 2_048 }
 
@@ -30,9 +34,11 @@ export async function tableWithRows(db: Database, keys: readonly KeyRange[]): Pr
 }
 
 /**
- * Deletes the rows of these keys in short transactions. Many go by pages, because no index may have the tenant first.
- * As a replica, it fires neither the fence nor foreign keys nor the application's triggers.
- * No stream sends the deletes: their reader would skip them, but lock its own rows for that.
+ * Deletes the rows of these keys in short transactions, once no proxy can still be relying on them for reads. Large
+ * amounts are deleted by page ranges, because there may be no index that begins with the tenant column.
+ *
+ * The replica role bypasses Meridian's write check, foreign keys and the application's triggers. The keys leave all
+ * publications first: a subscriber would skip the deletes, but would lock its own rows to do so.
  */
 export async function deleteRows(db: Database, keys: readonly KeyRange[]): Promise<void> {
   await narrow(db, keys)

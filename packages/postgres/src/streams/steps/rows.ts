@@ -8,9 +8,13 @@ import type { StepContext } from './context.ts'
 import { storeCopies, voided } from './copies.ts'
 import { purge, tableWithRows } from './purge.ts'
 
-// Where a database begins and ends to hold the rows of some keys.
+// The agent's first and last step for a range of tenant keys in this database. `claim` creates the range's record,
+// called a copy, before any row is replicated. `forget` deletes the rows and the record after the range has left.
 
-/** Rows that Meridian did not bring here may be the only ones. They are never deleted. */
+/**
+ * Records empty copies, and fails if the keys have rows. Rows that Meridian did not bring may be the only ones, so they
+ * stay.
+ */
 export async function claim({ db, local }: StepContext, steps: readonly ActionOf<'claim-keys'>[]): Promise<void> {
   const claimed = steps.map(({ keys, shard }) => emptied(local, voided({ ...keys, shard })))
   const table = await tableWithRows(db, claimed)
@@ -24,7 +28,7 @@ export async function claim({ db, local }: StepContext, steps: readonly ActionOf
   await durably(db, () => storeCopies(db, local, claimed))
 }
 
-/** Those whose keys other nodes serve without this one. */
+/** The copies that the control plane no longer needs, because other databases serve their keys. */
 export async function released<C extends Copy>({ isReleased }: StepContext, copies: readonly C[]): Promise<C[]> {
   const found: C[] = []
   for (const copy of copies) if (await isReleased(copy)) found.push(copy)
@@ -32,7 +36,8 @@ export async function released<C extends Copy>({ isReleased }: StepContext, copi
 }
 
 export async function forget({ db, local, log }: StepContext, copies: readonly Copy[]): Promise<void> {
-  // Before the first global row goes, it must be known that no tenant may open here. The next plan comes back.
+  // Every tenant needs the global (tenantless) rows. So first record them as missing, which keeps tenants from opening
+  // here. The next plan repeats this step, and then deletes them.
   const home = stillWhole(local, copies)
   if (home !== undefined) return durably(db, () => storeCopies(db, local, [emptied(local, home)]))
   const tables = await purge(db, copies)

@@ -22,12 +22,20 @@ import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
 import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
 import { tryCopy } from './trial-copy.ts'
 
+// Maps each kind of step that the replication planner produces to the function that carries it out. The agent's control
+// loop calls `runSteps` for each batch. Every step can be repeated after a crash.
+//
+// In the names, an ownership is the time for which this database writes a range of tenant keys, and the fence is the
+// check that refuses other writes. A copy is the local rows of a range, a stream is a subscription with its slot, and a
+// filter is a publication's row filter. The spare is an unread slot that keeps WAL for listing the transactions that a
+// failover loses.
+
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
 
 const each = <T, Field extends keyof T>(steps: readonly T[], field: Field): T[Field][] =>
   steps.map((step) => step[field])
 
-/** Steps on keys come in batches. The others come alone. */
+/** Steps on key ranges come in batches. A step on a named object comes alone, so its runner takes only the first. */
 const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'begin-ownership': lead,
   'open-fence': lead,
@@ -55,7 +63,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
     ),
   async 'replace-copy'(context, steps) {
     const source = await context.connectTo(steps[0].peer)
-    // Global rows need no trial, because one transaction replaces them.
+    // Try the new rows before giving up the old. Global (tenantless) rows need no trial: one transaction replaces them.
     const tenants = steps.flatMap(({ copy }) => streamsFor(context.local, copy)).filter(({ isHome }) => !isHome)
     if (!(await tryCopy(context, source, union(each(tenants, 'on'))))) return
     await awaitCopyStart(context, source)
@@ -113,6 +121,6 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
 /** The names under which the reconciler logs its steps. */
 export const STEP_KINDS: readonly string[] = Object.keys(RUNNERS)
 
-/** @param steps of one kind */
+/** Runs a batch of steps, which must all be of one kind. */
 export const runSteps = (context: StepContext, steps: Batch<Action>): Promise<unknown> =>
   (RUNNERS[steps[0].kind] as Runner<Action['kind']>)(context, steps)

@@ -5,9 +5,12 @@ import { SPARE_SQL } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import type { LostFrom } from '../plan/step.ts'
 
+// The agent's operations on logical replication slots. The spare slot has no subscriber. It keeps the WAL that standbys
+// may not have applied, so that after a failover this database can list its lost transactions from a copy of that slot.
+
 const lsnOf = (parameter: string): string => `'0/0'::pg_lsn + ${parameter}::numeric`
 
-/** It waits for every write transaction that is open in the server. @returns the time of that server afterwards, ms */
+/** Creates a slot, which waits for every open write transaction of the server. Returns the server's time afterwards, in ms. */
 export async function createSlot(db: Database, name: string): Promise<number> {
   return Number(
     await value(db, `select meridian.now_ms() from pg_create_logical_replication_slot($1, 'pgoutput')`, [name]),

@@ -24,6 +24,9 @@ import { publish } from './publications.ts'
 import { purge, tableWithRows } from './purge.ts'
 import { makeStream, start } from './streams.ts'
 
+// Tests the initial copy that the agent makes itself when rows are few, and its fallback to PostgreSQL's table
+// synchronization.
+
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres({ settings: { autovacuum: 'off' } })))
 afterAll(() => server[Symbol.asyncDispose]())

@@ -14,12 +14,14 @@ import { NO_SCAN } from '../../db/own-rows.ts'
 import { MAKING_MS } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 
-// PostgreSQL's first copy takes a connection, a slot and some twenty round trips for each table, even an empty one. So the
-// agent brings few rows itself, from the snapshot of the stream's slot. Whatever is in its way, it leaves the copy to PostgreSQL.
+// A fast path for the initial copy of a new subscription (stream). PostgreSQL's table synchronization takes a
+// connection, a slot and some twenty round trips for each table, even an empty one, which is slow between regions. So
+// if the rows are few, the subscriber's agent reads them from the snapshot of the new slot, and inserts them itself. If
+// anything prevents that, it leaves the copy to PostgreSQL.
 
-/** Of the rows in the agent's memory: their text, and so much more for each row and each value. */
+/** The limit for the rows in the agent's memory, and the overhead that is added to their text for each row and each value. */
 const BYTES = { most: 32 * 2 ** 20, row: 64, value: 24 }
-/** For the reading, and again for the inserts. The source drops a slot whose stream comes late. */
+/** The time limit for reading, and again for inserting. The source drops a slot that has no subscription after `MAKING_MS`. */
 const TIME_MS_MAX = MAKING_MS / 4
 const LIMITS = `set local lock_timeout = '1s'; set local statement_timeout = ${TIME_MS_MAX}`
 const PARAMETERS_MAX = 10_000
@@ -55,7 +57,10 @@ const publishedSql = (publication: string, filters: readonly TableFilter[]): str
     where attrelid = name::regclass and attname = any(attnames) and attgenerated = '') sent
   where pubname = ${quoteText(publication)}`
 
-/** Stops at the first row that is too much. Each rollback frees the locks of a table, which may have many partitions. */
+/**
+ * A PL/pgSQL block that sets `meridian.is_small` if the rows fit the limit, and stops at the first row beyond it. The
+ * exception rolls a subtransaction back to free the locks of each table, which may have many partitions.
+ */
 const weighSql = (published: string): string => `
 declare
   sent record;
@@ -118,7 +123,10 @@ export async function readRows(
   }))
 }
 
-/** Only the code is logged: the message of a database may hold a value. */
+/**
+ * Logs the fallback to PostgreSQL's own copy. Of a database error it logs only the code, as the message may contain a
+ * value.
+ */
 export function leaveToPostgres({ log, signal }: StepContext, error: unknown): undefined {
   signal.throwIfAborted()
   const reason = error instanceof pg.DatabaseError ? error.code : messageOf(error)
@@ -126,7 +134,7 @@ export function leaveToPostgres({ log, signal }: StepContext, error: unknown): u
   return undefined
 }
 
-/** A connection for {@link createSlotWithRows}. Undefined: the source does not give one. */
+/** Opens a replication connection for {@link createSlotWithRows}. Returns undefined if that fails. */
 export async function openSender(context: StepContext, source: NodeId): Promise<Database | undefined> {
   try {
     return await context.connectTo(source, { replication: true })
@@ -150,7 +158,7 @@ export async function createSlotWithRows(
   const leave = (error: unknown): undefined => leaveToPostgres(context, error)
   await sender.query('begin isolation level repeatable read, read only')
   await sender.query(`CREATE_REPLICATION_SLOT ${stream} LOGICAL pgoutput (SNAPSHOT 'use')`)
-  // It also cuts a query that runs.
+  // Closing the connection also interrupts a running query.
   const end = (): void => void (sender as Client).end()
   const timer = setTimeout(end, TIME_MS_MAX)
   try {
@@ -165,7 +173,7 @@ export async function createSlotWithRows(
   }
 }
 
-/** Call it in the transaction that has created the subscription, as a replica. */
+/** Inserts the rows. Call it in the transaction that created the subscription, with `session_replication_role = replica`. */
 export async function insertRows(
   { db, local, clock }: StepContext,
   stream: string,

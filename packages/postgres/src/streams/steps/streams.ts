@@ -29,6 +29,13 @@ import { reconnect, subscribe } from './subscriptions.ts'
 import type { Source } from './subscriptions.ts'
 import { tryCopy } from './trial-copy.ts'
 
+// The agent's steps that create, start, refresh and drop streams. A stream is a subscription of this database, with its
+// slot at the source and its record in `meridian.stream`. A copy records which stream supplies the rows of a key range.
+//
+// - A `steady` stream is permanent, and carries the changes of all ranges from one source.
+// - A `temporary` stream makes a standby's initial copy of some ranges, which then pass to the steady stream.
+// - A `fetch` stream brings rows that no longer change to a database that is to own them.
+
 const sourceOf = ({ addressOf, local }: StepContext, node: NodeId): Source => ({
   address: addressOf(node),
   major: local.major,
@@ -42,10 +49,12 @@ export async function storeStream(db: Database, stream: Stream): Promise<void> {
 }
 
 /**
- * Makes a stream, stopped. All but a steady one begin with a first copy.
+ * Creates a stream with a disabled subscription. All but a steady one begin with an initial copy. Old rows of the same
+ * keys are deleted first, but only after a trial has shown that the new ones can be inserted.
  *
  * @param originals the source's copies of the keys to bring
- * @param isHome these are the global rows. The old ones stay until the new ones replace them
+ * @param isHome the keys are those of the global rows, which all tenants read. The old rows stay until the new ones
+ *   replace them
  */
 export async function makeStream(
   context: StepContext,
@@ -59,7 +68,8 @@ export async function makeStream(
   const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
   const bringsTenants = copies && !isHome
   const replaces = bringsTenants && (await tableWithRows(db, keys)) !== undefined
-  // Each login takes five round trips. But no WAL sender is held through a wait without a limit.
+  // Connect in parallel, as each login takes five round trips. But a replacement may wait without limit, and must not
+  // hold a WAL sender meanwhile.
   const [other, early] = await Promise.all([
     context.connectTo(source),
     bringsTenants && !replaces ? openSender(context, source) : undefined,
@@ -111,7 +121,7 @@ export async function makeStream(
   }
   try {
     if (snapshot) {
-      // The source keeps a slot only for a stream that it sees.
+      // Record the stream before the long load: the source drops a slot for which it sees no stream here.
       await storeStream(db, { ...stream, isFilling: true })
       const staged = await stageRows({ db, owner: other }, publication, keys, snapshot)
       await begin(() => replaceRows(db, staged))
@@ -122,7 +132,7 @@ export async function makeStream(
       })
     } else await begin()
   } catch (error) {
-    // The source would drop it only after a while, and the next attempt makes another.
+    // Drop the slot now. The source would do so only after a while, and the next attempt creates another.
     await dropSlot(other, name).catch(() => {})
     throw error
   }
@@ -133,18 +143,18 @@ export async function start(context: StepContext, { name, source, failover }: St
   await reconnect(db, name, sourceOf(context, source))
   if (subscriptionOf(local, name)?.enabled === true) return
   await db.query(ASSERT_GUARDED)
-  // This marks the slot at the owner.
+  // PostgreSQL passes this option on to the slot at the source.
   if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
   await db.query(`alter subscription ${quoteName(name)} enable`)
 }
 
-/** Copies the tables that were added. Until they are there, no copy of the stream is complete, and none joins it. */
+/** Subscribes to tables that were added. Until they are copied, no copy of the stream is complete, and no range joins it. */
 export async function refresh(context: StepContext, stream: Stream): Promise<void> {
   const { db, local } = context
   const learning = { ...stream, tables: '', freezes: local.schema.freezes }
   await reconnect(db, stream.name, sourceOf(context, stream.source))
   await durably(db, async () => {
-    // A worker that is at a mark has read the old tables.
+    // Wait for an apply worker that is processing a mark (heartbeat row), because it has read the old list of tables.
     await db.query('select meridian.next_version()')
     await storeStream(db, learning)
   })
@@ -172,6 +182,7 @@ export async function unsubscribe(
   })
 }
 
+/** Ends a fetch. The rows count as complete only if the source's rows have not changed since it began. */
 export async function fetched(context: StepContext, stream: Stream): Promise<void> {
   const source = await observe(await context.connectTo(stream.source))
   await unsubscribe(context.db, stream, (copy, at) =>

@@ -10,11 +10,14 @@ import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
 import { conninfoOf } from '../../stored/stream-settings.ts'
 import type { StepContext } from './context.ts'
 
+// The SQL with which the agent creates subscriptions to other regions' databases, and updates their connection strings.
+// Those contain a password, which must reach neither the server log nor an error message.
+
 const OID_TRIES_MAX = 100
 
 export interface Source {
   readonly address: DatabaseAddress
-  /** Of the subscriber. */
+  /** The major version of PostgreSQL at the subscriber. */
   readonly major: number
 }
 
@@ -24,7 +27,7 @@ async function withConninfo(db: Database, source: Source, statement: (conninfo: 
     const sql = statement(quoteText(conninfoOf(source.address, password, source.major)))
     await withoutPasswordLogs(db, () => db.query('select meridian.secretly($1)', [sql]))
   } catch (error) {
-    // Not as a cause: an error of the driver may hold the statement.
+    // The driver's error is not attached as a cause, because it may contain the statement.
     throw new MeridianError('UNAVAILABLE', password ? messageOf(error).replaceAll(password, '***') : messageOf(error))
   }
 }
@@ -35,13 +38,15 @@ interface Subscribing extends Pick<StepContext, 'twin'> {
 }
 
 /**
- * Creates it disabled, for the slot of the same name. Call it in a transaction.
+ * Creates a disabled subscription for the existing slot of the same name. Call it in a transaction.
  *
- * `streaming` must stay off. With it, the guard judges rows before the marks that precede their commit, and filters of many
- * ranges fail.
+ * `streaming` must stay off. Meridian's replica trigger admits or skips each row according to announcements in the same
+ * stream. With streaming, it would see rows before the announcements that precede their commit. Row filters of many
+ * ranges fail too.
  *
- * The slots of a first copy are named after the subscription's oid and the system identifier. Two standbys that were
- * cloned from one server would take each other's slots, so each of them uses other oids.
+ * PostgreSQL names table synchronization slots after the subscription's oid and the system identifier. Two standbys
+ * cloned from one server (twins) would take each other's slots. So each uses up oids until the next has its own
+ * remainder.
  */
 export async function subscribe(
   db: Database,
@@ -50,7 +55,7 @@ export async function subscribe(
   { publication, copies, twin }: Subscribing,
 ): Promise<void> {
   const isOwn = (oid = 0): boolean => twin === undefined || oid % twin.count === twin.place
-  const drawOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
+  const consumeOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,
     ...(source.major >= 16 ? ['run_as_owner = true'] : []),
@@ -59,9 +64,9 @@ export async function subscribe(
     `create subscription ${quoteName(name)} connection ${conninfo} publication ${quoteName(publication)}, ${MARKS} with (${options.join(', ')})`
   await db.query('savepoint subscribe')
   for (let tries = 0; tries < OID_TRIES_MAX; tries++) {
-    if (twin !== undefined && !isOwn(((await value<number>(db, drawOid)) ?? 0) + 1)) continue
+    if (twin !== undefined && !isOwn(((await value<number>(db, consumeOid)) ?? 0) + 1)) continue
     await withConninfo(db, source, create)
-    // Another session may have drawn an oid in between.
+    // Another session may have taken that oid in between.
     if (isOwn(await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name]))) {
       // In the statement above, this option would cause a warning, which the server logs with the password.
       if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
@@ -75,7 +80,7 @@ export async function subscribe(
 export const reconnect = (db: Database, name: string, source: Source): Promise<void> =>
   withConninfo(db, source, (conninfo) => `alter subscription ${quoteName(name)} connection ${conninfo}`)
 
-/** An expression for the position up to which a subscription has applied. Services grant the one function or the other. */
+/** An SQL expression for the LSN up to which a subscription has applied. Managed services grant one function or the other. */
 export async function originProgressSql(db: Database, oid: string): Promise<string> {
   return (await value(db, `select ${MAY_READ_ORIGIN.progress}`))
     ? `pg_replication_origin_progress('pg_' || ${oid}, true)`

@@ -6,8 +6,13 @@ import { freezeShards, readFenceRows } from '../../stored/fence/fence.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 
+// The agent's steps for synchronous mode, in which commits wait for the subscription of a standby in another region. A
+// failover trusts the record `in-step` in the global tier, the etcd that spans the regions, to mean that no
+// acknowledged commit is lost. But a reload of `synchronous_standby_names` takes effect with a delay, so trial commits
+// must first prove that commits wait.
+
 const SETTING = 'synchronous_standby_names'
-/** A missing right, a file that cannot be written, and a statement that is switched off. */
+/** The SQLSTATEs of ALTER SYSTEM for a missing privilege or an unwritable file, and for `allow_alter_system = off`. */
 const REFUSALS = new Set(['42501', '0A000'])
 
 /** How long a trial commit waits for the standby, ms. */
@@ -26,14 +31,20 @@ export async function synchronize(db: Database, names: string): Promise<void> {
   }
 }
 
-/** A reset alone would acknowledge the commits that wait. A freeze ends their sessions. */
+/**
+ * Freezes all writes, and then resets the setting. A reset alone would acknowledge the waiting commits, which the
+ * standby lacks. The freeze terminates their sessions instead.
+ */
 export async function stopWaitingWrites({ db }: StepContext): Promise<void> {
   const shards = (await readFenceRows(db)).map(({ shard }) => shard)
   await freezeShards(db, shards, { keepsReaders: true })
   await synchronize(db, '')
 }
 
-/** Tells the global tier that the standby has every acknowledged commit, and will get each later one first. */
+/**
+ * Records in the global tier that the standby has every acknowledged commit, and gets each later one before it is
+ * acknowledged.
+ */
 export async function recordInStep(context: StepContext, step: ActionOf<'record-in-step'>): Promise<void> {
   const { db, record, signal } = context
   // An earlier agent may have reset the setting, and ended before the reload.
@@ -47,8 +58,9 @@ export async function recordInStep(context: StepContext, step: ActionOf<'record-
 }
 
 /**
- * Whether the slot has confirmed a commit by the time that it returns. Inside a block, `statement_timeout` ends the wait for the
- * standby. The lock on a row writes WAL, and holds up no update.
+ * Makes a trial commit, and returns whether the slot had confirmed it by the time it returned. It runs in a DO block,
+ * where `statement_timeout` ends the wait for the standby. The row lock makes the transaction write WAL, and blocks no
+ * update.
  */
 async function commitWaits(db: Database, slot: string): Promise<boolean> {
   const isConfirmed = `exists (select from pg_replication_slots where slot_name = ${quoteText(slot)} and confirmed_flush_lsn >= at)`

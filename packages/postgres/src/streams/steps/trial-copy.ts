@@ -25,9 +25,11 @@ import { storeCopies } from './copies.ts'
 import { readRows } from './small-copy.ts'
 import type { SmallTable, TableFilter } from './small-copy.ts'
 
-// A database must not delete rows that it cannot copy again. For example, an old row violates a CHECK that was added as
-// NOT VALID. After a takeover, every standby would delete that tenant, and its new copy would fail at this row.
-// So the agent first inserts the source's rows in a transaction that it rolls back.
+// Prevents a standby from deleting outdated rows that it cannot copy again. For example, an old row violates a CHECK
+// that was added as NOT VALID. After a takeover (region failover), every standby would delete that tenant, and its new
+// copy would fail at this row. So the agent first runs a trial: it inserts the source's rows in a transaction that it
+// rolls back. A tenant whose row fails is set aside: it keeps its old rows, and is not replicated until the cause is
+// repaired.
 
 type Filtered = Relation & TableFilter
 

@@ -7,10 +7,13 @@ import type { Step } from '../plan/step.ts'
 import { storeCopies } from './copies.ts'
 import { beat } from './marks.ts'
 
-/** Writes wait for these. They have connections of their own, which stay warm. */
+/** The agent's steps during which a moving tenant's writes are paused. They run on reserved connections, which stay warm. */
 export const PAUSING: ReadonlySet<Step['kind']> = new Set(['freeze-fence', 'begin-ownership', 'open-fence'])
 
-/** Lets a connection load and plan what those steps run. The first time takes several times as long. It only sends a mark. */
+/**
+ * Shortens the pause of writes in a move. It lets a backend load and plan the statements of the {@link PAUSING} steps,
+ * whose first run takes several times as long. It changes no range, and only sends a heartbeat to the subscribers.
+ */
 export async function warmUp(db: Database, local: DatabaseState): Promise<void> {
   await readFenceRows(db)
   await heldLocks(db)
