@@ -17,9 +17,14 @@ import { storeStream } from '../steps/streams.ts'
 import { synchronize } from '../steps/synchronize.ts'
 import { isUpgrading } from './old-streams.ts'
 
-const LOOK_EVERY_MS = 1_000
+// Upgrades a database's replication records from release 0.4.0, without copying rows again. That release had a stream
+// (a subscription with its slot) and a series of marks (numbered heartbeat rows) for each ownership of a range. Now two
+// databases share one stream in each direction. The agent calls `convert` when it connects, and runs `finishUpgrade` in
+// the background.
 
-/** The database's marks go on from those of all its ownerships. */
+const POLL_EVERY_MS = 1_000
+
+/** Starts the database's single series of marks above the numbers of all old series. */
 const CONTINUE_MARKS = `
 update meridian.mark set (n, wall_ms, level, synchronous) = (
   select greatest(max(n), $1) + 1, coalesce(max(wall_ms), 0), coalesce(max(level), 0), max(synchronous) filter (where not ended)
@@ -29,8 +34,9 @@ update meridian.mark set (n, wall_ms, level, synchronous) = (
 where term = ''`
 
 /**
- * Takes a database over from an agent of 0.4.0, in one commit. Its streams go on as temporary ones, until their owner hands
- * them over. Agents of 0.4.0 cannot read it any more, and treat it as one that does not answer.
+ * Converts the records of 0.4.0, if there are any, in one commit. The old streams go on as temporary ones, until their
+ * source hands their ranges over to the shared stream. Agents of 0.4.0 can no longer read this database, and treat it
+ * as unreachable.
  */
 export async function convert(db: Database, self: NodeId): Promise<void> {
   const old = await readOldState(db)
@@ -48,14 +54,17 @@ export async function convert(db: Database, self: NodeId): Promise<void> {
   })
 }
 
-/** 0.4.0 knew its own setting by the ownerships in it. Commits wait for the same streams afterwards. */
+/**
+ * Adds the name by which the agent recognizes `synchronous_standby_names` as its own. Release 0.4.0 recognized the
+ * setting by the ownership ids in it. Commits wait for the same streams afterwards.
+ */
 async function signSynchronousNames(db: Database, self: NodeId, { ownerships }: Converted): Promise<void> {
   const names = (await value<string>(db, 'show synchronous_standby_names')) ?? ''
   if (names.includes(signatureOf(self)) || !ownerships.some(({ id }) => names.includes(id))) return
   try {
     await synchronize(db, names.replace(/\)$/, `, ${signatureOf(self)})`))
   } catch (error) {
-    // The agent's health tells that it may not set it.
+    // The agent's health report shows that it may not change the setting.
     if (!isMeridianError(error, 'FORBIDDEN')) throw error
   }
 }
@@ -67,7 +76,7 @@ interface FinishOptions {
   readonly log: Logger
 }
 
-/** Removes what the streams of 0.4.0 have needed, after the last one. It returns when the signal aborts. */
+/** Waits until the last stream of 0.4.0 is gone, and drops the objects that supported them. Returns when the signal aborts. */
 export async function finishUpgrade(options: FinishOptions, signal: AbortSignal): Promise<void> {
   const { connections, facts, clock, log } = options
   const drop = async (db: Database): Promise<void> => {
@@ -75,7 +84,7 @@ export async function finishUpgrade(options: FinishOptions, signal: AbortSignal)
     await db.query(DROP_OLD)
   }
   while (await connections.use((db) => value(db, `select to_regclass('meridian.old_term')`))) {
-    do await clock.sleep(LOOK_EVERY_MS, signal)
+    do await clock.sleep(POLL_EVERY_MS, signal)
     while (isUpgrading(facts()))
     await connections
       .use((db) => transaction(db, () => drop(db), { lock_timeout: '100ms' }))

@@ -8,7 +8,11 @@ import { joiningStream } from '../plan/synchronous.ts'
 import { isDismissed, isKeptForList, whyOldStreamEnds } from './old-streams.ts'
 import { awaitedWithOld, mayStop } from './old-synchronous.ts'
 
-/** The plan takes a stream of 0.4.0 for a temporary one. This corrects its steps where the two differ. Pure. */
+/**
+ * Plans the agent's next replication steps, allowing for streams (subscriptions with their slots) left by release
+ * 0.4.0. The planner treats such a stream as a temporary one, whose ranges are to be handed over to the permanent
+ * (`steady`) stream. This pure wrapper corrects the plan where the two kinds differ.
+ */
 export function planWithOldStreams(facts: Facts): Planned[] {
   const ends = oldStreamEnds(facts)
   const planned = plan({ ...facts, awaited: awaitedWithOld(facts, joiningStream(facts)) })
@@ -20,6 +24,7 @@ export function planWithOldStreams(facts: Facts): Planned[] {
   return [...planned, ...ends, ...drops]
 }
 
+/** Keeps an old slot that is needed to list lost transactions, and delays a handover that would block synchronous commits. */
 function corrected(facts: Facts, step: Planned): Planned[] {
   if (step.kind === 'drop-slot' && step.why === UNREAD)
     return facts.local.slots.some((slot) => slot.name === step.name && isKeptForList(facts, slot)) ? [] : [step]
@@ -37,6 +42,7 @@ const oldStreamEnds = (facts: Facts): Step[] =>
     return why === undefined ? [] : [{ kind: 'drop-stream', on: stream.name, stream, why }]
   })
 
+/** Steps that drop old slots whose subscriber is no longer a standby. Their row filters cannot be narrowed. */
 function dismissals(facts: Facts): Step[] {
   const afterMs = Math.max(facts.limits.deleteAfterMs, facts.limits.idleMs)
   const drop = { kind: 'drop-slot', why: 'its reader is no standby of its keys', overLimit: false, afterMs } as const

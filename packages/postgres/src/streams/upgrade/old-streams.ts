@@ -8,7 +8,9 @@ import { copiesOn, ownOwnerships } from '../plan/copy-index.ts'
 import { peerState, reachable } from '../plan/step.ts'
 import type { Facts } from '../plan/step.ts'
 
-// Questions about the streams of 0.4.0. Pure.
+// Pure predicates for the rolling upgrade from release 0.4.0. That release had a stream (a subscription with its slot)
+// for each ownership, or `term`: the time for which one database writes a key range. Such old streams run on until the
+// `steady` stream, which all ranges between two databases share, has replaced them.
 
 export const isOldStream = ({ oldPublication }: Stream): boolean => oldPublication !== undefined
 
@@ -17,14 +19,14 @@ export const isOldSlot = (local: Overview, { name }: Slot): boolean =>
 
 const oldAgents = ({ peers }: Facts): NodeId[] => [...peers.keys()].filter((node) => peers.get(node) === UNCONVERTED)
 
-/** Whether a stream of 0.4.0 ends in this database, or may yet. */
+/** Whether this database publishes or subscribes to an old stream, or may yet because a peer is unread or not upgraded. */
 export function isUpgrading(facts: Facts): boolean {
   const { local, peers } = facts
   if ([...peers.values()].includes(undefined) || oldAgents(facts).length > 0) return true
   return local.streams.some(isOldStream) || local.slots.some((slot) => isOldSlot(local, slot))
 }
 
-/** Keeps transfers waiting. Only a steady stream lets a copy follow the next owner. */
+/** Why a transfer of these keys must wait for the upgrade. Only a steady stream lets a standby follow the next owner. */
 export function upgradeObstacle(facts: Facts, keys: KeyRange): string | undefined {
   const old = oldAgents(facts)
   if (old.length > 0) return `transfers wait: upgrade the agent of ${old.join(', ')} too. Rows are still replicated`
@@ -35,7 +37,7 @@ export function upgradeObstacle(facts: Facts, keys: KeyRange): string | undefine
     : undefined
 }
 
-/** Why its reader must end it. */
+/** Why the subscriber must drop this old stream. Undefined if it need not. */
 export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefined {
   const [{ local }, source] = [facts, peerState(facts, stream.source)]
   if (!isOldStream(stream) || stream.kind === 'fetch' || !local.installed) return undefined
@@ -44,7 +46,10 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
   return isLacking ? 'it lacks a table' : undefined
 }
 
-/** Whether a list of lost transactions may still need it: 0.4.0 let the spare slot pass its standbys. */
+/**
+ * Whether this old slot may be needed to list the transactions that a failover has lost. The spare slot normally keeps
+ * that WAL, but 0.4.0 advanced it past the standbys.
+ */
 export function isKeptForList(facts: Facts, slot: Slot): boolean {
   const { local, self } = facts
   if (!isOldSlot(local, slot)) return false
@@ -59,7 +64,7 @@ export function isKeptForList(facts: Facts, slot: Slot): boolean {
   )
 }
 
-/** Whether it sends keys that its reader is no standby of. Its filter cannot be narrowed. */
+/** Whether this old slot sends keys of which its subscriber is no longer a standby. Its row filter cannot be narrowed. */
 export const isDismissed = ({ local, assignments }: Facts, slot: Slot): boolean =>
   slot.active &&
   isOldSlot(local, slot) &&

@@ -5,10 +5,19 @@ import { peerState } from '../plan/step.ts'
 import type { Facts } from '../plan/step.ts'
 import { isOldSlot } from './old-streams.ts'
 
-// A steady stream also confirms the rows that it skips. So commits wait for a stream of 0.4.0 until the standby has moved its
-// copy, and for the steady one from before that.
+// Keeps synchronous replication safe during the upgrade from release 0.4.0, in which each range had its own
+// subscription. A handover moves each range to the `steady` stream, the one subscription that all ranges now share.
+//
+// Until then the steady stream skips that range's rows, but still confirms them. If commits waited for it alone, they
+// could be acknowledged without being at the standby. So commits wait for an old stream until its handover is complete,
+// and also for the steady stream from before the handover begins.
 
-/** Undefined: no commit needs a stream of 0.4.0. @param joining a steady stream that has caught up */
+/**
+ * The value for `synchronous_standby_names`, and the LSN that all its slots have confirmed. Undefined if no old stream
+ * is needed.
+ *
+ * @param joining a steady stream that has caught up, and is to be added
+ */
 export function awaitedWithOld(facts: Facts, joining?: string): Facts['awaited'] {
   const { local, self, synchronousStandby: standby } = facts
   if (standby === undefined) return undefined
@@ -27,6 +36,9 @@ export function awaitedWithOld(facts: Facts, joining?: string): Facts['awaited']
   }
 }
 
-/** A handover stops its stream. Commits that wait for that one go on before the next is stopped. */
+/**
+ * Whether a handover may stop the old stream `name`. If commits wait for that stream, the setting must be up to date
+ * first, so that the commits which waited for the previous handover go on before the next one.
+ */
 export const mayStop = (facts: Facts, name: string, steady: string | undefined): boolean =>
   !facts.local.synchronousNames.includes(name) || awaitedWithOld(facts, steady)?.names === facts.local.synchronousNames
