@@ -3,20 +3,27 @@ import type { Database } from '../../db/connection.ts'
 import { BUCKETS } from './table-rows.ts'
 import type { Checksums, Digest, RowValues, TableRows } from './table-rows.ts'
 
+// Finds the rows of a table that differ between the owner, which writes them, and a standby, which replicates them,
+// without mistaking replication lag for a difference. Both `meridian postgres verify` and the standby's agent use it.
+//
+// The search narrows in stages: checksums of hash buckets, digests of the rows in unequal buckets, repeated reads of
+// the suspects, and finally a read under a row lock. A part is a group of rows that the caller wants a result for, such
+// as a shard.
+
 export interface DifferentRow {
   /** `missing` and `extra` are said of the standby. `unsettled`: a transaction kept the row locked, so it is not known. */
   readonly kind: 'changed' | 'missing' | 'extra' | 'unsettled'
   /** The text of a JSON object: the row's key, or in a table without a key the whole row. */
   readonly key: string
-  /** Those that differ, in a changed row. */
+  /** The columns that differ, if the row is `changed`. */
   readonly columns: readonly string[]
 }
 
 export interface Compared {
-  /** At the owner. */
+  /** The number of rows at the owner. */
   readonly rows: number
   readonly different: readonly DifferentRow[]
-  /** It stopped at the limit of the table, and more rows look different. */
+  /** The search stopped at the limit for the table, and more rows seem to differ. */
   readonly hasMore: boolean
 }
 
@@ -30,10 +37,10 @@ export interface Pair {
 }
 
 const BATCH_KEYS = 1_000
-/** So many rows that look different are gathered, to take those of many parts together. */
+/** How many suspect rows are gathered at once, so that those of many parts can be checked together. */
 const GATHERED_KEYS = 100_000
 const ROUNDS = 3
-/** Reading such a table twice is faster than comparing it row by row with a distant database. */
+/** With fewer rows than this, reading a table twice is faster than comparing it row by row with a distant database. */
 const SMALL_ROWS = 10_000
 
 /**
@@ -86,7 +93,7 @@ export async function differingParts(
   return found
 }
 
-/** The first of each part, then the second of each, and so on. */
+/** Interleaves rows: the first of each part, then the second of each, and so on. */
 const inTurns = (all: readonly Digest[]): Digest[] =>
   [...Map.groupBy(all, ({ part }) => part).values()]
     .flatMap((some) => [...some.entries()])
@@ -95,7 +102,10 @@ const inTurns = (all: readonly Digest[]): Digest[] =>
 
 const keysOf = (all: readonly Digest[]): string[] => all.map(({ key }) => key)
 
-/** The rows of a database that stands still which the owner lacks, or has with other values. In batches. */
+/**
+ * Yields batches of the standby's rows that the owner lacks, or has with other values. The standby's rows must not be
+ * changing.
+ */
 export async function* ownRows(table: TableRows, standby: Database, owner: Database): AsyncGenerator<RowValues[]> {
   const pair = { owner, standby, caughtUp: () => Promise.resolve() }
   for await (const batch of suspects(table, pair, (await unequalBuckets(table, pair)).buckets)) {
@@ -104,7 +114,7 @@ export async function* ownRows(table: TableRows, standby: Database, owner: Datab
   }
 }
 
-/** Both databases read at the same time. If any bucket differs, the standby has caught up since. */
+/** Compares the checksums of both databases, read concurrently. If any differ, it also waits for the standby to catch up. */
 async function unequalBuckets(
   table: TableRows,
   { owner, standby, caughtUp }: Pair,
@@ -121,7 +131,7 @@ async function unequalBuckets(
   return { ours, theirs, buckets: unequal(theirs) }
 }
 
-/** Each with its part. */
+/** Yields each row that is confirmed to differ, with its part. */
 async function* differences(
   table: TableRows,
   pair: Pair,
@@ -171,7 +181,7 @@ async function* suspects(
   }
 }
 
-/** Those that look different in each of some more readings. */
+/** The rows that still differ in each of `ROUNDS` further reads. */
 async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<readonly Digest[]> {
   let left = all
   for (let round = 0; round < ROUNDS && left.length > 0; round++)
@@ -179,16 +189,16 @@ async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Pr
   return left
 }
 
-type Verdict = readonly [Digest, DifferentRow['kind']]
+type RowDifference = readonly [Digest, DifferentRow['kind']]
 
-async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
+async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<RowDifference[]> {
   const { owner, standby, caughtUp, trustsUpdates = false } = pair
   const keys = keysOf(all)
   const before = await table.digestsOf(owner, keys)
   await caughtUp()
   const theirs = await table.digestsOf(standby, keys)
   const after = await table.digestsOf(owner, keys)
-  return all.flatMap((row): Verdict[] => {
+  return all.flatMap((row): RowDifference[] => {
     const [first, held, last] = [before, theirs, after].map((digests) => digests.get(row.key))
     if (String(held) === String(first) || String(held) === String(last)) return []
     if (!held || !last) return [[row, held ? 'extra' : 'missing']]
@@ -198,7 +208,8 @@ async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest
   })
 }
 
-async function decideAll(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<Verdict[]> {
+/** Compares rows while they are locked at the owner. After a lock timeout, it bisects them to isolate the busy row. */
+async function decideAll(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<RowDifference[]> {
   try {
     return await table.whileLocked(pair.owner, keysOf(all), () => stillDifferent(table, pair, all))
   } catch (error) {

@@ -5,6 +5,10 @@ import { steadyPublication } from '../../stored/names.ts'
 import { hasStream } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState } from '../../stored/state.ts'
 
+// Works out which rows `meridian postgres verify` can compare between an owner, which writes some shards (ranges of
+// tenants), and a standby. A copy is the standby's record of its rows of a key range. Only a copy in the state
+// `following` is comparable: it is complete, and a stream (subscription) keeps it current.
+
 export type Holdings = Pick<DatabaseState, 'node' | 'copies' | 'filters'>
 
 export interface OwnedShard extends KeyRange {
@@ -20,9 +24,9 @@ export interface Followed extends OwnedShard {
 
 /** What a standby has of the shards of one owner. */
 export interface Coverage {
-  /** Shards of which it gets any rows, also by a first copy, or has set a tenant aside. */
+  /** The shards of which the standby receives any rows, even by an initial copy, or skips a tenant because of a bad row. */
   readonly streamed: ShardId[]
-  /** By stream. Two databases have one, unless 0.4.0 has made them. */
+  /** The comparable shards, by stream. Two databases share one stream, unless release 0.4.0 created theirs. */
   readonly followed: Map<string, Followed[]>
   /** Shards with rows that cannot be compared, by the reason. */
   readonly gaps: Map<string, ShardId[]>
@@ -30,7 +34,7 @@ export interface Coverage {
 
 const NAMED_MAX = 3
 
-/** Short, also for thousands. */
+/** Names the first few shards, and counts the rest. */
 export function shardsText(ids: readonly ShardId[]): string {
   const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
   return `shard${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`

@@ -19,6 +19,8 @@ import { findOpenCascades } from './cascades.ts'
 import { compare } from './compare.ts'
 import { TableRows } from './table-rows.ts'
 
+// Tests copying, comparing and cascading deletes on a schema with unusual names, types and keys.
+
 const { schema, rows: fill, ...listed } = ODD_SCHEMA
 const FILE = tablesFile.parse({ keyspace: 'shop', ...listed })
 const TEN = keyOfTenant('bigint', '10')
@@ -40,7 +42,7 @@ beforeAll(async () => {
 })
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** As the first copy of the home does. */
+/** Copies the rows in the way that the agent copies global (tenantless) rows. */
 async function copy(): Promise<void> {
   const exporter = await database.connect()
   await exporter.query('begin isolation level repeatable read')

@@ -9,6 +9,11 @@ import { formatRow, namingColumns, textsSql } from '../../setup/check/unique-rul
 import { hasPeriodSql, keyJsonSql } from '../../stored/global/key-sql.ts'
 import type { Installation } from '../../stored/installation.ts'
 
+// Part of `meridian postgres verify`: finds broken foreign keys to global rows, which belong to no tenant and are
+// replicated from one region to all others. Apply workers check no foreign keys, so a failover that loses a user can
+// leave that user's orders behind in another region. A regular delete leaves a tombstone, by which each region carries
+// out the cascade later.
+
 /** A tenant's row that refers to a global row which its database lacks. */
 export interface Orphan {
   readonly table: string
@@ -23,14 +28,15 @@ interface Reference {
   readonly name: string
   readonly schema: string
   readonly parent: string
-  /** SQL about the referring row `c`, and the row `p` of the parent. */
+  /** The referring columns, as SQL on the row `c`. */
   readonly columns: string
+  /** The condition that joins `c` to the parent's row `p`. */
   readonly joined: string
-  /** Finds the tombstone of the parent's row, if that makes the owner delete or change the referring one. */
+  /** The condition that finds the parent's tombstone `g`. Null if the foreign key is ON DELETE NO ACTION or RESTRICT. */
   readonly buried: string | null
 }
 
-/** The foreign keys of the table `$1` to tables that can have global rows. Old rows may break one that is not validated. */
+/** The validated foreign keys from the table `$1` to tables that can have global rows. Old rows may violate a NOT VALID one. */
 const REFERENCES = `
 select conname as name, nspname as schema, relname as parent, string_agg(format('c.%I', c.attname), ', ') as columns,
   concat(string_agg(format('p.%I operator(%s.%s) c.%I', p.attname, oprnamespace::regnamespace, oprname, c.attname), ' and '),
@@ -45,7 +51,11 @@ where conrelid = $1::regclass and contype = 'f' and conparentid = 0 and convalid
   and (tenant_column = '${NO_TENANT}' or exists (select from pg_attribute where attrelid = confrelid and attname = tenant_column and not attnotnull))
 group by conname, nspname, relname, confrelid, confdeltype order by 1`
 
-/** Among the rows of these keys. Those that a cascade has yet to reach do not count: see `findOpenCascades`. @param limit for each constraint */
+/**
+ * Finds orphans among the rows of these keys. Rows that a cascade has yet to reach are left to `findOpenCascades`.
+ *
+ * @param limit the most rows to return for each constraint
+ */
 export async function findOrphans(
   db: Database,
   { tables, keyType }: Installation,

@@ -5,10 +5,15 @@ import { idOfStream } from '../../stored/names.ts'
 
 const POLL_MS = 25
 
-/** Waits until the stream has brought a mark that the owner writes after this call. False if it is too late. */
+/**
+ * Waits until the standby has applied all that the owner committed before this call, so that their rows can be
+ * compared. The proof is a later mark: a numbered heartbeat row that the owner sends through the subscription `stream`.
+ *
+ * @returns false if that takes longer than `msMax`
+ */
 export async function reachMark(owner: Database, standby: Database, stream: string, msMax: number): Promise<boolean> {
   const deadline = performance.now() + msMax
-  // An agent of 0.4.0 has a mark for each stream instead.
+  // The owner's own mark has the empty `term`. An agent of 0.4.0 has a mark for each stream instead.
   const last = await value<string>(owner, `select max(n) from meridian.mark where term in ('', $1)`, [
     idOfStream(stream),
   ])

@@ -4,6 +4,10 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { Column, Relation, UniqueIndex } from '../../setup/catalog.ts'
 import { readUniqueRules } from '../../setup/check/unique-rules.ts'
 
+// The queries with which a table is compared between two databases, from coarse to fine: one checksum, a checksum for
+// each hash bucket of row keys, a digest for each row, and the values. Checksums are sums of MD5 prefixes, so row order
+// does not matter.
+
 /** A key, as the text of a JSON object, and the digest of the rows that have it. */
 export interface Digest {
   readonly key: string
@@ -11,7 +15,7 @@ export interface Digest {
   readonly part: number
 }
 
-/** Of each bucket of keys, and of each part, that has rows. */
+/** The row count and checksum of each bucket, and of each part, that has rows. */
 export type Checksums = Readonly<
   Record<'buckets' | 'parts', ReadonlyMap<number, { readonly count: number; readonly digest: string }>>
 >
@@ -24,14 +28,17 @@ const FETCH_ROWS = 5_000
 /** The key of a row in a table without a unique key. */
 const WHOLE_ROW = 'md5 of the row'
 
-/** With these, equal values have equal text in every database. */
+/** Settings under which equal values have equal text in every database. */
 export const SAME_TEXT = `set timezone = 'GMT'; set datestyle = 'ISO, YMD'; set intervalstyle = 'postgres';
   set extra_float_digits = 3; set bytea_output = 'hex'; set lc_monetary = 'C'`
 
 const numberOf = (md5: string): string => `('x' || left(${md5}, 15))::bit(60)::bigint`
 const sumOf = (md5: string): string => `sum(${numberOf(md5)})::text`
 
-/** Its values go to JSON and back unchanged. Those of arrays, of `json` and of extensions may not, so they go as text. */
+/**
+ * Whether a column's values survive a round trip through JSON. Arrays, `json` and extension types may not, so they go
+ * as text.
+ */
 const isPlain = ({ base }: Pick<Column, 'base'>): boolean => base !== null && !/^(_|json)/.test(base)
 
 interface Field extends Pick<Column, 'name' | 'type' | 'base'> {
@@ -57,7 +64,7 @@ export class TableRows {
   readonly #keyText: string
   readonly #md5: string
   readonly #part: string
-  /** By column of the key, the `=` of its index. Those of extensions are not on the search path. */
+  /** The equality operator of the index, by key column. The operators of extensions are not on the search path. */
   #equals: ReadonlyMap<string, string | undefined> | undefined
 
   /** @param part SQL for a number by which results are told apart, such as that of a row's range */
@@ -78,7 +85,7 @@ export class TableRows {
     this.#md5 = md5
   }
 
-  /** Gives one checksum of all rows, as `total`. */
+  /** A query for one checksum of all rows, in the column `total`. */
   get totalSql(): string {
     return `select ${sumOf(this.#md5)} as total ${this.#from}`
   }
@@ -130,7 +137,7 @@ export class TableRows {
       await db.query(`select ${await this.#withKeys(db)} for share of t`, [`[${keys.join()}]`])
       return work()
     }
-    // With several rows, it gives way before a deadlock could end a transaction of the application.
+    // With several rows, time out early, before the deadlock detector could abort a transaction of the application.
     return transaction(db, locked, {
       lock_timeout: keys.length > 1 ? '50ms' : '5s',
       idle_in_transaction_session_timeout: '30s',
@@ -177,7 +184,10 @@ export class TableRows {
     return `${this.#from} and exists (select from jsonb_to_recordset($1::jsonb) as k (${types.join(', ')}) where ${same.join(' and ')})`
   }
 
-  /** Only of extensions and enums. Others are compared as text: `=` takes no domain over an enum, and a period has `&&`. */
+  /**
+   * Reads the equality operators of key columns with an extension or enum type. Other types that are not built in are
+   * compared as text: `=` accepts no domain over an enum, and the operator of a period is `&&`.
+   */
   async #readEquals(db: Database): Promise<Map<string, string | undefined>> {
     const index = this.#index
     if (index === undefined || this.#key.every(({ base }) => base !== null)) return new Map()

@@ -23,7 +23,7 @@ const SCHEMA = `create table accounts (t bigint, id bigint, balance int, at time
   create table log (t int not null, line text); alter table log replica identity full;
   create table countries (code text primary key, name text); insert into countries values ('fr', 'France')`
 const TABLES = tablesFile.parse({ keyspace: 'shop', column: 't', tables: ['accounts', 'log'], shared: ['countries'] })
-/** Above the integers of JavaScript. */
+/** An id beyond the safe integers of JavaScript. */
 const ID = '9007199254740993'
 const [OWNER, STANDBY] = [nodeId('owner'), nodeId('standby')]
 const STREAM = streamName('0123456789ab', STANDBY)

@@ -31,6 +31,12 @@ import type { Orphan } from './orphans.ts'
 import { reachMark } from './reach-mark.ts'
 import { SAME_TEXT, TableRows } from './table-rows.ts'
 
+// Implements `meridian postgres verify`, which checks that the regions' databases agree while applications keep
+// writing. Each shard, a range of tenants, is written by one database, its owner, and reaches its standbys through a
+// stream (subscription). Marks are heartbeat rows in a stream, which show that a standby has caught up. Global rows
+// belong to no tenant, and are written by one region, the home. Shared tables are not replicated: the user fills them
+// alike in every region.
+
 export interface VerifyOptions {
   /** How long a standby may need to reach a mark. Default 30 s. */
   readonly lagMsMax?: number
@@ -52,17 +58,17 @@ export interface Comparison extends Compared {
 
 export interface Verified {
   readonly comparisons: readonly Comparison[]
-  /** Owned by one of the databases, and followed by none of the others. */
+  /** Shards that one of the databases owns, and none of the others replicates. */
   readonly withoutStandby: readonly ShardId[]
   /** What should have been compared and was not, with the reason. */
   readonly unchecked: readonly string[]
   /** Rows of one database that break a deferrable constraint. All databases may have them, and so be equal. */
   readonly duplicates: readonly (Duplicate & { readonly database: string; readonly table: string })[]
-  /** Rows that refer to a global row which is gone, such as one that a takeover of the home has lost. Named by their owner. */
+  /** Rows that refer to a global row which is gone, for example after a failover of the home. Reported only for their owner. */
   readonly orphans: readonly (Orphan & { readonly database: string })[]
   /** Cascades of deleted global rows that do not end. */
   readonly cascades: readonly (OpenCascade & { readonly database: string })[]
-  /** Tables of no kind. Their rows stay behind when a tenant moves. */
+  /** Tables that Meridian's configuration does not list. Their rows stay behind when a tenant moves. */
   readonly unlisted: readonly { readonly database: string; readonly table: string }[]
 }
 
@@ -90,7 +96,12 @@ async function holdingsOf({ db }: Member): Promise<Holdings> {
   }
 }
 
-/** Compares each shard's rows at its owner and its standbys, while they take writes. @param databases by a name for people */
+/**
+ * Compares each shard's rows at its owner and its standbys, and checks the constraints that replication does not
+ * enforce.
+ *
+ * @param databases connections, by the name to show in the results
+ */
 export async function verify(databases: ReadonlyMap<string, Database>, options: VerifyOptions = {}): Promise<Verified> {
   const { lagMsMax = 30_000, differentMax = 10, onProgress = () => {} } = options
   const members: Member[] = []
@@ -140,14 +151,14 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     duplicates.push(...(await duplicatesIn(member, differentMax)))
   }
   const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
-  // Users count their own tables. Ours is named only if it differs.
+  // Users expect to see only their own tables, so Meridian's table of tombstones is shown only if it differs.
   const shown = comparisons.filter(
     ({ table, different, hasMore }) => table !== formatTable(TOMBSTONES) || different.length > 0 || hasMore,
   )
   return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted }
 }
 
-/** After a takeover, a global row may still be on its way from the home. So they count only when that stream has caught up. */
+/** Finds orphans, and confirms them once the home's stream has caught up: after a failover, a global row may be on its way. */
 async function orphansIn(
   { name, db, relations }: Member,
   members: readonly Member[],
@@ -165,7 +176,7 @@ async function orphansIn(
   return (await find()).map((orphan) => ({ database: name, ...orphan }))
 }
 
-/** All shards of a stream share one pass over each table. */
+/** Compares the shards of one stream, which share one pass over each table. */
 async function compareShards(task: Task, stream: string, shards: readonly Followed[]): Promise<void> {
   const { owner, standby, comparisons, unchecked, lagMsMax, differentMax } = task
   const installation = await readInstallation(owner.db)
@@ -178,7 +189,7 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
   const keys = shards.flatMap(({ parts }) => parts)
   const results: [ShardedTable, (part: number) => Compared][] = []
   try {
-    // Also if all tables are equal: a stream that stands still is not fine.
+    // Wait even if all tables are equal, so that a stalled stream is reported.
     await caughtUp()
     const tables = tablesWith(installation, keys)
     for (const table of tables) {
@@ -195,7 +206,7 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
     if (!isMeridianError(error, 'TOO_STALE')) throw error
     unchecked.push(error.message)
   }
-  // The stream goes on without a tenant that moves or is set aside. Its rows may then differ.
+  // Discard the results of shards that left the stream meanwhile, by a move or after a bad row. Their rows may rightly differ.
   const still = (await holdingsOf(standby)).copies.filter(
     (copy) => copy.state === 'following' && copy.stream === stream,
   )
@@ -227,7 +238,7 @@ const placeOf = ({ owner, standby }: Task, table: QualifiedName): Pick<Compariso
   standby: standby.name,
 })
 
-/** Tells that a table is next. @returns undefined if it cannot be compared */
+/** Reports progress, and returns the table's definition. If its columns differ, notes it as unchecked and returns undefined. */
 function begin(
   { owner, standby, unchecked, onProgress }: Task,
   table: QualifiedName,
