@@ -2,16 +2,23 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { BASE_LOCKS } from '../stored/fence/fence-sql.ts'
 
+// Ensures that only one agent, the Meridian process that manages a database, is active for that database. A second
+// agent waits for an advisory lock, and takes over when the first one exits or stops pinging.
+
 /** The advisory lock that a running agent holds. */
 export const AGENT_LOCK = BASE_LOCKS + 2
 /** The `application_name` of an agent until it has the lock. */
 export const WAITING = 'meridian waiting agent'
+/** How often the active agent sends a query on the connection that holds the lock. */
 export const PING_EVERY_MS = 500
-/** A lease has at least 4.6 s left by default, and the next agent needs a part of that. */
+/**
+ * The silence after which a waiting agent terminates the lock's holder. The database accepts writes only while an agent
+ * renews its lease. By default at least 4.6 s of that lease are left, and the next agent needs a part of them to start.
+ */
 const REPLACED_AFTER = '2.5 s'
 const ASK_EVERY_S = 0.1
 
-/** The server would keep the lock of a dead host for longer than the lease lasts. */
+/** Terminates a silent holder of the lock. PostgreSQL alone would notice a dead host only after the lease has expired. */
 const END_SILENT = `select pg_terminate_backend(pid) from pg_locks join pg_stat_activity using (pid)
   where locktype = 'advisory' and classid = ${AGENT_LOCK} and granted and datname = current_database() and usename = session_user
     and state like 'idle%' and state_change < clock_timestamp() - interval '${REPLACED_AFTER}'`

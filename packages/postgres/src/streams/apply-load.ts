@@ -3,24 +3,29 @@ import type { NodeId } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Session } from './session.ts'
 
-/** On average. Looks at fixed times would meet the marks always or never. */
-const LOOK_EVERY_MS = 200
-const LOOKS = { min: 25, max: 100 }
-/** The alert `MeridianPostgresApplyBusy` has the same. */
+/** The average time between samples. It is random, because fixed times would meet the stream's heartbeats always or never. */
+const SAMPLE_EVERY_MS = 200
+/** How many samples a result needs, and how many are kept. */
+const SAMPLES = { min: 25, max: 100 }
+/** The threshold for a warning. The alert `MeridianPostgresApplyBusy` uses the same value. */
 const BUSY_SHARE = 0.7
 
 const BUSY = `select s.subname as name, a.wait_event is distinct from 'LogicalApplyMain' as "isBusy"
   from pg_stat_get_subscription(null) w join pg_subscription s on s.oid = w.subid, pg_stat_get_activity(w.pid) a
   where w.relid is null and a.backend_type is not null`
 
-/** One process applies all changes of another database. Lag shows only that it is too late, so this tells how busy it is. */
+/**
+ * Measures how busy the apply worker of each permanent (`steady`) subscription is, by sampling its wait event. One
+ * worker applies all changes from another region's database, and lag appears only when it is already saturated. The
+ * agent reports this measurement as an early warning.
+ */
 export class ApplyLoad {
-  #looks = new Map<NodeId, readonly boolean[]>()
+  #samples = new Map<NodeId, readonly boolean[]>()
 
-  /** By source, the share of the recent time in which its worker did not wait for changes. Absent if that is not known. */
+  /** By source database, the fraction of recent samples in which its worker was busy. Absent with too few samples. */
   get shares(): Map<NodeId, number> {
-    const known = [...this.#looks].filter(([, looks]) => looks.length >= LOOKS.min)
-    return new Map(known.map(([source, looks]) => [source, looks.filter(Boolean).length / looks.length]))
+    const known = [...this.#samples].filter(([, samples]) => samples.length >= SAMPLES.min)
+    return new Map(known.map(([source, samples]) => [source, samples.filter(Boolean).length / samples.length]))
   }
 
   get notes(): string[] {
@@ -34,17 +39,17 @@ export class ApplyLoad {
 
   async run(session: Session, clock: Clock, signal: AbortSignal): Promise<void> {
     for (;;) {
-      await clock.sleep(2 * LOOK_EVERY_MS * Math.random(), signal)
+      await clock.sleep(2 * SAMPLE_EVERY_MS * Math.random(), signal)
       const steady = session.state.streams.filter(({ kind }) => kind === 'steady')
       const workers =
         steady.length === 0
           ? []
           : await session.connections.use((db) => rows<{ name: string; isBusy: boolean }>(db, BUSY))
-      this.#looks = new Map(
+      this.#samples = new Map(
         steady.flatMap(({ name, source }) =>
           workers
             .filter((worker) => worker.name === name)
-            .map(({ isBusy }) => [source, [...(this.#looks.get(source) ?? []), isBusy].slice(-LOOKS.max)] as const),
+            .map(({ isBusy }) => [source, [...(this.#samples.get(source) ?? []), isBusy].slice(-SAMPLES.max)] as const),
         ),
       )
     }

@@ -17,18 +17,23 @@ import { byStart, overlapping } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
 import type { Assignment } from './plan/step.ts'
 
+// Tracks what the region's control plane has assigned to this node, which is an agent with its database. An assignment
+// names a shard, which is a part of a range of tenant keys, and this node's role: the `leader` takes its writes, and a
+// `standby` replicates them. A range's generation rises when its owner or its bounds change.
+
 const pairs = new WeakMap<Assignment, RangeGeneration>()
 
+/** The range and generation of an assignment, which identify it in the region's lease. The result is cached. */
 export const pairOf = (assignment: Assignment): RangeGeneration =>
   getOrInsert(pairs, assignment, () => ({ rangeId: assignment.rangeId, generation: generation(assignment.generation) }))
 
-/** Whether its fence may have a lease. */
+/** Whether the shard may get a lease: the time-limited permission to write that the fence in the database checks. */
 export const takesLease = ({ role, isInherited }: Assignment): boolean => role === 'leader' || isInherited === true
 
-/** Those whose region lease the agent needs. */
+/** The ranges, each with its generation, for which the agent needs the region's lease. */
 export const ledPairs = memo((assignments: readonly Assignment[]): RangeGeneration[] => {
   const led = assignments.filter(takesLease)
-  // The shards of a range are neighbours.
+  // The shards of a range are adjacent in the list, so this removes all duplicates.
   return led
     .filter(
       (assignment, at) =>
@@ -53,7 +58,10 @@ function withoutOverlaps(sorted: readonly Assignment[]): Assignment[] {
   return kept
 }
 
-/** One getter for all assignments. With one of its own, V8 keeps each assignment as a dictionary, which slows every walk over them. */
+/**
+ * The getter of `leased`, shared by all assignments. With a getter for each, V8 would store every assignment as a
+ * dictionary, which slows every loop over them.
+ */
 const LEASED = {
   enumerable: true,
   get(this: Assignment & Pick<AssignmentOptions, 'isLeased'>): boolean {
@@ -64,19 +72,22 @@ const LEASED = {
 interface AssignmentOptions {
   readonly self: NodeId
   readonly life: NodeEpoch
-  /** That of the database. */
+  /** The keyspace (named set of tenants) that this database stores. */
   readonly keyspace: string
   readonly isLeased: (pair: RangeGeneration) => boolean
 }
 
-/** What the region has told one life of the node. */
+/** The assignments that the region has sent during one life of the node, that is, under one node epoch. */
 export class AssignmentSet {
   readonly life: NodeEpoch
-  /** As in `Facts.assignments`. Undefined until the region has told them all. It stays the same object until they change. */
+  /**
+   * All assignments, sorted by key and without overlaps. Undefined until the region has sent a complete list. The array
+   * keeps its identity until an assignment changes.
+   */
   all: readonly Assignment[] | undefined
   readonly #options: AssignmentOptions
   #sorted: readonly Assignment[] = []
-  /** By shard. */
+  /** By shard id, the keyspace of each assigned shard that is not of this database's keyspace. */
   readonly #foreign = new Map<string, string>()
 
   constructor(options: AssignmentOptions) {
@@ -84,7 +95,11 @@ export class AssignmentSet {
     this.life = options.life
   }
 
-  /** @returns the assignments that the message has ended or replaced, and those that it has brought */
+  /**
+   * Applies a complete list or an incremental update.
+   *
+   * @returns the assignments that the message has removed or replaced, and those that it has added
+   */
   apply({ complete, shards, removed }: Assignments): Readonly<Record<'ended' | 'given', readonly Assignment[]>> {
     const named = new Set<string>([...removed, ...shards.map(({ shardId }) => shardId)])
     if (!complete && (this.all === undefined || named.size === 0)) return { ended: [], given: [] }

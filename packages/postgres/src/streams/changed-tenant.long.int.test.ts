@@ -4,13 +4,15 @@ import { rows, value } from '../db/connection.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 
+// Tests the replication of an UPDATE of the tenant column, when the old and the new tenant have different standbys.
+
 vi.setConfig({ testTimeout: 400_000 })
 let server: PostgresServer
 beforeAll(async () => void (server = await startPostgres({ settings: { max_connections: '200' } })))
 afterAll(() => server[Symbol.asyncDispose]())
 
 type Pool = Awaited<ReturnType<typeof startPool>>
-/** Too long to stay in its row. */
+/** A value long enough to be stored out of line (TOAST). */
 const LARGE = `(select string_agg(md5(n::text), '') from generate_series(1, 1000) n)`
 const NOTES = `select coalesce(string_agg(concat(tenant, ':', id, case when body = ${LARGE} then 'L' end), ' ' order by tenant, id), '') as notes from notes`
 const has = (pool: Pool, site: Pool['a'], notes: string) =>

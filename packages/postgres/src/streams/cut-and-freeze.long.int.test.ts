@@ -3,6 +3,8 @@ import { expect, it } from 'vitest'
 import { A, B, startPool } from '../../test/played-pool.ts'
 import { startPostgres } from '../testing/index.ts'
 
+// A move of one tenant splits (cuts) its range and freezes its writes. The other tenants of the range must stay writable.
+
 it('refuses no write of a neighbour if the owner hears of a cut and of a freeze at once', async () => {
   await using server = await startPostgres()
   await using pool = await startPool(server)

@@ -3,6 +3,8 @@ import { expect, it } from 'vitest'
 import { FenceAssignments } from './fence-assignments.ts'
 import type { Assignment } from './plan/step.ts'
 
+// A fence row permits writes to a shard while its lease is renewed. Splits (cuts) in quick succession must not end that lease.
+
 const assignment = (generation: number, role = 'leader') =>
   ({ ...EVERY_KEY, shard: parseShardId(`1.${generation}`), generation, role }) as Assignment
 const fenceRow = { ...EVERY_KEY, shard: assignment(2).shard, token: 'g2.e1', isOpen: true }

@@ -11,19 +11,27 @@ const fits = (assignment: Assignment | null | undefined, row: FenceRow): assignm
   covers(assignment, row)
 
 /**
- * Knows for each fence row the assignment whose lease it gets. A row keeps its last assignment while its shard is cut or
- * merged, and until the region has told a new life its assignments.
+ * Decides, at each lease renewal, from which assignment each fence row gets its lease. A fence row is the record in the
+ * database that permits writes to one shard until its lease expires. An assignment is the control plane's order to
+ * serve a shard.
+ *
+ * The two do not always match. While a shard is split or merged, its row still has the old shard id, and after the
+ * agent registers anew, the region has not sent any assignments yet. Writes must go on, so the row then keeps its last
+ * assignment.
  */
 export class FenceAssignments {
   #last = new Map<ShardId, Assignment | null | undefined>()
-  /** Until their fence rows are seen. The next cut may come before that. */
+  /** Assignments whose fence rows are being opened, until those rows are seen. The shard may be split again before that. */
   readonly #opening = new Map<ShardId, Assignment>()
 
   opens(assignment: Assignment): void {
     this.#opening.set(assignment.shard, assignment)
   }
 
-  /** Null: the fence row gets no lease. Undefined: an earlier run has opened it, and its range is not known. */
+  /**
+   * The assignment of each row. Null means that the row gets no lease. Undefined means that an earlier run of the agent
+   * opened the row, and its range is not known.
+   */
   of(
     rows: readonly FenceRow[],
     assignments: readonly Assignment[] | undefined,

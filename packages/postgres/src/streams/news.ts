@@ -5,13 +5,22 @@ import { isOwnership } from '../stored/state-queries.ts'
 import type { DatabaseState, History, HomeProgress, Mark, Position, StillCopy, Ownership } from '../stored/state.ts'
 import type { Assignment } from './plan/step.ts'
 
-// How ownerships change at a mark, and what that mark tells the standbys. Pure.
+// Pure functions that compute how a database's ownerships change, and the news that announces this to its standbys.
+//
+// An ownership is the unbroken time for which one database takes the writes of a key range; stored data calls its id
+// `term`. News travels with a mark, a numbered heartbeat row in the replication stream, so a standby gets it in commit
+// order. A barrier is a position at which the owner had stopped all writes. The token (generation, epoch) is the
+// fencing token.
+//
+// Example: to move a range, us announces a barrier (`frozen`), and its standbys stop applying that range. Then eu
+// announces that it continues `from` that barrier (`led`). Standbys at the same barrier follow eu, without copying the
+// rows again.
 
 export interface News {
   /**
    * - `terms`: these ownerships have begun, or have another shard, token or barrier.
-   * - `handover`: the steady stream takes the copies of these ownerships from a temporary one.
-   * - `leave`: the stream stops sending these keys.
+   * - `handover`: the permanent subscription takes these ranges over from the temporary one that copied them.
+   * - `leave`: the publication stops sending these keys.
    */
   readonly kind: 'terms' | 'handover' | 'leave'
   readonly items: readonly NewsItem[]
@@ -19,9 +28,9 @@ export interface News {
 
 export interface NewsItem extends KeyRange {
   readonly copy?: Pick<Ownership, 'shard' | 'position' | 'history'>
-  /** Where the rows stood still until now. */
+  /** The position at which writes had stopped, and from which this ownership continues. */
   readonly from?: Position | undefined
-  /** The databases that get all its changes from here on. For `leave`, those that do not. */
+  /** The databases that get all changes of these keys from here on. For `leave`, the databases that no longer do. */
   readonly to: readonly NodeId[]
 }
 
@@ -33,7 +42,7 @@ export interface OwnershipChange {
 /** The mark at which ownerships change. */
 export interface Moment extends Pick<Mark, 'n' | 'wallMs' | 'boot' | 'lsn' | 'tables'> {
   readonly node: NodeId
-  /** For the ownerships and barriers that begin there. */
+  /** A new unique id for the ownerships and barriers that begin at this mark. */
   readonly id: string
 }
 
@@ -46,7 +55,7 @@ function positionAt({ node, n, wallMs, boot, lsn }: Moment, term: string, { gene
 const barrierOf = ({ position }: Ownership): Position | undefined =>
   position.barrier === undefined ? undefined : position
 
-/** Makes the parts the running ownerships of an assignment. Keys without a part begin empty. */
+/** Begins or resumes ownerships for an assigned shard, from the rows in `parts`. Keys without a part begin empty. */
 export function led(at: Moment, assignment: Assignment, parts: readonly (Ownership | StillCopy)[]): OwnershipChange[] {
   const label = { state: 'leading', shard: assignment.shard, tables: at.tables } as const
   const since = positionAt(at, at.id, assignment)
@@ -64,7 +73,7 @@ export function led(at: Moment, assignment: Assignment, parts: readonly (Ownersh
   return [...parts.map(continued), ...minus([keysOf(assignment)], parts).map((keys) => begun(keys, {}))]
 }
 
-/** Gives a drained ownership a barrier. One that it has stays, because its rows have not changed. */
+/** Sets a barrier on an ownership whose writes have all ended. An existing barrier stays, as no row has changed since. */
 export function barred(
   at: Moment,
   ownership: Ownership,
@@ -75,7 +84,7 @@ export function barred(
   return { ownership: { ...ownership, state, position, tables: at.tables }, from: barrierOf(ownership) }
 }
 
-/** The barrier of a transfer. */
+/** Sets the barrier of a planned transfer. `home` says which global rows the target must have too. */
 export function frozen(
   at: Moment,
   ownership: Ownership,
@@ -88,7 +97,7 @@ export function frozen(
     : change
 }
 
-/** One ownership in place of those of an assignment. No other database may need their histories any more. */
+/** Merges the ownerships of one shard into one. Call it only when no other database needs their separate histories. */
 export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))
   const generation = parts.reduce((least, { since }) => Math.min(least, since.generation), Infinity)
@@ -115,6 +124,7 @@ export function merged(at: Moment, assignment: Assignment, parts: readonly Owner
   }
 }
 
+/** The news of one change, addressed to the standbys whose row filter is fully in effect for its keys. */
 export function itemOf({ filters }: DatabaseState, { ownership, from }: OwnershipChange): NewsItem {
   const { shard, position, history } = ownership
   const sending = filters.filter(

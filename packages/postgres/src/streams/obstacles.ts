@@ -5,16 +5,20 @@ import { markOf, subscriptionOf } from '../stored/state-queries.ts'
 import type { DatabaseState } from '../stored/state.ts'
 import { copiesOn } from './plan/copy-index.ts'
 
-/** A stream that has brought nothing for so long is in trouble, ms. */
+// An obstacle is a message for the operator that says why the replication of some tenants makes no progress. The agent
+// attaches one to the status of each affected shard. A stream is a subscription of this database with its slot at the
+// source.
+
+/** A stream whose last mark (heartbeat row) is older than this counts as stalled. */
 const STALLED_MS = 5_000
 
 export interface Obstacle {
-  /** Keys, or the name of a thing of the whole database. That of a stream stands for the keys of its copies. */
+  /** The affected keys, or the name of a database-wide object. A stream's name stands for all keys that it replicates. */
   readonly on: KeyRange | string
   readonly obstacle: string
 }
 
-/** Finds the first obstacle on some keys. Thousands of ranges mostly share a few. */
+/** Builds a function that finds the first obstacle on some keys. It groups by text, as thousands of ranges share a few. */
 export const obstacleFinder = memo((obstacles: readonly Obstacle[], local: DatabaseState) => {
   const texts = [...Map.groupBy(obstacles, ({ obstacle }) => obstacle)].map(([text, alike]) => ({
     text,
@@ -23,14 +27,14 @@ export const obstacleFinder = memo((obstacles: readonly Obstacle[], local: Datab
   return (keys: KeyRange): string | undefined => texts.find(({ ranges }) => overlapping(ranges, keys).length > 0)?.text
 })
 
-/** What PostgreSQL itself shows of a stream that does not work. */
+/** Explains a failing stream from the statistics of its subscription. Undefined if they show no problem. */
 export function troubleOf(local: DatabaseState, stream: string): string | undefined {
   const [subscription, mark] = [subscriptionOf(local, stream), markOf(local, stream)]
   if (subscription?.enabled !== true) return undefined
   const { errors, running, unready, copying } = subscription
   const isStalled = mark !== undefined && local.nowMs - mark.wallMs > STALLED_MS
   if (unready === 0 && !isStalled) return undefined
-  // The count of errors never falls.
+  // The error count is cumulative, so it does not show by itself that the subscription fails now.
   const works = running && (unready === 0 || copying !== null)
   if (errors > 0 && !works)
     return `the subscription ${stream} has failed ${errors} times, and all its tenants wait. The log of PostgreSQL says why`

@@ -26,25 +26,34 @@ import { peerState } from './plan/step.ts'
 import type { Assignment, Facts } from './plan/step.ts'
 import { upgradeObstacle } from './upgrade/old-streams.ts'
 
+// Translates the state of the database into the per-shard positions that the agent reports to the control plane.
+// Transfers, failovers and status commands decide by them. All functions are pure.
+//
+// The protocol speaks of log indexes. Here an index is the number `n` of a mark, a heartbeat row that a range's owner
+// sends through logical replication. A copy is a database's record of its rows of a key range, and an ownership is a
+// copy that it writes or wrote itself. A copy in doubt may differ from the owner's rows, and is reported as incomplete
+// (`installing`). An obstacle is a message that says why a shard makes no progress.
+
 const IN_SYNC_MS = 1_000
 
 export interface Reported extends Facts {
   readonly obstacles: readonly Obstacle[]
-  /** Entries in quarantine. */
+  /** The number of entries in each shard's quarantine: the list of transactions that a failover has lost. */
   readonly lost: ReadonlyMap<ShardId, number>
-  /** By stream. */
+  /** The progress of each initial copy, by the name of its stream. */
   readonly copiedBytes: ReadonlyMap<string, number>
 }
 
 const assignmentsAmong = ({ assignments }: Facts, asked: ReadonlySet<ShardId> | undefined): readonly Assignment[] =>
   asked === undefined ? assignments : [...asked].flatMap((shard) => assignmentsByShard(assignments).get(shard) ?? [])
 
+/** The barrier, or last position, of each shard whose writes are frozen for this operation. The new owner must reach it. */
 export function barriersOf(facts: Facts, operation: OperationId, asked?: ReadonlySet<ShardId>): Barrier[] {
   const { local } = facts
   return assignmentsAmong(facts, asked).flatMap((assignment) => {
     if (assignment.freeze !== operation) return []
     if (local.standing !== 'resumed') {
-      // It takes no writes, and its last ones are at a standby.
+      // This database may have been restored, and takes no writes. If it is behind, its last writes are at a standby.
       const last = local.standing === 'behind' && furthestAhead(facts, assignment)?.position
       return last ? [{ shardId: assignment.shard, token: tokenOf(last), index: BigInt(last.n) }] : []
     }
@@ -55,7 +64,10 @@ export function barriersOf(facts: Facts, operation: OperationId, asked?: Readonl
   })
 }
 
-/** One for each shard that the node is given, for each that it still owes a list of, and for each with a quarantine. */
+/**
+ * The positions of the assigned shards, of formerly owned ones whose lost transactions are not listed yet, and of those
+ * with a quarantine.
+ */
 export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): ShardPosition[] {
   const { local, assignments, lost } = reported
   const positions = new Map<ShardId, ShardPosition>()
@@ -115,7 +127,7 @@ const reached = (at: Position): Pick<ShardPosition, 'lastIndex' | 'lastToken' | 
   lastToken: tokenOf(at),
 })
 
-/** A shard is as far as the least advanced of its copies. Undefined: it is not complete. */
+/** The copy that determines a shard's position: one in doubt, or else the least advanced. Undefined if rows are missing. */
 function leastOf(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
   const complete = overlapping(state.copies, keys).filter(
     (copy): copy is FilledCopy => copy.state !== 'void' && copy.state !== 'copying' && copy.state !== 'fetching',
@@ -162,7 +174,11 @@ function copying({ local, copiedBytes }: Reported, assignment: Assignment, posit
   }
 }
 
-/** Undefined if the owner's tables are as those here. @param other an obstacle that is known already */
+/**
+ * An obstacle if the tables here differ from the owner's, and otherwise undefined.
+ *
+ * @param other an obstacle that is known already
+ */
 function otherColumns(
   { columns }: DatabaseState,
   mark: Mark | undefined,
@@ -194,7 +210,7 @@ function following(
     const first = cause ? otherColumns(local, markOf(local, copy.stream), position.obstacle) : undefined
     return { ...position, installing: true, obstacle: first ?? copy.unproven?.difference ?? position.obstacle }
   }
-  // The owner tells why this stream stands still. A transfer to this copy is the remedy.
+  // The owner was restored and lacks writes of this copy. It reports that itself, and a transfer to here is the remedy.
   if (hasStream(copy) && isAheadOf(local, copy, peers.get(copy.source)))
     return { ...position, behindMs, obstacle: undefined }
   const stream = hasStream(copy) ? copy.stream : at.barrier && steadyFrom(local, at.node)?.name
@@ -202,7 +218,7 @@ function following(
   if (stream === undefined || mark === undefined) return { ...position, behindMs }
   const obstacle = otherColumns(local, mark, position.obstacle)
   if (obstacle !== undefined) {
-    // So a transfer that is frozen already does not commit.
+    // Report one less than the barrier, so that a transfer that has frozen writes already does not commit.
     const lastIndex = position.lastIndex - (at.barrier === undefined ? 0n : 1n)
     return { ...position, behindMs, obstacle, lastIndex, commitIndex: lastIndex }
   }
@@ -210,18 +226,23 @@ function following(
     ...position,
     behindMs,
     obstacle: position.obstacle ?? (hasStream(copy) ? troubleOf(local, stream) : undefined),
-    // After that time, the owner may have stopped waiting. Sealed rows may have missed a thaw.
+    // After `synchronousWaitMs`, the owner may have stopped waiting. A copy without a stream may have missed that
+    // writes resumed.
     synchronous: hasStream(copy) && mark.synchronous === self && behindMs < limits.synchronousWaitMs,
     steady: overlapping(local.copies, assignment).every((each) => isSteady(local, assignment, each)),
   }
 }
 
-/** The steady stream also confirms the rows that it skips. It skips none of a copy that follows it in the present generation. */
+/**
+ * Whether the permanent (`steady`) subscription applies every row of this copy. A subscription also confirms rows that
+ * it skips, but it skips none of a copy that follows it in the range's present generation.
+ */
 const isSteady = (local: DatabaseState, { generation }: Assignment, copy: Copy): boolean =>
   copy.state === 'following' &&
   copy.position.generation === generation &&
   copy.stream === steadyFrom(local, copy.source)?.name
 
+/** How far the standby `nodeId` lags behind this owner. */
 function syncOf(facts: Facts, nodeId: NodeId, assignment: Assignment, own: Position): ReplicaSync {
   const state = peerState(facts, nodeId)
   const copy = state && leastOf(state, assignment)
@@ -229,7 +250,7 @@ function syncOf(facts: Facts, nodeId: NodeId, assignment: Assignment, own: Posit
     state && copy?.position.node === facts.self && !isDoubted(state, copy) && !copy.refusal
       ? positionOf(state, copy)
       : undefined
-  // Its state is a moment old, so it is judged by its own time.
+  // The standby's state was read a moment ago, so its lag is measured at the time of that reading.
   const isClose = state && theirs && (theirs.n === own.n || state.nowMs - theirs.wallMs <= IN_SYNC_MS)
   return {
     nodeId,

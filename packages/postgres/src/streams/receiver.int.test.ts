@@ -23,6 +23,9 @@ import { AGENT_WAIT_MS } from '../stored/sql/receiver-sql.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 
+// Tests the receiver: the trigger with which a subscriber applies marks, the heartbeat rows that announce changes of
+// ownership.
+
 const STEP_MS = 500
 /** Time passes only when the receiver sleeps. */
 const FAKE_CLOCK = `
@@ -63,7 +66,7 @@ const markRow = ({ wallMs, priorBoot, ...mark }: typeof LAST, stream = '') => ({
   prior_boot: priorBoot,
 })
 
-/** This session plays the worker. All is rolled back, so no real one starts. */
+/** Runs a case with this session in place of the apply worker. Everything is rolled back, so no real worker starts. */
 async function inPostgres(given: ReceiverCase): Promise<Outcome> {
   const { on = STEADY, news } = given
   await db.query(`begin; set local test.now = ${NOW_MS}; set local meridian.stream = '${on}'`)

@@ -20,17 +20,18 @@ import { PAUSING, warmUp } from './steps/warm-up.ts'
 import { StreamUpkeep } from './stream-upkeep.ts'
 import { planWithOldStreams } from './upgrade/old-plan.ts'
 
+/** The polling interval when nothing is awaited. */
 const AT_REST_MS = 500
-/** For so long after a change, the databases are read more often, ms. */
+/** For this long after a change, a plan that waits for something polls every `HURRIED_MS`. */
 const HURRY_MS = 3_000
 const HURRIED_MS = 50
-/** A plan with more steps is followed by a rest. Otherwise planning would leave no time for them, or for the leases. */
+/** After a plan with more steps, the loop sleeps. Otherwise planning would leave no CPU time for steps or lease renewals. */
 const LARGE_PLAN = { steps: 16, restFactor: 3, restMsMax: 500 }
-/** For so long after the server has refused the synchronous mode, the agent does without, ms. */
+/** For this long after PostgreSQL has refused to set `synchronous_standby_names`, the agent does not try again. */
 const REFUSAL_KEPT_MS = 60_000
-/** A job says again and again which keys are forbidden. Its word counts for so long, ms. */
+/** How long a call of `forbid` stays in effect. The job that forbids keys repeats its request. */
 const FORBIDDEN_KEPT_MS = 15_000
-/** Steps that run all the time. */
+/** Steps that run so often that they are logged only at debug level. */
 const ROUTINE: ReadonlySet<Step['kind']> = new Set([
   'advance-spare',
   'remove-fence-row',
@@ -42,10 +43,10 @@ const ROUTINE: ReadonlySet<Step['kind']> = new Set([
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
   readonly observe: () => Promise<DatabaseState>
-  /** The last state that anybody has read. */
+  /** Returns the most recently read state, without a query. */
   readonly observed: () => DatabaseState
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
-  /** Undefined until the region has told them all. */
+  /** The shards that this database is to own or replicate. Undefined until the region has sent the complete list. */
   readonly assignments: () => readonly Assignment[] | undefined
   readonly synchronousStandby: NodeId | undefined
   readonly isStrict?: boolean | undefined
@@ -57,22 +58,31 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly onState?: (local: DatabaseState) => void
 }
 
-/** Reads the state, plans, and starts the steps. It remembers nothing that a restart would need. */
+/**
+ * The control loop of replication, which runs in the agent of each database. It reads the state of this database and of
+ * its peers in other regions, lets a pure planner compare that with the shards that the control plane has assigned, and
+ * runs the resulting steps in concurrent batches. A step may create a subscription, freeze writes, or delete a range's
+ * rows.
+ *
+ * Every step can be repeated, and all progress is stored in the database, so the agent may be restarted at any time.
+ */
 export class Reconciler {
   readonly peers: ReadonlyMap<NodeId, Peer>
   readonly #options: ReconcilerOptions
   readonly #schedule: Schedule
   readonly #sleep: InterruptibleSleep
   readonly #upkeep: StreamUpkeep
+  /** Connections reserved for the steps during which application writes are paused. */
   readonly #forPauses: Connections
-  readonly #callOffs = new Map<Batch, AbortController>()
+  /** Cancels running batches that a change of the assignments has made pointless. */
+  readonly #cancellations = new Map<Batch, AbortController>()
   #refusedMs = -Infinity
   #warmedFor: string | undefined
   #waits: readonly Wait[] = []
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
   #isUnsettled = false
   #changedMs = -Infinity
-  /** When the last reading ended. Undefined: the database has changed since it began. */
+  /** When the last read of the local state ended. Undefined if the database has changed since that read began. */
   #readMs: number | undefined
 
   constructor(options: ReconcilerOptions) {
@@ -89,6 +99,7 @@ export class Reconciler {
     )
   }
 
+  /** Messages for the operator about steps that fail or wait. */
   get obstacles(): Obstacle[] {
     const waits = this.#waits.flatMap(({ on, obstacle }) => (obstacle === undefined ? [] : [{ on, obstacle }]))
     return [...this.#schedule.failures, ...this.#upkeep.obstacles, ...waits]
@@ -98,29 +109,36 @@ export class Reconciler {
     return this.#isUnsettled && this.#options.clock.nowMs() - this.#changedMs < HURRY_MS
   }
 
-  /** Until the own database is read again. */
+  /** The time until the local database is read again. */
   get #restMs(): number {
     return (this.#readMs ?? -Infinity) + (this.#isHurried ? HURRIED_MS : AT_REST_MS) - this.#options.clock.nowMs()
   }
 
-  /** The own database has changed. */
+  /** Reads the state and plans at once. Call it when the local database has changed. */
   wake(): void {
     this.#readMs = undefined
     this.#sleep.interrupt()
   }
 
-  /** Something else has changed. To plan by the last reading is as if that had taken longer, and writes may be waiting. */
+  /**
+   * Plans at once from the last state, after a change outside the local database. That is as safe as a slow read, and
+   * saves time while writes may be waiting.
+   */
   planAgain(): void {
     this.#sleep.interrupt()
   }
 
-  /** The node has other shards or generations. @param needsPeers what was read of the other databases is too old for them */
+  /**
+   * Call it when the node's shards or their generations have changed.
+   *
+   * @param needsPeers discards the known state of the other databases, because it is too old for the new assignments
+   */
   reassigned(needsPeers = true): void {
     this.#changedMs = this.#options.clock.nowMs()
     for (const peer of this.peers.values()) peer[needsPeers ? 'forget' : 'wake']()
   }
 
-  /** A transfer is about to pause writes. */
+  /** Warms a connection up for a transfer that is about to pause writes, to shorten that pause. */
   expectPause(operation: string): void {
     if (operation === this.#warmedFor) return
     this.#warmedFor = operation
@@ -130,7 +148,7 @@ export class Reconciler {
       .catch((err: unknown) => log.debug({ err }, 'no warm connection'))
   }
 
-  /** Rows of these keys that are not assigned here go without the usual delay. All other conditions of a deletion stay. */
+  /** Deletes unassigned rows of these keys without the usual delay. All other conditions for a deletion still hold. */
   forbid(keys: readonly KeyRange[]): void {
     this.#forbidden = [...this.#forbidden, { keys, untilMs: this.#options.clock.nowMs() + FORBIDDEN_KEPT_MS }]
     this.wake()
@@ -155,7 +173,7 @@ export class Reconciler {
     }
   }
 
-  /** @throws what the reading of the own database throws */
+  /** Runs until the signal aborts, and rejects if the local database cannot be read. */
   async run(signal: AbortSignal): Promise<void> {
     const { observed, assignments: assignmentsNow, clock } = this.#options
     await this.#upkeep.start(signal)
@@ -166,7 +184,7 @@ export class Reconciler {
       const assignments = assignmentsNow()
       if (assignments !== undefined) {
         const begunMs = clock.nowMs()
-        this.#callOff(assignments)
+        this.#cancelObsolete(assignments)
         const planned = planWithOldStreams(this.factsOf(local, assignments))
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
@@ -191,9 +209,9 @@ export class Reconciler {
     return local
   }
 
-  #callOff(assignments: readonly Assignment[]): void {
-    for (const [batch, callOff] of this.#callOffs)
-      if (batch.some((step) => isCalledOff(step, assignments))) callOff.abort(new Error('it was called off'))
+  #cancelObsolete(assignments: readonly Assignment[]): void {
+    for (const [batch, cancellation] of this.#cancellations)
+      if (batch.some((step) => isCalledOff(step, assignments))) cancellation.abort(new Error('it was called off'))
   }
 
   #peer(node: NodeId): Peer {
@@ -207,7 +225,7 @@ export class Reconciler {
     const { self, clock, log, leaseLeft, isReleased, record } = this.#options
     const connections = PAUSING.has(step.kind) ? this.#forPauses : this.#options.connections
     const peer = 'peer' in step ? this.peers.get(step.peer) : undefined
-    // A step that hangs on a lost region must not keep its keys from a takeover.
+    // Abort when the peer goes silent: a step that hangs on a lost region must not block a takeover of its keys.
     using done = new LinkedAbort(ended, peer?.silence)
     const { signal } = done
     const addressOf = (node: NodeId): DatabaseAddress => this.#peer(node).address
@@ -223,8 +241,8 @@ export class Reconciler {
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()
-    if (mayBeCalledOff(step)) this.#callOffs.set(batch, new AbortController())
-    const calledOff = this.#callOffs.get(batch)?.signal
+    if (mayBeCalledOff(step)) this.#cancellations.set(batch, new AbortController())
+    const calledOff = this.#cancellations.get(batch)?.signal
     let failure: string | undefined
     try {
       log.debug(fields, 'step begun')
@@ -244,11 +262,11 @@ export class Reconciler {
     } catch (error) {
       failure = isOutdatedPlan(error) || calledOff?.aborted ? undefined : messageOf(error)
       if (step.kind === 'set-synchronous' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
-      // Only the message: the details of a database's error may hold the application's rows.
+      // Log only the message: the details of a PostgreSQL error may contain the application's rows.
       if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }
     done.abort(new Error('the step has ended'))
-    this.#callOffs.delete(batch)
+    this.#cancellations.delete(batch)
     peer?.wake()
     this.#schedule.ended(batch, clock.nowMs(), failure)
     this.wake()

@@ -28,20 +28,24 @@ const SILENCE_MAX = '15s'
 type Stored = Readonly<Record<'node' | 'node_epoch' | 'attempt' | 'boot', string>> & { readonly pid: number }
 
 /**
- * The time in which this agent is the only one of a primary. It ends with the connection that has the lock, and no
- * other connection outlives it.
+ * The connections of an agent, the Meridian process that manages a database, for as long as it is the only agent of
+ * that primary. A control connection holds an advisory lock. The session ends with that connection, and no other
+ * connection outlives it, so two agents never change the database at once.
  */
 export class Session {
   readonly connections: Connections
-  /** Steps have their own, so that leases and marks go on when the server accepts no more. */
+  /**
+   * A separate pool for replication steps, so that lease renewals and heartbeats go on when the server is out of
+   * connections.
+   */
   readonly forSteps: Connections
   readonly observe: () => Promise<DatabaseState>
-  /** The last that was read. */
+  /** The state that `observe` has read last. */
   state: DatabaseState
   identity: NodeIdentity
-  /** Stands for this start of the server, and this table of the identity. No restored copy has the same. */
+  /** A digest of the server's start time and the file of `meridian.agent`. No restored copy has the same value. */
   readonly boot: string
-  /** A connection for one long piece of work. It is cut when the signal aborts. */
+  /** Opens a connection for one long task. It is closed when the signal aborts. */
   readonly connect: (signal: AbortSignal) => Promise<Client>
   readonly #control: Client
 
@@ -58,14 +62,17 @@ export class Session {
     this.state = state
     this.identity = { nodeEpoch: nodeEpoch(BigInt(stored.node_epoch)), attempt: stored.attempt }
     this.boot = digestOf(stored.boot)
-    // Always the same connection, which reads only what has changed.
+    // The state is always read on the same connection, which then fetches only what has changed.
     const reader = new Connections(open)
     this.observe = shared(async () => (this.state = await reader.use(observeOwn)))
   }
 
   /**
-   * @param signal ends all its connections
-   * @param onWait is called again and again while another agent has the database
+   * Waits for the lock, terminates the backends of earlier agents, checks that the database belongs to `node`, and
+   * prepares it.
+   *
+   * @param signal closes all connections of the session
+   * @param onWait is called repeatedly while another agent holds the lock
    * @throws MeridianError UNAVAILABLE, FORBIDDEN, CONFIG_INVALID
    */
   static async open(
@@ -120,7 +127,7 @@ export class Session {
     return `${host.includes(':') ? `[${host}]` : host}:${port}`
   }
 
-  /** `listener` is called when a stream has changed a copy. */
+  /** Calls `listener` whenever an apply worker has changed the replication state of a range in `meridian.copy`. */
   onNews(listener: () => void): void {
     this.#control.on('notification', listener)
   }
@@ -141,6 +148,7 @@ export class Session {
     this.identity = identity
   }
 
+  /** Checks that the database accepts a write. */
   async probe(): Promise<void> {
     await this.connections.use((db) => db.query('update meridian.agent set probed_at = now()'))
   }

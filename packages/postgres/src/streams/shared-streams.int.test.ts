@@ -12,6 +12,8 @@ import { blockingWriter } from './plan/writers.ts'
 import { recopy } from './proof/recopy.ts'
 import { readmit } from './stall/readmit.ts'
 
+// Tests moves and takeovers (region failovers) on real databases, where all ranges from one source share one subscription.
+
 vi.setConfig({ testTimeout: 400_000 })
 let server: PostgresServer
 // With so little memory, PostgreSQL would send a transaction of a thousand rows before its commit.
@@ -144,7 +146,7 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   await pool.settled()
   await a.sql('insert into notes values (0, 1)')
   await allHave(pool, '0:1')
-  // The stream from the old owner stands at this row.
+  // The apply worker for the old owner is blocked at this row.
   await c.sql('begin; select from notes for update')
   await a.sql(`update notes set body = 'a'; insert into notes values (1, 1, 'a')`)
   await pool.freeze([moved], B)
@@ -153,13 +155,13 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   const admin = await c.database.connect('postgres')
   const stream = steadyFrom(c.facts().local, B)?.name
   const waits = `select true from pg_stat_subscription join pg_stat_activity using (pid) where subname = $1 and wait_event = 'PgSleep'`
-  // On 15, the new owner first waits for that open transaction.
+  // On PostgreSQL 15, the new owner first waits for that open transaction.
   if (server.programs.major >= 16)
     await pool.until('the stream from the new owner waits', () => value(admin, waits, [stream]))
   await c.sql('commit')
   await pool.settled([B])
   await b.sql(`update notes set body = body || 'b' where tenant = 1`)
-  // The old owner follows although its region has not told it.
+  // The old owner replicates from the new one, although its region has not assigned that yet.
   await allHave(pool, '0:1a 1:1ab', [a, b])
   pool.tell()
   await allHave(pool, '0:1a 1:1ab')
@@ -262,11 +264,11 @@ it('keeps its standbys behind a forgotten transaction of another database, and n
   }
   await allHave(pool, '1:1 1:2 1:3')
   expect(slotsOf(pool)).toEqual(slots)
-  // The agent's role may not see when it began.
+  // The agent's role may not see when the transaction began.
   await pool.until('its age is counted', () => (a.facts().local.writers[0]?.ageMs ?? 0) > 500)
   expect(a.facts().local.writers[0]).toMatchObject({ pid, database: 'other', isHere: false })
 
-  // One that must copy again keeps its rows, and takes over with them.
+  // A standby that must copy again keeps its old rows meanwhile, and takes over with them.
   for (const site of [b, c])
     await recopy(await site.database.connect(), { shard: b.facts().assignments[0].shard, differs: false })
   const admin = await a.database.connect('postgres')

@@ -7,21 +7,31 @@ import { isMeridianError, nodeId } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { Recorded } from './plan/step.ts'
 
+// In synchronous mode, a failover must know whether the standby has every acknowledged commit, and cannot ask the lost
+// owner. So the owner's agent keeps a record in the global tier, the etcd that spans the regions: `in-step` while
+// commits wait for the standby, `alone` before they stop waiting, and `none` without such a standby. `not-kept` means
+// that the cluster is too old for such records. Each write carries the last known revision, so that a delayed request
+// fails.
+
 const ANSWER_MS_MAX = 5_000
 const STATES = ['not-kept', 'none', 'alone', 'in-step'] as const
 const NOT_KEPT: SynchronousRecord = { state: 'not-kept', standby: '', revision: 0n }
 
-/** What one life of the agent knows of the global tier's record of its synchronous standby. */
+/** What the running agent knows of its record. This class does no I/O. */
 export class KnownRecord {
   recorded: Recorded = { state: 'unknown' }
   #revision = 0n
 
-  /** The request that writes this state. Until its answer, an `in-step` may commit at any time. */
+  /**
+   * Builds the request that writes this state. An `in-step` may commit at any time until its response, so the state is
+   * unknown.
+   */
   asks(state: 'none' | 'alone' | 'in-step', standby: NodeId | undefined): SynchronousRecord {
     if (state === 'in-step') this.recorded = { state: 'unknown' }
     return { state, standby: standby ?? '', revision: this.#revision }
   }
 
+  /** Takes in a response. `isOwn` stays true for as long as the record is the one that this agent wrote. */
   heard(record: SynchronousRecord | undefined, how: 'read' | 'written'): void {
     const isOwn = how === 'written' || (this.recorded.isOwn === true && record?.revision === this.#revision)
     const state = STATES.find((each) => each === record?.state) ?? 'unknown'
@@ -32,7 +42,7 @@ export class KnownRecord {
 
 type Client = ClientOf<typeof SynchronousServiceDefinition>
 
-/** Reads and writes that record at the servers of the region. */
+/** Reads and writes the record through the region's Meridian servers. */
 export class StandbyRecord extends KnownRecord {
   readonly #self: NodeId
   readonly #pool: ChannelPool
@@ -63,7 +73,7 @@ export class StandbyRecord extends KnownRecord {
     try {
       return (await api.ask(() => call(clientOf(SynchronousServiceDefinition, this.#pool.channel(api.address))))).record
     } catch (error) {
-      // While a server of 0.5.0 runs, the cluster version is below 6.
+      // A server of 0.5.0 lacks this service. While one runs, the cluster version is below 6, so no record is kept.
       if (isMeridianError(error, 'VERSION_MISMATCH')) return NOT_KEPT
       throw error
     }

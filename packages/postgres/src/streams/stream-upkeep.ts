@@ -20,11 +20,14 @@ interface UpkeepOptions {
   readonly clock: Clock
 }
 
-/** Keeps current what PostgreSQL has stored for the streams: the settings of their role, and their URLs and passwords. */
+/**
+ * Background loops of the agent that maintain its streams, the subscriptions to other regions' databases (peers). They
+ * restore the settings of the replicating role, and write a peer's URL and rotated password into the subscriptions.
+ */
 export class StreamUpkeep {
   readonly #options: UpkeepOptions
   readonly #failures = new Map<string, string>()
-  /** What the subscriptions to each peer have. The agent's role may not read it there. */
+  /** The password last written into the subscriptions to each peer. The agent's role may not read `subconninfo`. */
   readonly #passwords = new Map<NodeId, string>()
 
   constructor(options: UpkeepOptions) {
@@ -35,7 +38,7 @@ export class StreamUpkeep {
     return [...this.#failures].map(([on, obstacle]) => ({ on, obstacle }))
   }
 
-  /** Returns after the first attempt at the settings, and goes on until the signal aborts. Failures are obstacles. */
+  /** Starts the loops, and returns after the first attempt at the settings. Failures are reported in `obstacles`. */
   async start(signal: AbortSignal): Promise<void> {
     const { connections, peers } = this.#options
     await this.#repeat('the settings of streams', SETTINGS_EVERY_MS, signal, () =>
@@ -66,9 +69,9 @@ export class StreamUpkeep {
     if (this.#passwords.get(node) === password) return
     this.#passwords.delete(node)
     const { streams: all, major } = await observe()
-    // A new login restarts the worker. A stream of 0.4.0 gets it only when it has none.
+    // A new connection string restarts the apply worker. A stream made by 0.4.0 gets one only when it has no worker.
     const streams = all.filter((stream) => stream.source === node && !isOldStream(stream))
-    // A file that changes before the role does must not end a stream that runs.
+    // The password file may change before the role's password does. That must not break a running subscription.
     if (streams.length > 0 && !(await logsIn(address, signal))) return
     for (const { name } of streams)
       await connections.use(
@@ -79,7 +82,7 @@ export class StreamUpkeep {
   }
 }
 
-/** False if the database does not answer. @throws if it refuses the login */
+/** Tests the login. Returns false if the database is unreachable, and throws if it refuses the login. */
 async function logsIn(address: DatabaseAddress, signal: AbortSignal): Promise<boolean> {
   try {
     await (await connectUntil(address, { applicationName: 'meridian peer' }, signal)).end()
