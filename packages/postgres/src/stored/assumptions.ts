@@ -156,11 +156,11 @@ export const CHANGES = {
  * follows the name of the sequence. The agent repairs these violations where it can.
  */
 export const SEQUENCE_ASSUMPTIONS = {
-  interleaved: 'draws the same values as in other regions. `meridian postgres check` prints the fix',
+  interleaved: 'generates the same values as in other regions. `meridian postgres check` prints the fix',
   ownOffset: (peer: string): string =>
-    `has the same offset as in the database of ${peer}, so both draw the same values. \`meridian postgres check\` prints the fix`,
+    `has the same offset as in the database of ${peer}, so both generate the same values. \`meridian postgres check\` prints the fix`,
   onCourse: (why: string): string =>
-    `was set to values that other regions have or draw, and cannot be set back: ${why}`,
+    `was set to values that other regions have or will generate, and cannot be set back: ${why}`,
 } as const
 
 /** SQL for the name of a row of `pg_class`, as `formatTable` writes it. */
