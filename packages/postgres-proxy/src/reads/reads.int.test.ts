@@ -92,6 +92,8 @@ describe('what each database has for itself', () => {
     await app.query('create temp table kept as select 7 as a')
     expect(await failure(app, 'insert into people values (20)')).toMatch(/^0A000 .* it has temporary tables/)
     expect(await one(app, 'table kept')).toBe(7)
+    await app.query('drop table kept; create temp view kept as table notes')
+    expect(await failure(app, 'table kept')).toMatch(/^0A000 .* keeps no copy/)
   })
 
   it('has ids that are drawn beforehand only at the owner of a named tenant', async () => {
@@ -120,6 +122,7 @@ describe('without a complete copy, a session with a tenant', () => {
     ['delete from people where not exists (select from notes where body = name)', /^0A000 .* confine notes/],
     ['select count(*) from notes', /^0A000 .* keeps no copy of some tenants/],
     ['update notes set body = body where id = 2', /^0A000 .* names a row that this database lacks/],
+    ['do $$ begin perform from notes; end $$', /^0A000 .* keeps no copy of some tenants/],
     ['select from notes for update', /^0A000 .* locks rows that several regions/],
     ['update notes set body = body where tenant = 100 and id = 2 returning body', 'west'],
     [WEST, 'west'],

@@ -25,7 +25,7 @@ export class SettingValues {
     const { bySettings } = verdict
     if (bySettings === undefined) return analysis
     const pins = bySettings.targetPins ?? bySettings.pins
-    const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals)))]
+    const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals))), ...(bySettings.conditions ?? [])]
     if (catalogStamp !== undefined && catalogStamp !== this.#catalogStamp) this.answers.clear()
     this.#catalogStamp = catalogStamp ?? this.#catalogStamp
     if (queries.some((sql) => !this.answers.has(sql))) return queries
@@ -35,7 +35,10 @@ export class SettingValues {
 
   /** Notes a statement that goes to the database. @param verdict undefined if the statement was not analyzed */
   sent({ shape }: Statement, verdict: Verdict | undefined): void {
-    const mayChange = verdict === undefined || verdict.changesSettings === true || verdict.isUnparsed === true
+    // A definition may change whether a name means a temporary table.
+    const mayDefine = verdict?.regional !== undefined && (!shape.isAtomic || verdict.writes.has('local'))
+    const mayChange =
+      verdict === undefined || mayDefine || verdict.changesSettings === true || verdict.isUnparsed === true
     this.#hasChanged ||= mayChange
     if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
   }

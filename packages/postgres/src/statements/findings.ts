@@ -21,6 +21,8 @@ export interface Confinement {
   readonly why: string | undefined
   /** If only the reads of the statement are open, these pins confine the rows that it writes or locks. */
   readonly targetPins?: readonly Pin[] | undefined
+  /** Queries that must each give a row in the session, or this confinement does not hold. */
+  readonly conditions?: readonly string[]
 }
 
 /** The pin of NEW and OLD in a trigger. It needs no value, because the fence lets the write commit only at the row's owner. */
@@ -41,6 +43,8 @@ export class Findings {
   readonly writtenByTriggers: Use[] = []
   /** The system columns whose table is not known. */
   readonly strayColumns = new Set<string>()
+  /** The relations that the catalog lacks, and that may be temporary tables of the session. */
+  readonly unknownTables = new Set<string>()
   /** The number of views, functions and triggers that were analyzed as part of the statement. */
   inlined = 0
   setsTenant = false

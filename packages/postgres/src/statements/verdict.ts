@@ -1,4 +1,5 @@
 import { loadModule, parseSync } from 'libpg-query'
+import { quoteName, quoteText } from '../db/quoting.ts'
 import type { Catalog, TableKind } from './catalog.ts'
 import { Constants } from './constants.ts'
 import { Effects } from './effects.ts'
@@ -15,7 +16,7 @@ await loadModule()
 export interface Verdict extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
-  /** A narrower confinement, which holds in a session where all `settingQueries` of its pins give a value. */
+  /** A narrower confinement, which holds in a session where its conditions and all `settingQueries` of its pins give a value. */
   readonly bySettings?: Confinement | undefined
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
@@ -51,6 +52,7 @@ export interface Verdict extends Confinement {
   readonly changesSettings?: boolean
 }
 
+const ONLY_DO = /^\s*do\s*''(?:\s*language\s+plpgsql)?[\s;]*$/i
 const NO_KINDS: ReadonlySet<TableKind> = new Set()
 
 export const unreadable = (shape: string, why: string): Verdict => ({
@@ -110,8 +112,10 @@ export function withCode(verdict: Verdict, sources: readonly (string | undefined
   const perDatabase = [...new Set([...verdict.perDatabase, ...code.perDatabase])]
   // PREPARE alone runs nothing, and the walk has analyzed what an EXECUTE in the same text runs.
   if (!verdict.isOpaque || sources[0] === verdict.shape) return { ...verdict, perDatabase }
+  const usesNoTenant = ONLY_DO.test(verdict.shape) && (effects.doubt ?? doubtOf(catalog)) === undefined
   return {
     ...verdict,
+    bySettings: usesNoTenant ? { reach: 'none', pins: [], why: undefined } : undefined,
     perDatabase,
     locks: verdict.locks.union(code.locks),
     localNames: [...(verdict.localNames ?? []), ...effects.localNames],
@@ -132,6 +136,11 @@ export function mapPins(verdict: Verdict, replace: (pin: Pin) => Pin): Verdict {
   return { ...mapped(verdict), bySettings: verdict.bySettings && mapped(verdict.bySettings) }
 }
 
+/** Returns a query that gives a row if the name means a temporary table without triggers, rules or policies. */
+const isTemporaryTableSql = (name: string): string =>
+  `select relname from pg_catalog.pg_class where oid = pg_catalog.to_regclass(${quoteText(quoteName(name))})
+   and relpersistence = 't' and relkind = 'r' and not (relhastriggers or relhasrules or relrowsecurity)`
+
 /** @param standing from {@link doubtOf} */
 export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): Verdict {
   const { shape } = shaped
@@ -150,16 +159,19 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   if (effects.unproven !== undefined && found.targets.size === 0)
     for (const use of found.uses.keys()) found.targets.add(use)
   if (effects.hasHiddenTarget || found.strayColumns.size > 0) found.targets.clear()
-  const doubt = effects.doubt ?? (found.hasExpressions ? standing : undefined)
+  const codeDoubt = effects.doubt ?? (found.hasExpressions ? standing : undefined)
+  const [unknownTable] = found.unknownTables
+  const doubt = codeDoubt ?? (unknownTable && `names ${unknownTable}, which is temporary, new or missing`)
+  const conditions = [...found.unknownTables].map(isTemporaryTableSql)
   const confinement = found.confinement(doubt)
   const isLoose = confinement.reach === 'open' || confinement.pins.some(({ key }) => key)
   // The proxy asks for the settings before the statement runs, so a statement that changes them cannot rely on them.
-  const maySettingsConfine = isLoose && found.settingPins.size > 0 && !effects.changesSettings
+  const maySettingsConfine = isLoose && found.settingPins.size + conditions.length > 0 && !effects.changesSettings
   return {
     shape,
     ...confinement,
     ...factsOf(effects),
-    bySettings: maySettingsConfine ? found.confinement(doubt, found.settingPins) : undefined,
+    bySettings: maySettingsConfine ? { ...found.confinement(codeDoubt, found.settingPins), conditions } : undefined,
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,

@@ -18,7 +18,7 @@ import type {
 import type { KeyType } from '../db/keys.ts'
 import { STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
 import type { Access } from './catalog-sql.ts'
-import { meanings } from './catalog.ts'
+import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table } from './catalog.ts'
 import type { Constants } from './constants.ts'
 import type { Effects, HookWalker } from './effects.ts'
@@ -408,6 +408,11 @@ export class Walk {
   #table({ schemaname, relname = '' }: RangeVar, isWritten: boolean, isLocked: boolean): Table | undefined {
     // Stored code is no newer than the catalog, so a name that the catalog lacks is a temporary or transition table.
     if (this.#source.query !== undefined && !this.#catalog.tables.has(relname)) return undefined
+    const isKnown = this.#catalog.tables.has(relname) || isBuiltIn(this.#catalog, undefined, relname)
+    if (!isKnown && (schemaname ?? 'pg_temp') === 'pg_temp') {
+      this.#effects.hasUnknownName = true
+      return void this.#found.unknownTables.add(relname)
+    }
     return this.#effects.table(schemaname, relname, isWritten, isLocked)
   }
 
