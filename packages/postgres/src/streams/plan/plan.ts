@@ -8,7 +8,7 @@ import { planFilters } from './filters.ts'
 import { isForced, planForced } from './forced.ts'
 import { planList } from './former-owner.ts'
 import { planHandovers } from './handover.ts'
-import { planLastCopy, planSaved, retiredHolders, waitForPerson } from './last-copy.ts'
+import { isHeldElsewhere, planLastCopy, planSaved, retiredHolders, waitForPerson } from './last-copy.ts'
 import { isOpenFor, isRunningFor, planLead } from './owner.ts'
 import { planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
@@ -163,6 +163,9 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
       planLastCopy(facts, copy, ownership),
     )
     if (first.length > 0) return first
+    // A database that has just started cannot say yet whether it was restored.
+    if (copy.was && isUnowned && facts.peers.has(copy.was.node) && isHeldElsewhere(facts, copy.was, copy) === undefined)
+      return [{ kind: 'wait', on: copy }]
     const holders = isUnowned ? [...ownerships, ...retiredHolders(facts, copy)] : ownerships
     // No other database vouches for this database's own writes, and the owner that had them may just have been restored.
     if (copy.was?.node === facts.self && !holds(union(holders), copy)) return [{ kind: 'wait', on: copy }]
