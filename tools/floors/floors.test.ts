@@ -145,3 +145,11 @@ describe('the floors of packages/postgres/README.md', () => {
     expect(crossing.filter((each) => !isDownwards(each))).toEqual([])
   })
 })
+
+describe('the folders of packages/postgres-proxy', () => {
+  it.each(['reads', 'sql', 'oids', 'scan', 'wire'])('%s/ imports nothing from session/', (name) => {
+    const path = join(folder('postgres-proxy'), 'src', name)
+    const sources = readdirSync(path).filter((file) => !isForTests(file))
+    expect(sources.filter((file) => readFileSync(join(path, file), 'utf8').includes("'../session/"))).toEqual([])
+  })
+})

@@ -9,12 +9,12 @@ import type { ReadLease } from './fence-watch.ts'
 import { keyNamesOf } from './login/key-names.ts'
 import type { KeyNames } from './login/key-names.ts'
 import { Link } from './meter/link.ts'
+import { TypeLists } from './oids/type-lists.ts'
 import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
 import type { Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
-import { Shared } from './session/shared.ts'
-import { TypeLists } from './session/type-lists.ts'
+import { ReplayStatistics } from './session/replay/statistics.ts'
 import { UnusedLeases } from './unused-leases.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
@@ -58,7 +58,7 @@ export class Destinations implements Disposable {
   keyNames: KeyNames
   readonly typeLists = new TypeLists()
   readonly catalog: SharedCatalog
-  readonly shared = new Shared()
+  readonly replayStatistics = new ReplayStatistics()
   readonly unused = new UnusedLeases()
   /** That of the global rows. */
   readonly homeKey: Key

@@ -331,7 +331,7 @@ export class FenceWatch {
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards || fence.forced?.untilMs !== this.forced?.untilMs
     if (fence.setting !== this.#fence?.setting) this.#events.onSetting(fence.setting ?? undefined)
-    if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetStamp()
+    if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetFingerprint()
     this.#fence = fence
     this.#sentAtMs = sentAtMs
     this.#isBehind = false

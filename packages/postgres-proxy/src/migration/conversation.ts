@@ -2,6 +2,7 @@ import { splitStatements } from '@meridian/postgres/migrations'
 import type { Parsed, ToolSession } from '@meridian/postgres/migrations'
 import { messageOf } from '@meridian/topology'
 import { parseStatement, SYNC } from '../server-connection.ts'
+import { splitBind } from '../wire/bind.ts'
 import { asBytes, asText, CLIENT, Fields, int16, message, ready, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
@@ -105,8 +106,8 @@ export class Conversation {
         return this.#add([message(SERVER.parseComplete)])
       }
       case CLIENT.bind: {
-        const [name, statement] = [fields.string(), this.#statement(fields.string())]
-        this.#portals.set(name, { ...statement, values: fields.rest() })
+        const { portal, statement, values } = splitBind(fields)
+        this.#portals.set(portal, { ...this.#statement(statement), values })
         return this.#add([message(SERVER.bindComplete)])
       }
       case CLIENT.describe: {

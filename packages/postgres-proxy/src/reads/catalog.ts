@@ -2,20 +2,20 @@ import { systemClock, withTimeLimit } from '@meridian/loop'
 import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
 import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
+import type { Destinations } from '../destinations.ts'
 import { ownLogin } from '../fence-watch.ts'
 import { ScanPool } from '../scan/scan-pool.ts'
 import { INLINE_BYTES_MAX } from '../scan/scan.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
-import { unlessRefused } from '../session/aborted-transaction.ts'
-import { SessionCatalog } from '../session/catalog.ts'
-import type { Line } from '../session/line.ts'
-import type { PermitOptions } from '../session/permit.ts'
-import type { Statement } from '../session/statements.ts'
+import { SessionCatalog } from '../sql/session-catalog.ts'
+import type { Statement } from '../sql/statements.ts'
 import { decodeSql } from '../wire/decode-sql.ts'
 import { asBytes } from '../wire/messages.ts'
+import { unlessRefused } from '../wire/sql-error.ts'
+import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS } from './copy-watch.ts'
-import type { Stamp } from './copy-watch.ts'
+import type { CatalogFingerprint } from './copy-watch.ts'
 
 const LOAD_MS = 30_000
 /** Between two loads, ms. */
@@ -43,7 +43,7 @@ export class SharedCatalog {
   /** When a session last changed a function. */
   doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
-  #stamp: Stamp | undefined
+  #fingerprint: CatalogFingerprint | undefined
   /** Of prepared statements. */
   #known = new WeakMap<Statement, Analysis>()
   #nextLoadMs = -Infinity
@@ -60,13 +60,16 @@ export class SharedCatalog {
   /**
    * Whether it is that of the database. If not, it is loaded.
    *
-   * @param stamp undefined if it is not known
+   * @param fingerprint undefined if it is not known
    * @param login of any session
    */
-  isFresh(stamp: Stamp | undefined, address: string, login: ServerLogin): boolean {
-    const own = this.#stamp
-    if (own !== undefined && (stamp === undefined || stamp.text === own.text || stamp.atMs <= own.atMs))
-      return stamp !== undefined
+  isFresh(fingerprint: CatalogFingerprint | undefined, address: string, login: ServerLogin): boolean {
+    const own = this.#fingerprint
+    if (
+      own !== undefined &&
+      (fingerprint === undefined || fingerprint.text === own.text || fingerprint.atMs <= own.atMs)
+    )
+      return fingerprint !== undefined
     this.loadSoon(address, login)
     return false
   }
@@ -131,13 +134,13 @@ export class SharedCatalog {
       try {
         const ask = async (sql: string): Promise<string> =>
           (await server.ask([statement(asBytes(sql), [])], signal))[0]?.[0] ?? ''
-        // Without the fence there is no stamp. The first statement of a session tells that.
+        // Without the fence there is no fingerprint. The first statement of a session tells that.
         const text = (await ask(CATALOG_STAMP_SQL).catch(unlessRefused)) ?? ''
         await this.forSessions.read(server, signal)
         const json = decoded(await ask(CATALOG_SQL))
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
         if (json !== this.json) this.json = json
-        this.#stamp = { text, atMs }
+        this.#fingerprint = { text, atMs }
         this.#known = new WeakMap()
         for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
       } finally {
@@ -150,11 +153,11 @@ export class SharedCatalog {
 }
 
 /** Whether the shared catalog is that of the reading database. @param sinceMs it must be known to be that of this time, or later */
-export function isCatalogFresh({ destinations, upstream, server }: Line, sinceMs?: number): boolean {
+export function isCatalogFresh({ destinations, upstream, server }: CheckedSession, sinceMs?: number): boolean {
   const { address = server.address } = destinations.reading
   const { login } = upstream.options
-  const stamp = destinations.watch(address, login).copy.stamp(systemClock.nowMs(), sinceMs)
-  return destinations.catalog.isFresh(stamp, address, login)
+  const fingerprint = destinations.watch(address, login).copy.fingerprint(systemClock.nowMs(), sinceMs)
+  return destinations.catalog.isFresh(fingerprint, address, login)
 }
 
 /**
@@ -164,7 +167,7 @@ export function isCatalogFresh({ destinations, upstream, server }: Line, sinceMs
  * @throws Error if there is no catalog at all; the reason of `signal`
  */
 export async function awaitCatalog(
-  { destinations, login, holdMs }: PermitOptions,
+  { destinations, login, holdMs }: { destinations: Destinations; login: ServerLogin; holdMs: number },
   address: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -174,7 +177,7 @@ export async function awaitCatalog(
   const { address: reading = address } = destinations.reading
   for (let nowMs = startMs; ; nowMs = systemClock.nowMs()) {
     const { copy, failure } = destinations.watch(reading, login)
-    const hasAnswered = (copy.view?.lookedAtMs ?? -Infinity) > startMs - LOGIN.waitMs
+    const hasAnswered = (copy.view?.polledAtMs ?? -Infinity) > startMs - LOGIN.waitMs
     if (!catalog.forSessions.isRead) {
       if (nowMs - startMs > holdMs)
         throw new Error(`the proxy cannot read the catalog: ${catalog.failure ?? 'it has no answer yet'}`)
@@ -182,7 +185,7 @@ export async function awaitCatalog(
     } else if (
       (failure ?? catalog.failure) !== undefined ||
       !(hasAnswered || reading === address) ||
-      catalog.isFresh(copy.stamp(nowMs, sinceMs), reading, login) ||
+      catalog.isFresh(copy.fingerprint(nowMs, sinceMs), reading, login) ||
       nowMs - startMs > LOGIN.waitMs
     )
       return

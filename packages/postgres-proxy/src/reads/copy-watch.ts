@@ -7,16 +7,16 @@ import type { Row } from '../server-connection.ts'
 /** The clocks of the proxy and of the database may each be wrong by 1 %. */
 export const SAFE_SHARE = 0.98
 /** For how long a look counts, ms. */
-const LOOK_MS = COPY_LEASE.ageMs * SAFE_SHARE
+const POLL_VALID_MS = COPY_LEASE.ageMs * SAFE_SHARE
 /** Between two looks for those who wait, ms. */
 export const COPY_EVERY_MS = 20
-/** While there are sessions, the stamp of the catalog is read so often. A migration makes it due at once. */
-const STAMP = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
+/** While there are sessions, the fingerprint of the catalog is read so often. A migration makes it due at once. */
+const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
 /** What the looks at one database have shown. Its times are by `systemClock`. */
 export interface CopyView extends Pick<CopyLook, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last look was sent. */
-  readonly lookedAtMs: number
+  readonly polledAtMs: number
   /** The same of the last that found the copy complete. A move interrupts that for a moment. */
   readonly completeAtMs: number
   /** It had all commits before this time. */
@@ -32,7 +32,7 @@ export interface Era {
 }
 
 /** It changes with the catalog. */
-export interface Stamp {
+export interface CatalogFingerprint {
   readonly text: string
   readonly atMs: number
 }
@@ -54,27 +54,34 @@ const UNCHECKED: CopyView = {
   state: 'owner',
   isUnread: true,
   receipts: {},
-  lookedAtMs: Infinity,
+  polledAtMs: Infinity,
   completeAtMs: Infinity,
 }
 
 /** Whether a statement has a copy lease at that time. See `COPY_LEASE`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
   const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
-  return nowMs < view.completeAtMs + LOOK_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
+  return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
 
-export function viewAfter(before: typeof NEVER, look: CopyLook, sentAtMs: number): CopyView {
-  const { isOn, state, isUnread, receipts, ageMs } = look
+export function viewAfter(before: typeof NEVER, status: CopyLook, sentAtMs: number): CopyView {
+  const { isOn, state, isUnread, receipts, ageMs } = status
   const { completeAtMs, currentAtMs, leasedAtMs } = before
-  const seen = { isOn, checksNamed: isOn && look.checksNamed === true, state, isUnread, receipts, lookedAtMs: sentAtMs }
+  const seen = {
+    isOn,
+    checksNamed: isOn && status.checksNamed === true,
+    state,
+    isUnread,
+    receipts,
+    polledAtMs: sentAtMs,
+  }
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
   const atMs = sentAtMs - ageMs
   return {
     ...seen,
     completeAtMs: sentAtMs,
     currentAtMs: Math.max(currentAtMs, atMs),
-    leasedAtMs: look.isLeased ? Math.max(leasedAtMs, atMs) : leasedAtMs,
+    leasedAtMs: status.isLeased ? Math.max(leasedAtMs, atMs) : leasedAtMs,
   }
 }
 
@@ -91,12 +98,12 @@ export class CopyWatch {
   #isInstalled = false
   #unchecked = 0
   #hasWriter = false
-  #needsStamp = false
+  #needsFingerprint = false
   #purges: number | undefined
   #askedAtMs = -Infinity
   #doubtedAtMs = -Infinity
-  #stamp: Stamp | undefined
-  #stampWantedAtMs = -Infinity
+  #fingerprint: CatalogFingerprint | undefined
+  #fingerprintWantedAtMs = -Infinity
 
   constructor(ask: Ask) {
     this.#ask = ask
@@ -105,25 +112,25 @@ export class CopyWatch {
   /** It owns every range, and no freeze has recalled a read lease since. */
   get ownsAll(): boolean {
     const { view } = this
-    return view?.state === 'owner' && view.completeAtMs >= view.lookedAtMs && view.lookedAtMs > this.#doubtedAtMs
+    return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#doubtedAtMs
   }
 
   /** That of the catalog, if a look has read it after `sinceMs`. From now on, looks do. */
-  stamp(nowMs: number, sinceMs = nowMs - STAMP.countsMs): Stamp | undefined {
-    this.#stampWantedAtMs = nowMs
-    const isKnown = this.#stamp !== undefined && this.#stamp.atMs >= sinceMs
-    this.#needsStamp ||= !isKnown
-    return isKnown ? this.#stamp : undefined
+  fingerprint(nowMs: number, sinceMs = nowMs - FINGERPRINT.countsMs): CatalogFingerprint | undefined {
+    this.#fingerprintWantedAtMs = nowMs
+    const isKnown = this.#fingerprint !== undefined && this.#fingerprint.atMs >= sinceMs
+    this.#needsFingerprint ||= !isKnown
+    return isKnown ? this.#fingerprint : undefined
   }
 
   renew(): void {
-    const isDue = systemClock.nowMs() - (this.#stamp?.atMs ?? -Infinity) > STAMP.everyMs
-    if (this.#isInstalled) return this.#look(isDue)
+    const isDue = systemClock.nowMs() - (this.#fingerprint?.atMs ?? -Infinity) > FINGERPRINT.everyMs
+    if (this.#isInstalled) return this.#poll(isDue)
     this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
-      if (answer === 'f' && isDue) this.#readStamp()
+      if (answer === 'f' && isDue) this.#readFingerprint()
       if (answer === 'f') return this.#show(UNCHECKED)
       this.#isInstalled = true
-      this.#look(true)
+      this.#poll(true)
     })
   }
 
@@ -133,8 +140,8 @@ export class CopyWatch {
   }
 
   /** The schema may be changing. */
-  forgetStamp(): void {
-    this.#stamp = undefined
+  forgetFingerprint(): void {
+    this.#fingerprint = undefined
   }
 
   /** A range is about to leave. */
@@ -157,8 +164,8 @@ export class CopyWatch {
   next(who: 'reader' | 'writer', sinceMs: number, ms: number, signal: AbortSignal): Promise<void> {
     const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS
     this.#hasWriter ||= who === 'writer'
-    if (this.#isInstalled && isDue) this.#look(this.#needsStamp)
-    else if (this.#needsStamp && isDue) this.#readStamp()
+    if (this.#isInstalled && isDue) this.#poll(this.#needsFingerprint)
+    else if (this.#needsFingerprint && isDue) this.#readFingerprint()
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer)
@@ -172,9 +179,9 @@ export class CopyWatch {
     })
   }
 
-  #look(mayStamp: boolean): void {
+  #poll(mayReadFingerprint: boolean): void {
     this.#askedAtMs = systemClock.nowMs()
-    if (mayStamp) this.#readStamp()
+    if (mayReadFingerprint) this.#readFingerprint()
     this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
       this.#note(JSON.parse(json) as CopyLook, sentAtMs),
     )
@@ -182,22 +189,22 @@ export class CopyWatch {
     this.#hasWriter = false
   }
 
-  #readStamp(): void {
+  #readFingerprint(): void {
     this.#askedAtMs = systemClock.nowMs()
-    this.#needsStamp = false
-    if (this.#askedAtMs - this.#stampWantedAtMs < STAMP.wantedMs)
-      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#stamp = { text, atMs }))
+    this.#needsFingerprint = false
+    if (this.#askedAtMs - this.#fingerprintWantedAtMs < FINGERPRINT.wantedMs)
+      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#fingerprint = { text, atMs }))
   }
 
-  #note(look: CopyLook, sentAtMs: number): void {
-    const isSame = look.purges === this.#purges
+  #note(status: CopyLook, sentAtMs: number): void {
+    const isSame = status.purges === this.#purges
     if (!isSame) {
       this.era.isOver = true
       this.era = { untilMs: -Infinity, isOver: false }
     }
-    this.#purges = look.purges
-    this.era.untilMs = sentAtMs + LOOK_MS
-    this.#show(viewAfter((isSame && this.view) || NEVER, look, sentAtMs))
+    this.#purges = status.purges
+    this.era.untilMs = sentAtMs + POLL_VALID_MS
+    this.#show(viewAfter((isSame && this.view) || NEVER, status, sentAtMs))
   }
 
   #show(view: CopyView): void {

@@ -46,7 +46,7 @@ const USUAL: Situation = {
   mayLackGlobalRows: false,
   hasTenant: false,
   isReading: true,
-  hasLooked: true,
+  hasPolled: true,
   mayOwnAll: false,
   isOverdue: false,
   isAtHome: true,
@@ -109,7 +109,7 @@ describe('the decision', () => {
     ['write', { ...frozen, ...stays }, 'run', 'run', 'run'],
     ['read', here, 'run', 'run', 'run'],
     ['read', elsewhere, 'run', GO, GO],
-    ['read', { ...elsewhere, hasLooked: false }, 'run', 'wait', GO],
+    ['read', { ...elsewhere, hasPolled: false }, 'run', 'wait', GO],
     ['read', { ...elsewhere, ...stays }, 'run', 'wait', NO],
     ['read', { ...elsewhere, regional: 'uses NOTIFY' }, 'run', 'wait', NO],
     ['read', { ...elsewhere, isSerializable: true }, GO, GO, GO],
@@ -122,7 +122,7 @@ describe('the decision', () => {
     ['lock', { owner: 'unasked' }, 'look-up', 'look-up', 'look-up'],
     ['lock', { owner: 'missing' }, 'run', 'wait', NO],
     ['open read', {}, 'run', 'wait', NO],
-    ['open read', { hasLooked: false }, 'run', 'wait', 'wait'],
+    ['open read', { hasPolled: false }, 'run', 'wait', 'wait'],
     ['open read', { isOverdue: true }, 'run', '57P03', NO],
     ['open read', { isSerializable: true }, NO, NO, NO],
     ['open read', { hasOldSnapshot: true }, '40001', 'wait', NO],
@@ -140,7 +140,7 @@ describe('the decision', () => {
 
   it('never runs on rows of another owner without a current copy, never locks them, and never waits for ever', () => {
     const flags = [
-      'hasLooked',
+      'hasPolled',
       'mayOwnAll',
       'isOverdue',
       'isAtHome',

@@ -28,7 +28,7 @@ export interface Situation {
   /** It is the reading database, for which the writers of the proxy's region wait. */
   readonly isReading: boolean
   /** The copy was looked at after the statement had arrived. */
-  readonly hasLooked: boolean
+  readonly hasPolled: boolean
   /** Its fence has every range, but one is frozen or has no lease. */
   readonly mayOwnAll: boolean
   /** The statement has waited for the hold time. */
@@ -137,7 +137,7 @@ export function decide(statement: Judged, at: Situation): Decision {
   if (at.copy === 'current' && !at.hasOldSnapshot) return onCopy(statement, at)
   if (at.owner === 'unasked') return { kind: 'look-up' }
   // To leave costs a replay, and the lease may only need its renewal.
-  if ((at.owner === 'elsewhere' || at.owner === 'frozen') && mayGo && (at.hasLooked || at.copy !== 'late'))
+  if ((at.owner === 'elsewhere' || at.owner === 'frozen') && mayGo && (at.hasPolled || at.copy !== 'late'))
     return { kind: 'go-to-owner' }
   return withoutCopy(statement, at)
 }
@@ -175,7 +175,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   }
   // Its key has no row, so there is nothing to lock.
   if (at.owner === 'missing') return onCopy(statement, at)
-  if (!at.isOverdue && (!at.hasLooked || at.mayOwnAll)) return WAIT
+  if (!at.isOverdue && (!at.hasPolled || at.mayOwnAll)) return WAIT
   if (reason === RUNS_UNPROVEN)
     return never(
       `this statement is not known to be safe on a copy: it ${statement.unproven}`,
@@ -197,12 +197,12 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
       ? never(message, `${NAME_IT}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
   }
-  if (at.copy === 'absent' && at.hasLooked && at.isAway)
+  if (at.copy === 'absent' && at.hasPolled && at.isAway)
     return never(
       `the database that owns what this transaction writes or locks keeps no copy of some tenants, and this statement needs all: ${cause}`,
       `${NAME_IT}. ${IN_EACH}`,
     )
-  if (at.copy === 'absent' && at.hasLooked)
+  if (at.copy === 'absent' && at.hasPolled)
     return never(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
       `${NAME_IT}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,

@@ -1,5 +1,5 @@
-import type { StatementWatch } from '../session/statement-watch.ts'
-import type { Statement } from '../session/statements.ts'
+import type { StatementWatch } from '../sql/statement-watch.ts'
+import type { Statement } from '../sql/statements.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, messagesOf } from '../wire/messages.ts'
 

@@ -6,18 +6,15 @@ import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { statement as question } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
-import { RUN } from '../session/admission.ts'
-import type { Verdict } from '../session/admission.ts'
-import type { Line } from '../session/line.ts'
-import { hasFailed } from '../session/naming.ts'
-import { HOME_IS_BEHIND, isHomeCurrent } from '../session/relocation.ts'
-import { OBSTACLES_SQL, obstaclesOf } from '../session/session-state.ts'
-import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
-import type { Statement } from '../session/statements.ts'
-import { cannotLeave } from '../session/visit.ts'
+import { cannotLeave, OBSTACLES_SQL, obstaclesOf } from '../sql/obstacles.ts'
+import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
+import type { Statement } from '../sql/statements.ts'
 import { asBytes, CLIENT, FAILED, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { HOME_IS_BEHIND, RUN } from './admission.ts'
+import type { Admission } from './admission.ts'
 import { isCatalogFresh, isUtf8 } from './catalog.ts'
+import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS, isCurrent } from './copy-watch.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide, needsLatest } from './decide.ts'
@@ -33,7 +30,7 @@ import { SqlPrepared } from './sql-prepared.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
-const AGAIN: Verdict = { kind: 'wait', until: () => Promise.resolve() }
+const AGAIN: Admission = { kind: 'wait', until: () => Promise.resolve() }
 const NONE: Found = new Map()
 /** Look-ups that a transaction remembers. */
 const FOUND_MAX = 1_000
@@ -70,7 +67,7 @@ function hasCopyLease(view: CopyView | undefined): boolean {
 }
 
 /** What the checks know of a transaction. */
-class Transaction {
+class CheckedTransaction {
   /** Of its database. */
   address: string | undefined
   hops = 0
@@ -121,24 +118,24 @@ interface Facts {
 
 /** Gathers what `decide` needs to know about the statements of one session, and lets its writes wait for the reading database. */
 export class ReadCheck {
-  readonly #line: Line
+  readonly #session: CheckedSession
   readonly #settings = new ReadSettings()
   readonly #values = new SettingValues()
   readonly #write = new RemoteWrite()
   readonly #prepared = new SqlPrepared()
-  #transaction = new Transaction()
+  #transaction = new CheckedTransaction()
   #pending: Pending | undefined
 
-  constructor(line: Line) {
-    this.#line = line
+  constructor(session: CheckedSession) {
+    this.#session = session
   }
 
   /** Whether a statement may run in a database before it is judged there. */
   get mayGoAhead(): boolean {
-    const { tenancy, destinations, server, watch } = this.#line
+    const { tenancy, destinations, server, watch } = this.#session
     if (destinations.copyAt(server.address)?.view?.isOn === false) return true
-    if (tenancy.current === undefined || this.#line.upstream.isSettled) return false
-    const { reader } = this.#line.client
+    if (tenancy.current === undefined || this.#session.upstream.isSettled) return false
+    const { reader } = this.#session.client
     // The proxy asks at the first message of a batch, which may be the Parse before the Bind.
     const { statement, bind } = firstStatement(reader, watch)
     const analysis = statement && destinations.catalog.analyze(statement, server)
@@ -150,21 +147,21 @@ export class ReadCheck {
     return namesOnly(namedBy(analysis, bound), tenancy.current, destinations)
   }
 
-  /** See `verdictOn`. */
-  judge(given: Statement): Verdict {
+  /** See `admissionOf`. */
+  judge(given: Statement): Admission {
     const statement = this.#prepared.expand(given)
-    if (!this.#line.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
-    const { upstream, permit, tenancy, destinations } = this.#line
+    if (!this.#session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
+    const { upstream, transaction, tenancy, destinations } = this.#session
     if (tenancy.current === undefined) destinations.unused.usedAll()
-    const isPlaced = permit !== undefined || upstream.isSettled
-    const verdict = this.#judgeRows(statement, isPlaced)
-    return verdict.kind === 'run' && isPlaced ? this.#judgeUses(statement) : verdict
+    const isPlaced = transaction.permit !== undefined || upstream.isSettled
+    const admission = this.#judgeRows(statement, isPlaced)
+    return admission.kind === 'run' && isPlaced ? this.#judgeUses(statement) : admission
   }
 
   /** See `decideUses`. */
-  #judgeUses(statement: Statement): Verdict {
-    const line = this.#line
-    const { tenancy, destinations, upstream, server, exchange } = line
+  #judgeUses(statement: Statement): Admission {
+    const session = this.#session
+    const { tenancy, destinations, upstream, server, exchange } = session
     const { catalog } = destinations
     let analysis = this.#pending?.analysis
     const { localTables } = catalog.forSessions
@@ -175,7 +172,7 @@ export class ReadCheck {
     let uses: readonly PerDatabase[] | undefined = analysis && usesOf(analysis.verdict, tenancy.current !== undefined)
     if (hasOtherTables && analysis?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
       uses = [...(uses ?? []), 'tables']
-    if (uses?.length === 0 || (hasFailed(line) && exchange.isAnswered && statement.shape.isAtomic)) return RUN
+    if (uses?.length === 0 || (session.hasFailed && exchange.isAnswered && statement.shape.isAtomic)) return RUN
 
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
@@ -185,16 +182,16 @@ export class ReadCheck {
     const isOverdue = nowMs - pending.sinceMs > upstream.options.holdMs
     if (view === undefined || uses === undefined) {
       if (view?.isOn === false) return RUN
-      isCatalogFresh(line)
+      isCatalogFresh(session)
       return isOverdue ? { kind: 'refuse', error: noCatalog(catalog.failure) } : this.#wait(copy, pending)
     }
     const home = destinations.find(destinations.homeKey)
     const isHome = typeof home === 'string' ? undefined : home.clientAddress === server.address
-    const mayOwnAll = view.state === 'owner' || view.lookedAtMs < pending.sinceMs
+    const mayOwnAll = view.state === 'owner' || view.polledAtMs < pending.sinceMs
     const ownsRows = tenancy.current !== undefined || copy.ownsAll || (mayOwnAll ? undefined : false)
     const place = { isHome, ownsRows, isOverdue, regional: [] }
     const { isKnown, regional } = this.#settings
-    if (view.isOn && !isKnown && !hasFailed(line) && decideUses(uses, place) !== 'run') return this.#askSettings(view)
+    if (view.isOn && !isKnown && !session.hasFailed && decideUses(uses, place) !== 'run') return this.#askSettings(view)
     if (view.checksNamed !== true && uses.includes('tables')) {
       pending.isUnchecked ||= !regional.includes('tables')
       uses = uses.filter((use) => use !== 'tables')
@@ -203,14 +200,14 @@ export class ReadCheck {
     if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
     else if (decision === 'wait') return this.#wait(copy, pending)
     else if (decision !== 'run') return { kind: 'refuse', error: decision }
-    else if (isHome === true && (uses.includes('locks') || uses.includes('notify'))) line.homeUsedAt = server.address
+    else if (isHome === true && (uses.includes('locks') || uses.includes('notify'))) session.noteHomeUse()
     return RUN
   }
 
-  #judgeRows(statement: Statement, isPlaced: boolean): Verdict {
-    const { tenancy, destinations, upstream, server, exchange } = this.#line
+  #judgeRows(statement: Statement, isPlaced: boolean): Admission {
+    const { tenancy, destinations, upstream, server, exchange } = this.#session
     if (tenancy.current !== undefined && (!isPlaced || server.address !== destinations.reading.address))
-      this.#write.noteNamed(this.#line, statement)
+      this.#write.noteNamed(this.#session, statement)
     if (!isPlaced) return RUN
     const copy = destinations.copyAt(server.address)
     if (copy?.ownsAll === true) return RUN
@@ -221,19 +218,19 @@ export class ReadCheck {
 
   /** The statement goes to the database, or its refusal does. */
   sent(statement: Statement, isRefused: boolean): void {
-    const [line, transaction, pending] = [this.#line, this.#transaction, this.#pending]
+    const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
     const verdict = pending?.analysis?.verdict
-    const hasTenant = line.tenancy.current !== undefined
+    const hasTenant = session.tenancy.current !== undefined
     if (!isRefused) {
       this.#settings.sent(statement, verdict?.changesSettings)
       this.#values.sent(statement, verdict)
       this.#prepared.sent(statement)
     }
-    const { destinations, server } = line
+    const { destinations, server } = session
     const { regional } = this.#settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
-    if (line.phase.name !== 'replaying' && !this.#settings.keepsToOwned) {
+    if (!session.isReplaying && !this.#settings.keepsToOwned) {
       const counted = verdict ?? pending?.perDatabase?.verdict
       if (counted === undefined) this.#sample(this.#prepared.expand(statement), hasTenant)
       else destinations.catalog.seen.note(counted, hasTenant, regional)
@@ -248,16 +245,17 @@ export class ReadCheck {
       const { tenants, lookUps } = pending?.named ?? {}
       transaction.writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
     }
-    if (verdict.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true) line.permit?.reads(copy.era)
+    if (verdict.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true)
+      session.transaction.permit?.reads(copy.era)
   }
 
   /** Of each answer of the database. @param detail see `detailOf` */
   heard(type: number, detail: string): void {
     this.#write.heard(type, detail)
-    this.#prepared.heard(type, this.#line.exchange.isAnswered)
-    if (type !== SERVER.ready || !this.#line.exchange.isAnswered) return
+    this.#prepared.heard(type, this.#session.exchange.isAnswered)
+    if (type !== SERVER.ready || !this.#session.exchange.isAnswered) return
     this.#transaction.writing.length = 0
-    this.#line.permit?.reads(undefined)
+    this.#session.transaction.permit?.reads(undefined)
   }
 
   /** The fence has refused a row of this tenant. That answers the look-up of its statement. */
@@ -268,47 +266,47 @@ export class ReadCheck {
 
   /** See `RemoteWrite.mayWait`. */
   get mayCommitWait(): boolean {
-    return this.#write.mayWait(this.#line)
+    return this.#write.mayWait(this.#session)
   }
 
   /** The transaction has ended. @returns what its last answers wait for, if it has written elsewhere */
   commitWait(): (() => Promise<void>) | undefined {
-    return this.#write.waitFor(this.#line, this.#settings.allowsOld)
+    return this.#write.waitFor(this.#session, this.#settings.allowsOld)
   }
 
   /** Its client knows that the transaction has ended. */
   finish(): void {
-    this.#transaction = new Transaction()
+    this.#transaction = new CheckedTransaction()
     this.#pending = undefined
-    this.#write.clear(this.#line.server.address)
+    this.#write.clear(this.#session.server.address)
     this.#settings.endTransaction()
     this.#values.endTransaction()
   }
 
   #sample(statement: Statement, hasTenant: boolean): void {
-    const { destinations, server } = this.#line
+    const { destinations, server } = this.#session
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
     if (hasTenant) {
       const verdict = destinations.catalog.analyze(statement, server)?.verdict
       return verdict && destinations.catalog.seen.note(verdict, true, this.#settings.regional)
     }
-    isCatalogFresh(this.#line)
+    isCatalogFresh(this.#session)
     destinations.catalog.count(statement, server)
   }
 
   /** Waits until there is a look at the copy, and a catalog to judge the statement by. */
-  #prepare(statement: Statement, copy: CopyWatch): Verdict {
-    const line = this.#line
-    const { destinations, server, upstream } = line
+  #prepare(statement: Statement, copy: CopyWatch): Admission {
+    const session = this.#session
+    const { destinations, server, upstream } = session
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
     this.#arrive(pending)
     const { view } = copy
     const analysis = (pending.analysis = destinations.catalog.analyze(statement, server))
     const isOff = view !== undefined && !this.#isOn(view)
-    if (isOff && analysis === undefined && line.tenancy.current !== undefined) return RUN
+    if (isOff && analysis === undefined && session.tenancy.current !== undefined) return RUN
     const hasUnknownName = analysis?.verdict.hasUnknownName === true
-    const isFresh = isCatalogFresh(line, hasUnknownName ? pending.sinceMs : undefined)
+    const isFresh = isCatalogFresh(session, hasUnknownName ? pending.sinceMs : undefined)
     const own = analysis && this.#runIfOwn(statement, analysis, pending, view)
     if (own !== undefined) return own
     destinations.unused.usedAll()
@@ -316,11 +314,11 @@ export class ReadCheck {
       const hasRows = statement.shape.isAtomic || analysis.verdict.reach !== 'none'
       const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
       // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks.
-      const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(line, firstSeenMs(analysis, pending.sinceMs))
+      const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(session, firstSeenMs(analysis, pending.sinceMs))
       if (isFresh || !needsFresh || (this.#isCurrent(view, nowMs, pending.sinceMs) && !mayBeNew()))
         return this.#checkParts(analysis, { statement, copy, view, pending })
     }
-    if (isOff || (line.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
+    if (isOff || (session.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
     if (nowMs - pending.sinceMs > upstream.options.holdMs)
       return { kind: 'refuse', error: noCatalog(destinations.catalog.failure) }
     destinations.watch(server.address, upstream.options.login)
@@ -329,11 +327,11 @@ export class ReadCheck {
 
   /** Whether the checks apply to this session. Otherwise its statements are only counted. */
   #isOn(view: CopyView): boolean {
-    return this.#line.tenancy.current === undefined ? view.isOn : view.checksNamed === true
+    return this.#session.tenancy.current === undefined ? view.isOn : view.checksNamed === true
   }
 
   get #isAtHome(): boolean {
-    const { destinations, server } = this.#line
+    const { destinations, server } = this.#session
     const home = destinations.find(destinations.homeKey)
     return typeof home !== 'string' && home.clientAddress === server.address
   }
@@ -351,15 +349,15 @@ export class ReadCheck {
     analysis: Analysis,
     pending: Pending,
     view: CopyView | undefined,
-  ): Verdict | undefined {
-    const { tenancy, destinations, recorder, phase, globalWrite } = this.#line
+  ): Admission | undefined {
+    const { tenancy, destinations, recorder, isReplaying } = this.#session
     pending.isOwn = false
     if (tenancy.current === undefined || this.#mayNeedHome(analysis, view)) return undefined
     if (tenancy.isVisiting) {
       // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
       const { writes, ownerOnly, unproven } = analysis.verdict
-      const wasLed = (recorder.detours > 0 || this.#transaction.wasSentHome) && this.#isAtHome
-      const isWriting = phase.name === 'replaying' || globalWrite.table !== undefined
+      const wasLed = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
+      const isWriting = isReplaying || this.#session.transaction.globalWrite.table !== undefined
       if (!wasLed || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
     }
     const named = this.#namedBy(statement, analysis)
@@ -369,12 +367,12 @@ export class ReadCheck {
   }
 
   /** Narrows the statement by the session's settings, and checks each of its parts. See `partsOf`. */
-  #checkParts(given: Analysis, facts: Facts): Verdict {
-    const [line, { statement, copy, view, pending }] = [this.#line, facts]
+  #checkParts(given: Analysis, facts: Facts): Admission {
+    const [session, { statement, copy, view, pending }] = [this.#session, facts]
     // Its Parse may have taken the snapshot.
-    if (line.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
-    const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !hasFailed(line)
-    const analysis = maySettingsConfine ? this.#values.apply(given, copy.stamp(systemClock.nowMs())?.text) : given
+    if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
+    const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
+    const analysis = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
     if (Array.isArray(analysis))
       return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analysis)], (rows) => {
         for (const [at, sql] of analysis.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
@@ -388,9 +386,9 @@ export class ReadCheck {
     return RUN
   }
 
-  #check(analysis: Analysis, facts: Facts): Verdict {
-    const line = this.#line
-    const { destinations, server, exchange } = line
+  #check(analysis: Analysis, facts: Facts): Admission {
+    const session = this.#session
+    const { destinations, server, exchange } = session
     const [{ verdict }, { statement, view, pending }] = [analysis, facts]
     const isOn = this.#isOn(view)
     const needsSettings =
@@ -398,7 +396,7 @@ export class ReadCheck {
     if (!needsSettings && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
 
     const { maxAgeMs, isKnown } = this.#settings
-    if (!isKnown && isOn && needsSettings && !hasFailed(line)) return this.#askSettings(view)
+    if (!isKnown && isOn && needsSettings && !session.hasFailed) return this.#askSettings(view)
     if (maxAgeMs instanceof SqlError && isOn && verdict.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
     const general = this.#situation(analysis, facts)
     // Most reads run whoever owns their rows.
@@ -418,7 +416,7 @@ export class ReadCheck {
     const { owner, key } = ownerOf(named, found ?? NONE, server.address, destinations)
     const situation: Situation = {
       ...general,
-      owner: owner === 'unasked' && isOn && hasFailed(line) ? 'unknown' : owner,
+      owner: owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owner,
     }
     const decision = decide(verdict, situation)
     if (!isOn) {
@@ -435,10 +433,11 @@ export class ReadCheck {
     if (!exchange.isAnswered) return AGAIN
     const hasLease = situation.copy === 'current'
     const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
-    if (!leaves || !line.watch.mayHaveObstacle || hasFailed(line)) return this.#carryOut(decision, facts, key, hasLease)
+    if (!leaves || !session.watch.mayHaveObstacle || session.hasFailed)
+      return this.#carryOut(decision, facts, key, hasLease)
     const { obstacles } = pending
     if (obstacles === undefined)
-      return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, line.watch)))
+      return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, session.watch)))
     if (obstacles.length === 0) return this.#carryOut(decision, facts, key, hasLease)
     // Its table may be a temporary one of the same name. If not, the fence refuses the write.
     const staying = decide(verdict, { ...situation, mayLeave: false })
@@ -450,36 +449,36 @@ export class ReadCheck {
    * Under REPEATABLE READ, a Parse or a look-up takes the snapshot before the copy has the latest commits. If the client has read
    * nothing from that snapshot, the transaction begins again.
    */
-  #renewSnapshot(pending: Pending): Verdict {
-    const [line, transaction] = [this.#line, this.#transaction]
-    const { exchange, destinations, upstream, phase } = line
+  #renewSnapshot(pending: Pending): Admission {
+    const [session, transaction] = [this.#session, this.#transaction]
+    const { exchange, destinations, upstream } = session
     if (!this.#settings.keepsSnapshot || transaction.isSnapshotFinal || transaction.snapshot === undefined) return RUN
     if (!exchange.isAnswered) return AGAIN
-    if (exchange.isIdle || hasFailed(line) || phase.name !== 'passing') return RUN
+    if (exchange.isIdle || session.hasFailed || !session.isPassing) return RUN
     transaction.isSnapshotFinal = true
     transaction.snapshot = pending.found = undefined
     return { kind: 'restart', key: destinations.routedKey(upstream.key), otherwise: cannotGo() }
   }
 
   /** A global write goes to the home only when the home has this database's commits, to which its rows may refer. */
-  #goHome(pending: Pending): Verdict {
-    const line = this.#line
-    const route = { kind: 'route', key: line.destinations.homeKey, otherwise: cannotGo() } as const
+  #goHome(pending: Pending): Admission {
+    const session = this.#session
+    const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
     if (pending.analysis?.verdict.searchesGlobal !== true) return route
-    line.meter?.writesGlobalRows()
-    this.#transaction.wasSentHome = !line.exchange.isIdle
+    session.meter?.writesGlobalRows()
+    this.#transaction.wasSentHome = !session.exchange.isIdle
     // A replay waits by itself.
-    if (!line.exchange.isIdle || pending.isHomeCurrent === true) return { ...route, reason: 'global' }
+    if (!session.exchange.isIdle || pending.isHomeCurrent === true) return { ...route, reason: 'global' }
     const until = async (): Promise<void> => {
-      pending.isHomeCurrent = await isHomeCurrent(line, route.key)
+      pending.isHomeCurrent = await session.isHomeCurrent(route.key)
       if (!pending.isHomeCurrent) throw HOME_IS_BEHIND
     }
     return { kind: 'wait', until }
   }
 
   /** @param key of a tenant that the statement names */
-  #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Verdict {
-    const { destinations, tenancy } = this.#line
+  #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Admission {
+    const { destinations, tenancy } = this.#session
     switch (decision.kind) {
       case 'run':
         return RUN
@@ -514,8 +513,8 @@ export class ReadCheck {
 
   /** Notices that the transaction is in another database now. */
   #arrive(pending: Pending): void {
-    const [transaction, { server, tenancy, phase }] = [this.#transaction, this.#line]
-    if (phase.name !== 'replaying' || transaction.arrivedAtMs === undefined) transaction.arrivedAtMs = pending.sinceMs
+    const [transaction, { server, tenancy, isReplaying }] = [this.#transaction, this.#session]
+    if (!isReplaying || transaction.arrivedAtMs === undefined) transaction.arrivedAtMs = pending.sinceMs
     if (transaction.address === server.address) return
     const isFirst = transaction.address === undefined
     if (isFirst) transaction.sinceMs = pending.sinceMs
@@ -532,12 +531,14 @@ export class ReadCheck {
 
   /** Returns the situation of a statement as long as the owner of its rows is not known. */
   #situation({ verdict }: Analysis, { statement, view, pending: { sinceMs } }: Facts): Situation {
-    const { destinations, server, tenancy, recorder, phase, upstream, globalWrite } = this.#line
+    const { destinations, server, tenancy, recorder, isReplaying, upstream } = this.#session
     const [transaction, settings, nowMs] = [this.#transaction, this.#settings, systemClock.nowMs()]
     const { snapshot } = transaction
-    const wasLed = recorder.detours > 0 && tenancy.isDiverted
+    const wasLed = recorder.reroutes > 0 && tenancy.isDiverted
     const isHeld =
-      transaction.hasLocked || (this.#line.hasSent && recorder.hasWritten) || globalWrite.table !== undefined
+      transaction.hasLocked ||
+      (this.#session.transaction.hasSent && recorder.hasWritten) ||
+      this.#session.transaction.globalWrite.table !== undefined
     const { isSerializable, keepsToOwned } = settings.during(statement)
     const usesHome = verdict.locks.has('global') || verdict.homeOnly !== undefined || verdict.searchesGlobal === true
     return {
@@ -547,13 +548,12 @@ export class ReadCheck {
       hasTenant: tenancy.current !== undefined,
       isReading: server.address === destinations.reading.address,
       copy: this.#isCurrent(view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late',
-      hasLooked: view.lookedAtMs >= sinceMs,
+      hasPolled: view.polledAtMs >= sinceMs,
       mayOwnAll: view.state === 'owner',
       isOverdue: nowMs - sinceMs > upstream.options.holdMs,
       isAtHome: usesHome && this.#isAtHome,
       isAway: tenancy.isVisiting,
-      mayLeave:
-        !isHeld && !wasLed && !(phase.name === 'replaying' && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
+      mayLeave: !isHeld && !wasLed && !(isReplaying && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
       regional: transaction.regional ?? verdict.regional,
       isSerializable,
       hasOldSnapshot:
@@ -566,7 +566,7 @@ export class ReadCheck {
 
   /** Writers wait only for the reading database. So any other must be newer than the transaction, unless a named session allows old rows. */
   #isCurrent(view: CopyView, nowMs: number, sinceMs: number): boolean {
-    const { destinations, server, tenancy } = this.#line
+    const { destinations, server, tenancy } = this.#session
     const { reading } = destinations
     const { maxAgeMs, allowsOld } = this.#settings
     const isContent = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
@@ -584,7 +584,7 @@ export class ReadCheck {
   }
 
   #namedBy({ types }: Statement, analysis: Analysis): Named | 'incomplete' | undefined {
-    const { client, server } = this.#line
+    const { client, server } = this.#session
     const { reader } = client
     if (reader.type !== CLIENT.bind || analysis.verdict.pins.length === 0)
       return namedBy(analysis, [], this.#values.answers)
@@ -595,23 +595,23 @@ export class ReadCheck {
   }
 
   /** In the client's own session and transaction: it needs the rights and the rows of that. */
-  #ask(view: CopyView, sql: string, values: readonly string[], onRows: (rows: Row[]) => void): Verdict {
-    const line = this.#line
+  #ask(view: CopyView, sql: string, values: readonly string[], onRows: (rows: Row[]) => void): Admission {
+    const session = this.#session
     const until = async (): Promise<void> => {
-      const { exchange, server } = line
-      if (hasFailed(line)) return
-      if (exchange.isIdle) return onRows(await line.step((signal) => server.ask([question(sql, values)], signal)))
+      const { exchange, server } = session
+      if (session.hasFailed) return
+      if (exchange.isIdle) return onRows(await session.step((signal) => server.ask([question(sql, values)], signal)))
       this.#noteSnapshot(view)
-      onRows(await line.step((signal) => server.peek(sql, values, signal)).catch(unanswered))
+      onRows(await session.step((signal) => server.peek(sql, values, signal)).catch(unanswered))
     }
     return { kind: 'wait', until }
   }
 
-  #askSettings(view: CopyView): Verdict {
+  #askSettings(view: CopyView): Admission {
     return this.#ask(view, SETTINGS_SQL, [], ([row = []]) => this.#settings.note(row))
   }
 
-  #wait(copy: CopyWatch, { sinceMs }: Pending): Verdict {
+  #wait(copy: CopyWatch, { sinceMs }: Pending): Admission {
     return { kind: 'wait', until: (signal) => copy.next('reader', sinceMs, COPY_EVERY_MS, signal) }
   }
 }

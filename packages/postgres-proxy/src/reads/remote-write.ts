@@ -1,23 +1,17 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Verdict } from '@meridian/postgres/statements'
-import { statement } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
-import type { Line } from '../session/line.ts'
-import { askOwn, beginOwn, COMMIT } from '../session/own-queries.ts'
-import { stateQuestion } from '../session/session-state.ts'
-import type { Statement } from '../session/statements.ts'
+import type { Statement } from '../sql/statements.ts'
 import { IDLE, SERVER } from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { isCatalogFresh } from './catalog.ts'
+import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS, SAFE_SHARE } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 
-const ASK = statement(COPY_LEASE.receiptSql, [])
-
 /** Whether a look has found a commit in the copy. @param receipt the answer to `COPY_LEASE.receiptSql` after it */
 const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
-  view.currentAtMs >= atMs || (view.completeAtMs >= view.lookedAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
+  view.currentAtMs >= atMs || (view.completeAtMs >= view.polledAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
 
 /** Whether a transaction has written tenant rows in another database than the reading one, so that its commit has to wait. */
 export class RemoteWrite {
@@ -40,11 +34,11 @@ export class RemoteWrite {
   }
 
   /** Of a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
-  noteNamed(line: Line, prepared: Statement): void {
-    const { destinations, server, upstream } = line
+  noteNamed(session: CheckedSession, prepared: Statement): void {
+    const { destinations, server, upstream } = session
     const isOn = destinations.copyAt(server.address)?.view?.isOn
     if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
-    if (isOn === true && upstream.isSettled) isCatalogFresh(line)
+    if (isOn === true && upstream.isSettled) isCatalogFresh(session)
     this.note(destinations.catalog.analyze(prepared, server)?.verdict)
   }
 
@@ -58,17 +52,17 @@ export class RemoteWrite {
   }
 
   /** Whether the answer to its commit may have to wait for the reading database. */
-  mayWait({ destinations, server }: Line): boolean {
+  mayWait({ destinations, server }: CheckedSession): boolean {
     if (!(this.#mayHaveWritten || this.#writesGlobal) || server.address === destinations.reading.address) return false
     return destinations.copyAt(server.address)?.view?.isOn !== false
   }
 
   /** The transaction has ended. @param allowsOld see `awaitCopy` @returns what its last answers wait for */
-  waitFor(line: Line, allowsOld: boolean): (() => Promise<void>) | undefined {
-    if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(line)) return undefined
+  waitFor(session: CheckedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
+    if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(session)) return undefined
     return async () => {
       const atMs = systemClock.nowMs()
-      if (!(await awaitCopy(line, allowsOld))) this.floorMs = atMs
+      if (!(await awaitCopy(session, allowsOld))) this.floorMs = atMs
     }
   }
 
@@ -91,46 +85,23 @@ export class RemoteWrite {
  * @param allowsOld this session does, so it needs the commit there even if nobody else reads
  * @returns whether the reading database is known to have the commit
  */
-async function awaitCopy(line: Line, allowsOld: boolean): Promise<boolean> {
-  const { destinations, upstream } = line
+async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<boolean> {
+  const { destinations, upstream } = session
   const atMs = systemClock.nowMs()
   const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
   let receipt: Row | undefined
   for (;;) {
-    const { copy } = destinations.watch(destinations.reading.address ?? line.server.address, upstream.options.login)
+    const { copy } = destinations.watch(destinations.reading.address ?? session.server.address, upstream.options.login)
     const { view } = copy
-    if (view !== undefined && view.lookedAtMs >= atMs) {
+    if (view !== undefined && view.polledAtMs >= atMs) {
       if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
       if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
     }
     const leftMs = endMs - systemClock.nowMs()
     if (leftMs <= 0) return false
     // A copy that is not complete needs no receipt, which costs a round trip.
-    if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await askReceipt(line)
-    else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), line.ended.signal)
-    line.ended.signal.throwIfAborted()
-  }
-}
-
-/** The commit stands, whatever becomes of this question. */
-async function askReceipt(line: Line): Promise<Row> {
-  const { server, tenancy } = line
-  // Its way back then needs no further round trip.
-  const more = tenancy.isVisiting ? stateQuestion(line.watch, line.destinations.typeLists, server) : []
-  const messages = [...beginOwn(server), ASK, COMMIT, ...more]
-  try {
-    const [receipt = [], ...state] = await line.step((signal) =>
-      askOwn(server, signal, () => server.ask(messages, signal)),
-    )
-    line.meter?.gotReceipt()
-    if (more.length > 0) line.upstream.noteState(state)
-    return receipt
-  } catch (error) {
-    if (!(error instanceof SqlError))
-      line.stop ??= new SqlError(
-        SQLSTATE.connectionFailure,
-        `the connection to the database at ${server.address} was lost`,
-      )
-    return []
+    if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await session.askReceipt()
+    else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)
+    session.ended.signal.throwIfAborted()
   }
 }

@@ -1,6 +1,6 @@
 import { settingQueries } from '@meridian/postgres/statements'
 import type { Analysis, Verdict } from '@meridian/postgres/statements'
-import type { Statement } from '../session/statements.ts'
+import type { Statement } from '../sql/statements.ts'
 
 const VALUES_MAX = 1_000
 
@@ -13,21 +13,21 @@ export class SettingValues {
   readonly answers = new Map<string, string | undefined>()
   /** The transaction has changed a setting, so its end or a rollback may change that again. */
   #hasChanged = false
-  #catalogStamp: string | undefined
+  #catalogFingerprint: string | undefined
 
   /**
    * Returns the analysis that holds in this session, or the queries that the database has to answer first.
    *
-   * @param catalogStamp changes with the policies
+   * @param catalogFingerprint changes with the policies
    */
-  apply(analysis: Analysis, catalogStamp: string | undefined): Analysis | string[] {
+  apply(analysis: Analysis, catalogFingerprint: string | undefined): Analysis | string[] {
     const { verdict, literals } = analysis
     const { bySettings } = verdict
     if (bySettings === undefined) return analysis
     const pins = bySettings.targetPins ?? bySettings.pins
     const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals))), ...(bySettings.conditions ?? [])]
-    if (catalogStamp !== undefined && catalogStamp !== this.#catalogStamp) this.answers.clear()
-    this.#catalogStamp = catalogStamp ?? this.#catalogStamp
+    if (catalogFingerprint !== undefined && catalogFingerprint !== this.#catalogFingerprint) this.answers.clear()
+    this.#catalogFingerprint = catalogFingerprint ?? this.#catalogFingerprint
     if (queries.some((sql) => !this.answers.has(sql))) return queries
     const holds = queries.every((sql) => this.answers.get(sql) !== undefined)
     return holds ? { verdict: { ...verdict, ...bySettings }, literals } : analysis

@@ -1,7 +1,7 @@
 import { COPY_LEASE } from '@meridian/postgres'
 import type { PerDatabase } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
-import type { Statement } from '../session/statements.ts'
+import type { Statement } from '../sql/statements.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /** A list of what a session is content to share only with the sessions in its own database. */

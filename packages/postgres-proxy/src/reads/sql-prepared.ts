@@ -1,7 +1,7 @@
 import { WORD_OF_HOME } from '@meridian/postgres/statements'
-import { sqlTokens } from '../session/sql-tokens.ts'
-import { NAME_BYTES } from '../session/statements.ts'
-import type { Statement } from '../session/statements.ts'
+import { NAME_BYTES } from '../sql/statements.ts'
+import type { Statement } from '../sql/statements.ts'
+import { sqlTokens } from '../sql/tokens.ts'
 import { SERVER } from '../wire/messages.ts'
 
 const COMMANDS: Readonly<Record<'prepare' | 'execute', RegExp>> = { prepare: /prepare/i, execute: /execute/i }

@@ -1,8 +1,8 @@
 import type { Analysis } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
 import type { SettingChanges } from '../reads/settings.ts'
-import type { Ending, KeyFunctions, SqlEffects } from '../session/sql-effects.ts'
-import type { SqlShape } from '../session/sql-shape.ts'
+import type { Ending, KeyFunctions, SqlEffects } from '../sql/effects.ts'
+import type { SqlShape } from '../sql/shape.ts'
 
 /** The longest text of a statement that the main thread reads by itself, bytes. */
 export const INLINE_BYTES_MAX: number = 16 * 1024

@@ -1,45 +1,44 @@
 import { CLIENT, FAILED, message, SERVER } from '../wire/messages.ts'
+import { unlessRefused } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
-import { AbortedTransaction, BEGIN_AND_FAIL, unlessRefused } from './aborted-transaction.ts'
-import type { Line } from './line.ts'
+import { AbortedTransaction, BEGIN_AND_FAIL } from './aborted-transaction.ts'
+import type { SessionContext } from './context.ts'
 import { isBusy, PASSING } from './phase.ts'
 import type { Resumed } from './phase.ts'
-import { failedReplay } from './replay.ts'
+import { failedReplay } from './replay/replay.ts'
 
 /** The transaction has lost its permit. It is rolled back, as soon as the proxy does nothing else with its database. */
-export function abort(line: Line, why: string | SqlError): void {
-  const { phase, server, tenancy } = line
-  if (isBusy(phase)) {
-    line.loss = why
-    return line.waiting?.abort()
-  }
+export function abort(session: SessionContext, why: string | SqlError): void {
+  const { phase, server, tenancy } = session
+  if (isBusy(phase)) return session.deferLoss(why)
   if (phase.name === 'replaying' && !phase.replay.isHeard)
-    return line.events.onEnd(typeof why === 'string' ? failedReplay(why, phase.replay.isChecking) : why)
+    return session.events.onEnd(typeof why === 'string' ? failedReplay(why, phase.replay.isChecking) : why)
   const aborted = new AbortedTransaction(why)
-  void line.busy({ name: 'aborting', aborted }, async () => {
+  void session.busy({ name: 'aborting', aborted }, async () => {
     const before = new Map(server.parameters)
-    line.globalWrite.table = line.refusals.due = line.seams.due = line.found = undefined
-    line.sendPrelude()
-    line.toServer.flush(server.peer.socket)
-    line.events.onResume()
-    const isWriting = (): boolean => line.client.reader.isInMessage
-    const owed = await line.step((signal) => aborted.rollBack(server, line.exchange, isWriting, signal))
-    line.permit = undefined
-    line.tellParameters(before)
-    for (const whole of owed) line.toClient.add(whole)
-    tenancy.change &&= 'undone'
+    session.transaction.beginAbort()
+    session.refusals.dropDue()
+    session.sendPrelude()
+    session.toServer.flush(server.peer.socket)
+    session.events.onResume()
+    const isWriting = (): boolean => session.client.reader.isInMessage
+    const owed = await session.step((signal) => aborted.rollBack(server, session.exchange, isWriting, signal))
+    session.transaction.finishAbort()
+    session.reportParameters(before)
+    for (const whole of owed) session.toClient.add(whole)
+    tenancy.noteRollback()
     return aborted.isOver ? PASSING : { name: 'aborted', aborted }
   })
 }
 
 /** Whether the current message is a plain ROLLBACK, which needs no owner. */
-export function isRollback({ client: { reader }, watch }: Line): boolean {
+export function isRollback({ client: { reader }, watch }: SessionContext): boolean {
   return reader.type === CLIENT.query && watch.ending() === 'rollback'
 }
 
 /** Takes the current message of a client that has not yet ended a transaction that the proxy has rolled back. */
-export function answerAborted(line: Line, aborted: AbortedTransaction): boolean {
-  const { client, toClient, watch } = line
+export function answerAborted(session: SessionContext, aborted: AbortedTransaction): boolean {
+  const { client, toClient, watch } = session
   const { reader } = client
   if (watch.read(reader) === 'incomplete') return false
   const ending = watch.ending()
@@ -47,27 +46,27 @@ export function answerAborted(line: Line, aborted: AbortedTransaction): boolean 
   if (aborted.isListening && close !== undefined) {
     reader.pass(undefined)
     toClient.add(message(SERVER.closeComplete))
-    void line.aside(async () => void (await line.step((signal) => line.server.ask([close], signal))))
+    void session.aside(async () => void (await session.step((signal) => session.server.ask([close], signal))))
     return true
   }
-  if (aborted.isListening && ending?.startsWith('rollback') === true && !isRollback(line)) {
-    void line.aside(() => abortAtOwner(line))
-    return line.block()
+  if (aborted.isListening && ending?.startsWith('rollback') === true && !isRollback(session)) {
+    void session.aside(() => abortAtOwner(session))
+    return session.block()
   }
-  line.pendingCancel = undefined
+  session.endCancel()
   for (const whole of aborted.answer(reader.type, ending)) toClient.add(whole)
   reader.pass(undefined)
   toClient.flush(client.socket)
-  if (aborted.isOver) line.enter(PASSING)
+  if (aborted.isOver) session.enter(PASSING)
   return true
 }
 
 /** Lets the owner end the aborted transaction: what comes with this ROLLBACK needs a database. */
-async function abortAtOwner(line: Line): Promise<Resumed> {
-  await line.settle()
-  await line.step((signal) => line.server.ask(BEGIN_AND_FAIL, signal)).catch(unlessRefused)
-  line.ended.signal.throwIfAborted()
-  line.exchange.restart(FAILED)
-  line.permit = line.upstream.permit(line.events)
+async function abortAtOwner(session: SessionContext): Promise<Resumed> {
+  await session.settle()
+  await session.step((signal) => session.server.ask(BEGIN_AND_FAIL, signal)).catch(unlessRefused)
+  session.ended.signal.throwIfAborted()
+  session.exchange.restart(FAILED)
+  session.transaction.admit(session.upstream.permit(session.events))
   return PASSING
 }

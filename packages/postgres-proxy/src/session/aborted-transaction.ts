@@ -1,15 +1,15 @@
 import { systemClock } from '@meridian/loop'
 import { statement } from '../server-connection.ts'
 import type { ServerConnection } from '../server-connection.ts'
+import type { Ending } from '../sql/effects.ts'
 import { CLIENT, errorResponse, FAILED, FLUSH, IDLE, message, ready, SERVER } from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { SqlError, SQLSTATE, unlessRefused } from '../wire/sql-error.ts'
 import type { Exchange } from './exchange.ts'
 import { ROLLBACK } from './own-queries.ts'
-import type { Ending } from './sql-effects.ts'
 
 /** A short statement ends by itself in this time, ms. A longer one is canceled. */
 const CANCEL_EVERY_MS = 200
-const LOOK_EVERY_MS = 5
+const POLL_EVERY_MS = 5
 const FAIL = statement(`select meridian.refuse('NOT_LEADER', 'The proxy aborts this transaction.')`, [])
 /** Leaves a database in an aborted transaction. */
 export const BEGIN_AND_FAIL: readonly Buffer[] = [statement('begin', []), FAIL]
@@ -121,7 +121,7 @@ export class AbortedTransaction {
     isWriting: () => boolean,
     signal: AbortSignal,
   ): Promise<Buffer[]> {
-    while (isWriting()) await systemClock.sleep(LOOK_EVERY_MS, signal)
+    while (isWriting()) await systemClock.sleep(POLL_EVERY_MS, signal)
     await interrupt(server, exchange, signal)
     if (this.#mayHaveCommitted || exchange.isLost) throw this.lastError(exchange)
     const owed = this.#owed ?? []
@@ -157,10 +157,6 @@ export class AbortedTransaction {
   }
 }
 
-export function unlessRefused(error: unknown): void {
-  if (!(error instanceof SqlError)) throw error
-}
-
 /** Until the database has answered all. It waits for each cancel request, so that none hits a later statement. */
 async function interrupt(server: ServerConnection, exchange: Exchange, signal: AbortSignal): Promise<void> {
   server.peer.socket.write(FLUSH)
@@ -173,6 +169,6 @@ async function interrupt(server: ServerConnection, exchange: Exchange, signal: A
       await server.cancel(signal)
       sinceMs = systemClock.nowMs()
     }
-    await systemClock.sleep(LOOK_EVERY_MS, signal)
+    await systemClock.sleep(POLL_EVERY_MS, signal)
   }
 }

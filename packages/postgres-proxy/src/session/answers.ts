@@ -1,15 +1,15 @@
 import { rejectionError } from '../scan/rejection.ts'
 import { errorResponse, SERVER } from '../wire/messages.ts'
+import type { SessionContext } from './context.ts'
 import { detailOf } from './exchange.ts'
-import { fenceRefusal } from './fence-words.ts'
-import type { Refusal } from './fence-words.ts'
-import type { Line } from './line.ts'
+import { fenceRefusal } from './fence-messages.ts'
+import type { Refusal } from './fence-messages.ts'
 import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
 import { keepsAnswers, PASSING } from './phase.ts'
-import { DETOURS_MAX, forGood, giveUp, repeat } from './relocation.ts'
-import { isAftermath } from './replay.ts'
-import type { Replay } from './replay.ts'
+import { giveUp, permanentRefusal, repeat, REROUTES_MAX } from './replay/relocation.ts'
+import { isAftermath } from './replay/replay.ts'
+import type { Replay } from './replay/replay.ts'
 
 const PARAMETER_BYTES_MAX = 1024 * 1024
 
@@ -18,21 +18,21 @@ const PARAMETER_BYTES_MAX = 1024 * 1024
  *
  * @param isCovered by a read lease
  */
-export function takeAnswer(line: Line, isCovered: boolean): boolean {
-  const { server, phase, meter } = line
+export function takeAnswer(session: SessionContext, isCovered: boolean): boolean {
+  const { server, phase, meter } = session
   const { reader } = server.peer
   const { type } = reader
   const detail = detailOf(reader)
   if (detail === undefined) return false
   const isError = type === SERVER.error
-  const translated = line.translation?.answer(reader, line.exchange.oldest)
+  const translated = session.translation?.answer(reader, session.exchange.oldest)
   if (translated === 'incomplete') return false
   if (translated === 'own') {
     reader.pass(undefined)
     return true
   }
-  let changed = isError ? (line.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
-  if (isError && line.hasMoved) changed ??= lostId(reader, detail)
+  let changed = isError ? (session.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
+  if (isError && session.hasMoved) changed ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
     if (whole === undefined) return false
@@ -40,47 +40,47 @@ export function takeAnswer(line: Line, isCovered: boolean): boolean {
   }
   const replay = phase.name === 'replaying' ? phase.replay : undefined
   const wasChecking = replay?.isChecking === true
-  const isTold = isPrepared(line, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
+  const isTold = isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
   if (isTold === undefined) return false
-  const isGlobalWrite = line.globalWrite.heard(reader, detail)
+  const isGlobalWrite = session.transaction.globalWrite.heard(reader, detail)
   const passes =
     !isTold && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
-  if (replay !== undefined) leaveReplay(line, replay)
-  else if (phase.name === 'detouring' && !isAftermath(type, detail)) {
-    line.shared.hasPipelineFailed = true
-    line.enter(PASSING)
+  if (replay !== undefined) leaveReplay(session, replay)
+  else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {
+    session.replayStatistics.hasPipelineFailed = true
+    session.enter(PASSING)
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
-  if (refusal !== undefined) changed = onRefusal(line, refusal, passes)
-  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) line.destinations.catalog.doubt()
+  if (refusal !== undefined) changed = onRefusal(session, refusal, passes)
+  if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
 
-  const isKept = keepsAnswers(line.phase)
-  line.hasError = isError
-  if (isError && passes && !isKept) line.pendingCancel = undefined
-  if (isError || detail === 'ROLLBACK') line.tenancy.change &&= 'undone'
-  line.recorder.heard(type, detail, isKept)
+  const isKept = keepsAnswers(session.phase)
+  session.noteResponse(type)
+  if (isError && passes && !isKept) session.endCancel()
+  if (isError || detail === 'ROLLBACK') session.tenancy.noteRollback()
+  session.recorder.heard(type, detail, isKept)
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
   if (passes && !isKept) meter?.heard(type, detail)
-  line.exchange.received(type, detail)
-  line.watch.heard(type, detail, line.exchange.isAnswered, line.recorder.isKept)
-  line.reads.heard(type, detail)
-  if (passes && changed !== undefined) line.toClient.add(changed)
-  reader.pass(passes && changed === undefined ? line.toClient : undefined)
+  session.exchange.received(type, detail)
+  session.watch.heard(type, detail, session.exchange.isAnswered, session.recorder.isKept)
+  session.reads.heard(type, detail)
+  if (passes && changed !== undefined) session.toClient.add(changed)
+  reader.pass(passes && changed === undefined ? session.toClient : undefined)
 
-  if (replay !== undefined && line.phase.name === 'replaying') {
-    if (line.exchange.isAnswered) replay.answered()
-    if (replay.differs && !replay.isChecking) giveUp(line, replay, wasChecking)
-    else leaveReplay(line, replay)
-  } else if (type === SERVER.ready && line.phase.name === 'refused') repeat(line)
+  if (replay !== undefined && session.phase.name === 'replaying') {
+    if (session.exchange.isAnswered) replay.answered()
+    if (replay.differs && !replay.isChecking) giveUp(session, replay, wasChecking)
+    else leaveReplay(session, replay)
+  } else if (type === SERVER.ready && session.phase.name === 'refused') repeat(session)
   return true
 }
 
 /** If the client's answers have all come again. */
-function leaveReplay(line: Line, replay: Replay): void {
-  if (!replay.isHeard || replay.differs || !line.hasSent) return
-  if (replay.kind !== '') line.shared.noteReplay(replay.kind, false)
-  line.enter(PASSING)
+function leaveReplay(session: SessionContext, replay: Replay): void {
+  if (!replay.isHeard || replay.differs || !session.transaction.hasSent) return
+  if (replay.kind !== '') session.replayStatistics.noteReplay(replay.kind, false)
+  session.enter(PASSING)
 }
 
 /**
@@ -88,21 +88,25 @@ function leaveReplay(line: Line, replay: Replay): void {
  *
  * @returns the error for the client, if the refusal would come again at each repetition
  */
-function onRefusal(line: Line, { tenant, second, isGlobal }: Refusal, passes: boolean): Buffer | undefined {
-  const { upstream, recorder, destinations } = line
-  const isFree = tenant !== undefined && (isGlobal || line.tenancy.current === undefined)
+function onRefusal(
+  session: SessionContext,
+  { tenant, second, isGlobal }: Refusal,
+  passes: boolean,
+): Buffer | undefined {
+  const { upstream, recorder, destinations } = session
+  const isFree = tenant !== undefined && (isGlobal || session.tenancy.current === undefined)
   const written = tenant ?? second
   const key = written === undefined ? undefined : destinations.keyOf(written)
   const isApart = key !== undefined && upstream.staysApartFrom(key)
   if (!isApart && (!isFree || key === upstream.key)) upstream.doubt()
-  if (isFree && !isGlobal) line.reads.refused(tenant)
-  if (!passes || line.phase.name !== 'passing') return undefined
-  const { reader } = line.server.peer
+  if (isFree && !isGlobal) session.reads.refused(tenant)
+  if (!passes || session.phase.name !== 'passing') return undefined
+  const { reader } = session.server.peer
   const error = reader.peek(reader.size)
-  if (isFree && key !== undefined && error !== undefined && recorder.isKept && recorder.detours < DETOURS_MAX)
-    line.enter({ name: 'detouring', detour: { key, isGlobal, error } })
-  else if (isFree && !recorder.isKept && recorder.isShared) line.shared.hasPipelineFailed = true
-  else if (isApart && recorder.detours < DETOURS_MAX) return errorResponse('ERROR', forGood(isFree))
-  else line.enter({ name: 'refused' })
+  if (isFree && key !== undefined && error !== undefined && recorder.isKept && recorder.reroutes < REROUTES_MAX)
+    session.enter({ name: 'rerouting', reroute: { key, isGlobal, error } })
+  else if (isFree && !recorder.isKept && recorder.isShared) session.replayStatistics.hasPipelineFailed = true
+  else if (isApart && recorder.reroutes < REROUTES_MAX) return errorResponse('ERROR', permanentRefusal(isFree))
+  else session.enter({ name: 'refused' })
   return undefined
 }

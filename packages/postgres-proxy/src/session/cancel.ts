@@ -11,7 +11,7 @@ import { CLIENT, FAILED, IDLE, messagesOf } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { AbortedTransaction } from './aborted-transaction.ts'
-import type { Line } from './line.ts'
+import type { SessionContext } from './context.ts'
 import { resumed } from './phase.ts'
 import type { Phase, Resumed } from './phase.ts'
 import { canStandIn } from './refusals.ts'
@@ -29,86 +29,86 @@ export interface PendingCancel {
 }
 
 /** Whether the client has sent a request whose outcome is still open. */
-export function isClientWaiting({ exchange, client, phase }: Line): boolean {
+export function isClientWaiting({ exchange, client, phase }: SessionContext): boolean {
   const { name } = resumed(phase)
   return !exchange.isAnswered || client.reader.unread > 0 || name === 'replaying' || name === 'ahead'
 }
 
 /** Cancels what the client is waiting for. Resolves when a database has the request, or when it has taken effect in the proxy. */
-export function cancel(line: Line): Promise<void> {
-  if (!isClientWaiting(line)) return Promise.resolve()
-  const request = (line.pendingCancel = { hasSparedBegin: false })
+export function cancel(session: SessionContext): Promise<void> {
+  if (!isClientWaiting(session)) return Promise.resolve()
+  const request = session.requestCancel()
   return new Promise((resolve) => {
-    void enforce(line, request, resolve)
-      .catch((error: unknown) => line.events.onEnd(error))
+    void enforce(session, request, resolve)
+      .catch((error: unknown) => session.events.onEnd(error))
       .finally(resolve)
   })
 }
 
 /** Follows the statement through its phases until the request is no longer pending. */
-async function enforce(line: Line, request: PendingCancel, onForwarded: () => void): Promise<void> {
+async function enforce(session: SessionContext, request: PendingCancel, onForwarded: () => void): Promise<void> {
   let seen: Phase | undefined
   let [sinceMs, forwards] = [0, 0]
-  while (line.pendingCancel === request && !line.hasEnded) {
-    const { phase, server, exchange } = line
+  while (session.pendingCancel === request && !session.hasEnded) {
+    const { phase, server, exchange } = session
     if (phase !== seen) [seen, sinceMs, forwards] = [phase, systemClock.nowMs(), 0]
     const isOverdue = systemClock.nowMs() - sinceMs >= GRACE_MS
     const isSending = phase.name === 'passing' || phase.name === 'replaying'
     // An error among the statements whose answers a replay compares fails the whole transaction.
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
     const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.isTelling)
-    line.waiting?.abort()
-    if (isOverdue) line.holding?.abort(CANCELED)
+    session.interruptWait()
+    if (isOverdue) session.interruptHold(CANCELED)
     // The request is forwarded a second time, because the first may have overtaken a statement that was only just sent.
     const forwardsDue = isOverdue ? 2 : checking === undefined ? 1 : 0
     if (isRunning && forwards < forwardsDue) {
       if (checking !== undefined) checking.refusal ??= CANCELED
       forwards = forwardsDue
-      await line.step((signal) => server.cancel(signal)).catch(() => {})
+      await session.step((signal) => server.cancel(signal)).catch(() => {})
       onForwarded()
-      line.events.onResume()
-    } else if (isOverdue && isSending && exchange.isAnswered && line.permit?.maySend() === false) {
-      line.pendingCancel = undefined
-      line.permit.end()
-      abort(line, CANCELED)
-    } else await systemClock.sleep(POLL_EVERY_MS, line.ended.signal)
+      session.events.onResume()
+    } else if (isOverdue && isSending && exchange.isAnswered && session.transaction.permit?.maySend() === false) {
+      session.endCancel()
+      session.transaction.permit.end()
+      abort(session, CANCELED)
+    } else await systemClock.sleep(POLL_EVERY_MS, session.ended.signal)
   }
 }
 
 /** What a cancel request does to the current message of the client: it fails with this error, has to wait, or is not affected. */
-export function cancellationOf(line: Line): SqlError | 'waits' | undefined {
-  const { pendingCancel, phase, watch } = line
-  const { type } = line.client.reader
+export function cancellationOf(session: SessionContext): SqlError | 'waits' | undefined {
+  const { pendingCancel, phase, watch } = session
+  const { type } = session.client.reader
   // A request that is still on its way to the database could hit this message.
-  if (line.server.isCanceling && canStandIn(type)) return 'waits'
+  if (session.server.isCanceling && canStandIn(type)) return 'waits'
   if (pendingCancel === undefined || !canStandIn(type)) return undefined
   const replay = phase.name === 'replaying' ? phase.replay : undefined
   if (replay?.isChecking === true) return undefined
   // An earlier statement may still fail, and one request cancels only one statement.
-  if (!line.isAnswered()) return 'waits'
-  if (type !== CLIENT.execute) pendingCancel.hasSparedBegin = watch.isBegin && isFollowed(line)
+  if (!session.isAnswered()) return 'waits'
+  if (type !== CLIENT.execute) pendingCancel.hasSparedBegin = watch.isBegin && isFollowed(session)
   if (pendingCancel.hasSparedBegin || watch.ending() === 'rollback' || replay?.letFail(type) === false) return undefined
   return CANCELED
 }
 
 /** Whether the client has sent a statement behind the current one. After a failed BEGIN, that statement would commit by itself. */
-function isFollowed({ client: { reader } }: Line): boolean {
+function isFollowed({ client: { reader } }: SessionContext): boolean {
   const types = messagesOf(reader.peek(reader.unread) ?? Buffer.of()).map(([type]) => type)
   const end = types.findIndex((type) => type === CLIENT.query || type === CLIENT.execute)
   return types.length === 0 || (end >= 0 && types.slice(end + 1).some(canStandIn))
 }
 
 /** Runs a hold that a cancel request may interrupt. @returns undefined if it was interrupted */
-export async function unlessCanceled<T>(line: Line, hold: () => Promise<T>): Promise<T | undefined> {
-  line.holding = new AbortController()
+export async function unlessCanceled<T>(session: SessionContext, hold: () => Promise<T>): Promise<T | undefined> {
+  session.beginHold()
   try {
     return await hold()
   } catch (error) {
     if (error !== CANCELED) throw error
-    line.pendingCancel = undefined
+    session.endCancel()
     return undefined
   } finally {
-    line.holding = undefined
+    session.endHold()
   }
 }
 
@@ -117,17 +117,17 @@ export async function unlessCanceled<T>(line: Line, hold: () => Promise<T>): Pro
  *
  * @param isBegun the current message is a BEGIN that the proxy has answered already
  */
-export async function failHeld(line: Line, isBegun: boolean): Promise<Resumed> {
-  const { exchange, watch, server } = line
-  const { reader } = line.client
-  const isBlock = isBegun || ((watch.isBegin || watch.statement?.shape.begins === true) && isFollowed(line))
+export async function failHeld(session: SessionContext, isBegun: boolean): Promise<Resumed> {
+  const { exchange, watch, server } = session
+  const { reader } = session.client
+  const isBlock = isBegun || ((watch.isBegin || watch.statement?.shape.begins === true) && isFollowed(session))
   if (isBegun) reader.pass(undefined)
-  reader.unshift(Buffer.concat(line.prelude.take()))
+  reader.unshift(Buffer.concat(session.prelude.take()))
   // The database will not get the client's Sync.
-  if (exchange.isInBatch) await line.step((signal) => server.ask([], signal))
+  if (exchange.isInBatch) await session.step((signal) => server.ask([], signal))
   exchange.restart(IDLE)
-  line.tenancy.takeBack()
-  line.tenancy.endTransaction()
-  line.reads.finish()
+  session.tenancy.takeBack()
+  session.tenancy.endTransaction()
+  session.reads.finish()
   return { name: 'aborted', aborted: AbortedTransaction.after(CANCELED, isBlock ? FAILED : IDLE, false) }
 }

@@ -1,64 +1,66 @@
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
-import type { Line } from './line.ts'
-import { followSessionTenant, hasFailed } from './naming.ts'
+import type { SessionContext } from './context.ts'
+import { followSessionTenant } from './naming.ts'
 import { askOwn, ROLLBACK } from './own-queries.ts'
 import { PASSING } from './phase.ts'
 import type { Resumed } from './phase.ts'
-import { begunBy } from './replay.ts'
+import { begunBy } from './replay/replay.ts'
 import { stateQuestion } from './session-state.ts'
 
 const SHOW_MODES = ['isolation', 'read_only', 'deferrable'].map((mode) => statement(`show transaction_${mode}`, []))
 const READY = ready(IDLE)
 
-/** Something for which the last answers of a transaction wait. It may ask `line.server`. If it rejects, the session ends with 08007. */
+/** Something for which the last answers of a transaction wait. It may ask `session.server`. If it rejects, the session ends with 08007. */
 type Wait = () => Promise<void>
 
 /** The one place where the answer to a commit is held back. It is asked once, when a transaction has ended and before `finish`. */
-function waitsOf(line: Line): Wait[] | undefined {
-  const ofTenants = line.reads.commitWait()
-  if (!line.globalWrite.end()) return ofTenants && [ofTenants]
-  return [() => awaitGlobalRows(line), ...(ofTenants ? [ofTenants] : [])]
+function waitsOf(session: SessionContext): Wait[] | undefined {
+  const ofTenants = session.reads.commitWait()
+  if (!session.transaction.globalWrite.end()) return ofTenants && [ofTenants]
+  return [() => awaitGlobalRows(session), ...(ofTenants ? [ofTenants] : [])]
 }
 
 /** Keeps the last answers back if a transaction has just ended, and they have to wait. All must be answered. */
-export function holdCommit(line: Line): void {
-  const { exchange, seams } = line
-  const isAtSeam = !exchange.isIdle
-  if (line.hasWaited || (isAtSeam && !hasEndedAtSeam(line))) return
-  const waits = waitsOf(line)
-  line.hasWaited = true
-  if (waits === undefined && !isAtSeam) return
-  line.endPermit()
-  void line.busy({ name: 'committed' }, async () => {
-    const next = isAtSeam ? await closeSeam(line, seams.due === 'chain') : PASSING
+export function holdCommit(session: SessionContext): void {
+  const { exchange } = session
+  const { boundaries } = session.transaction
+  const isAtBoundary = !exchange.isIdle
+  if (session.transaction.isCommitHandled || (isAtBoundary && !hasEndedAtBoundary(session))) return
+  const waits = waitsOf(session)
+  session.transaction.noteCommitHandled()
+  if (waits === undefined && !isAtBoundary) return
+  session.transaction.endPermit()
+  void session.busy({ name: 'committed' }, async () => {
+    const next = isAtBoundary ? await closeBoundary(session, boundaries.due === 'chain') : PASSING
     for (const wait of waits ?? []) await wait()
     return next
   })
 }
 
 /** Whether the last statement has ended a transaction, although the database is not idle. */
-function hasEndedAtSeam(line: Line): boolean {
-  const { exchange, seams, isBlocked } = line
-  if ((seams.due !== 'end' && seams.due !== 'chain') || hasFailed(line) || exchange.isLost) return false
+function hasEndedAtBoundary(session: SessionContext): boolean {
+  const { exchange, isBlocked } = session
+  const { boundaries } = session.transaction
+  if ((boundaries.due !== 'end' && boundaries.due !== 'chain') || session.hasFailed || exchange.isLost) return false
   // The database has kept an older text under that name if it has skipped the Close or the Parse.
   if (exchange.hasGoneOn) return false
   // In a batch, the client's own Sync may be next.
-  return exchange.isInBatch ? isBlocked : seams.due === 'chain' && exchange.status === IN_TRANSACTION
+  return exchange.isInBatch ? isBlocked : boundaries.due === 'chain' && exchange.status === IN_TRANSACTION
 }
 
 /** Makes the database idle. A chained transaction has run nothing yet, so it can begin again wherever it belongs. */
-async function closeSeam(line: Line, isChained: boolean): Promise<Resumed> {
-  const { server } = line
-  const modes = await line.step(async (signal) => {
+async function closeBoundary(session: SessionContext, isChained: boolean): Promise<Resumed> {
+  const { server } = session
+  const modes = await session.step(async (signal) => {
     const rows = await server.ask(isChained ? SHOW_MODES : [], signal)
     if (server.askedStatus === IDLE) return undefined
     if (!isChained) throw new Error('a transaction has outlived its end')
     await askOwn(server, signal, () => server.ask([ROLLBACK], signal))
     return rows.map(([mode]) => mode)
   })
-  line.exchange.restart(IDLE)
+  session.exchange.restart(IDLE)
   if (modes === undefined) return PASSING
   const [isolation, isReadOnly, isDeferrable] = modes
   const sql = `begin isolation level ${isolation}, read ${isReadOnly === 'on' ? 'only' : 'write'}, ${isDeferrable === 'on' ? '' : 'not '}deferrable`
@@ -66,17 +68,17 @@ async function closeSeam(line: Line, isChained: boolean): Promise<Resumed> {
 }
 
 /** The application then reads its own write in every region. */
-async function awaitGlobalRows(line: Line): Promise<void> {
-  const { server } = line
+async function awaitGlobalRows(session: SessionContext): Promise<void> {
+  const { server } = session
   // Its way back then needs no further round trip.
-  const more = line.recorder.detours > 0 ? stateQuestion(line.watch, line.destinations.typeLists, server) : []
-  const rows = await line.step((signal) => awaitReaders(server, signal, { more }))
-  if (rows === undefined) warn(line, NOT_EVERYWHERE)
-  else if (more.length > 0) line.upstream.noteState(rows)
+  const more = session.recorder.reroutes > 0 ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
+  const rows = await session.step((signal) => awaitReaders(server, signal, { more }))
+  if (rows === undefined) warn(session, NOT_EVERYWHERE)
+  else if (more.length > 0) session.upstream.noteState(rows)
 }
 
 /** A driver stops reading at ReadyForQuery. It would show a later warning with the next statement, or never. */
-function warn({ toClient }: Line, warning: Buffer): void {
+function warn({ toClient }: SessionContext, warning: Buffer): void {
   const kept = toClient.take()
   const endsReady = kept.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
   const at = kept.length - (endsReady ? READY.length : 0)
@@ -84,19 +86,19 @@ function warn({ toClient }: Line, warning: Buffer): void {
 }
 
 /** No transaction runs any more, and the client knows. */
-export function finish(line: Line): void {
-  const { tenancy, seams } = line
-  const isUnsure = tenancy.change === 'undone' || seams.isUnsure
-  line.endPermit()
-  line.refusals.clear()
-  line.meter?.finish(tenancy.current)
-  if (line.hasSent) {
+export function finish(session: SessionContext): void {
+  const { tenancy } = session
+  const { boundaries } = session.transaction
+  const isUnsure = tenancy.change === 'undone' || boundaries.isUnsure
+  session.transaction.endPermit()
+  session.refusals.clear()
+  session.meter?.finish(tenancy.current)
+  if (session.transaction.hasSent) {
     tenancy.endTransaction()
-    line.reads.finish()
-    line.longTexts.endTransaction()
+    session.reads.finish()
+    session.longTexts.endTransaction()
   }
-  line.hasSent = line.hasWaited = false
-  tenancy.change = undefined
-  seams.clear()
-  if (isUnsure) void line.aside(() => followSessionTenant(line))
+  session.endTransaction()
+  tenancy.forgetChange()
+  if (isUnsure) void session.aside(() => followSessionTenant(session))
 }

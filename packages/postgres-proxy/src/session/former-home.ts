@@ -1,7 +1,8 @@
+import { HOME_OBSTACLES } from '../sql/obstacles.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { Line } from './line.ts'
+import type { SessionContext } from './context.ts'
 import { isBusy } from './phase.ts'
-import { HOME_OBSTACLES, readObstacles } from './session-state.ts'
+import { readObstacles } from './session-state.ts'
 
 const leftBehind = (what: string): SqlError =>
   new SqlError(SQLSTATE.ended, `the home is in another database now, and the session ${what}`, 'Connect again.')
@@ -11,20 +12,20 @@ const leftBehind = (what: string): SqlError =>
  *
  * @returns the question to its database, if one has begun
  */
-export function leaveFormerHome(line: Line): Promise<void> | undefined {
-  const { destinations, server, homeUsedAt } = line
-  if (homeUsedAt === undefined || isBusy(line.phase)) return undefined
+export function leaveFormerHome(session: SessionContext): Promise<void> | undefined {
+  const { destinations, server, homeUsedAt } = session
+  if (homeUsedAt === undefined || isBusy(session.phase)) return undefined
   const home = destinations.find(destinations.homeKey)
   if (typeof home === 'string' || home.clientAddress === homeUsedAt) return undefined
-  line.homeUsedAt = undefined
+  session.forgetHomeUse()
   if (server.address !== homeUsedAt) return undefined
-  if (!line.isIdle) {
-    line.stop ??= leftBehind('may have advisory locks or LISTEN')
-    line.permit?.lose('the home has moved during a transaction that may hold an advisory lock')
+  if (!session.isIdle) {
+    session.stopAfterTransaction(session.stopReason ?? leftBehind('may have advisory locks or LISTEN'))
+    session.transaction.permit?.lose('the home has moved during a transaction that may hold an advisory lock')
     return undefined
   }
-  return line.aside(async () => {
-    const obstacles = await line.step((signal) => readObstacles(server, line.watch, signal))
+  return session.aside(async () => {
+    const obstacles = await session.step((signal) => readObstacles(server, session.watch, signal))
     const held = obstacles.filter((each) => HOME_OBSTACLES.includes(each))
     if (held.length > 0) throw leftBehind(`has ${held.join(' and ')}`)
   })

@@ -1,52 +1,56 @@
 import { parseStatement } from '../server-connection.ts'
+import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { deallocatedBy, NAME_BYTES } from '../sql/statements.ts'
+import { boundStatementName } from '../wire/bind.ts'
 import { CLIENT, Fields, SERVER } from '../wire/messages.ts'
-import type { Line } from './line.ts'
-import { SHORT_BYTES_MAX } from './statement-watch.ts'
-import { deallocatedBy, NAME_BYTES, secondString } from './statements.ts'
+import type { SessionContext } from './context.ts'
 
 // A statement that could not be prepared after a move is prepared when the client uses it. PostgreSQL does the same with one that
 // has become invalid: it may work again, as under another search path, and otherwise only its use fails.
 
 /** Before the current message of the client is sent. False if that has to wait. */
-export function prepareMissing(line: Line): boolean {
-  const { missing } = line.upstream
-  const { reader } = line.client
+export function prepareMissing(session: SessionContext): boolean {
+  const { missing } = session.upstream
+  const { reader } = session.client
   const { type } = reader
   const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
-  const { statement } = line.watch
+  const { statement } = session.watch
   const dropped =
     statement && (deallocatedBy(statement)?.find((name) => missing.has(name)) ?? statement.shape.deallocates)
-  if (line.exchange.isSkipping) return true
+  if (session.exchange.isSkipping) return true
   if (dropped === true) missing.clear()
-  if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(line, start)
+  if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(session, start)
   if (type !== CLIENT.bind && type !== CLIENT.describe && typeof dropped !== 'string') return true
   if (start === undefined) return false
   const used =
-    type === CLIENT.bind ? secondString(start).slice(0, NAME_BYTES) : type === CLIENT.describe ? targetOf(start) : ''
+    type === CLIENT.bind
+      ? boundStatementName(start).slice(0, NAME_BYTES)
+      : type === CLIENT.describe
+        ? targetOf(start)
+        : ''
   const name = missing.has(used) || typeof dropped !== 'string' ? used : dropped
   const parse = missing.get(name)
   if (parse === undefined) return true
-  if (!line.isAnswered()) return line.block()
-  line.preparing = name
-  line.exchange.sent(CLIENT.parse)
+  if (!session.isAnswered()) return session.block()
+  session.beginPreparing(name)
+  session.exchange.sent(CLIENT.parse)
   // DEALLOCATE needs only the name.
-  line.toServer.add(name === used ? (line.translation?.parse(parse) ?? parse) : parseStatement(name, ''))
+  session.toServer.add(name === used ? (session.translation?.parse(parse) ?? parse) : parseStatement(name, ''))
   return true
 }
 
 /** Of the start of any message of the client that goes to the database. */
-export function forgetMissing({ upstream: { missing } }: Line, start: Buffer | undefined): void {
+export function forgetMissing({ upstream: { missing } }: SessionContext, start: Buffer | undefined): void {
   if (start?.[0] === CLIENT.close) missing.delete(targetOf(start))
   else if (start?.[0] === CLIENT.parse) missing.delete(new Fields(start).string().slice(0, NAME_BYTES))
 }
 
 /** Whether an answer is that to the Parse of `prepareMissing`, which the client does not get. */
-export function isPrepared(line: Line, type: number): boolean {
-  const name = line.preparing
-  if (name === undefined || (type !== SERVER.parseComplete && type !== SERVER.error)) return false
-  line.preparing = undefined
-  if (type === SERVER.error) return false
-  line.upstream.missing.delete(name)
+export function isPrepared(session: SessionContext, type: number): boolean {
+  if (type !== SERVER.parseComplete && type !== SERVER.error) return false
+  const name = session.endPreparing()
+  if (name === undefined || type === SERVER.error) return false
+  session.upstream.missing.delete(name)
   return true
 }
 

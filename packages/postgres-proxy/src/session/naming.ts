@@ -5,64 +5,65 @@
 
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { FAILED } from '../wire/messages.ts'
+import type { Reason } from '../reads/admission.ts'
+import type { Meaning, Naming } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { Line } from './line.ts'
-import { relocate } from './relocation.ts'
-import type { Reason } from './relocation.ts'
-import { failedReplay } from './replay.ts'
+import type { SessionContext } from './context.ts'
+import { relocate } from './replay/relocation.ts'
+import { failedReplay } from './replay/replay.ts'
 import { peekTenants, readTenants } from './session-state.ts'
-import type { Meaning, Naming } from './statement-watch.ts'
 import { namedTooLate } from './tenancy.ts'
 
 /** What a change of the tenant applies to, as far as the route is concerned. */
 export type Scope = 'session' | 'transaction'
 
 /** Whether the current message is sent for the second time. The transaction is then placed by its last tenant already. */
-export const isRepeated = ({ phase }: Line): boolean => phase.name === 'replaying' && phase.replay.isRepeating
+export const isRepeated = ({ phase }: SessionContext): boolean => phase.name === 'replaying' && phase.replay.isRepeating
 
 /**
  * Follows the current message, if it sets or resets the tenant.
  *
  * @returns the scope of the change, `waits` if the message has to wait, or the error with which it fails
  */
-export function followTenant(line: Line, meaning: Meaning): Scope | SqlError | 'waits' | undefined {
+export function followTenant(session: SessionContext, meaning: Meaning): Scope | SqlError | 'waits' | undefined {
   if (typeof meaning !== 'object' && meaning !== 'reset') return undefined
-  const { tenancy, exchange, phase, watch } = line
+  const { tenancy, exchange, phase, watch } = session
   const naming = meaning === 'reset' ? undefined : meaning
   if (naming?.isLocal !== true) {
     // Pools send a reset together with other statements, and it rarely changes the tenant.
     const isFutile = naming === undefined && tenancy.hasLoginTenant
-    if (!isFutile && !exchange.isRunningBatch && !line.isAnswered()) return 'waits'
+    if (!isFutile && !exchange.isRunningBatch && !session.isAnswered()) return 'waits'
     if (isFutile || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
       if (naming !== undefined) tenancy.willSet(naming.setting, tenancy.keyOf(naming))
       return 'session'
     }
   }
-  return (naming && nameTenant(line, naming)) ?? 'transaction'
+  return (naming && nameTenant(session, naming)) ?? 'transaction'
 }
 
 /** Leads the transaction to the owner of a tenant. @returns undefined if the current message may go on */
-export function nameTenant(line: Line, naming: Naming): SqlError | 'waits' | undefined {
-  const { tenancy } = line
+export function nameTenant(session: SessionContext, naming: Naming): SqlError | 'waits' | undefined {
+  const { tenancy } = session
   const key = tenancy.keyOf(naming)
-  if (key === undefined || isRepeated(line)) return undefined
+  if (key === undefined || isRepeated(session)) return undefined
   if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) return undefined
-  if (tenancy.named !== undefined && !line.isAnswered()) return 'waits'
-  const outcome = leadTo(line, key, 'named')
-  if (outcome === 'stuck' && line.recorder.isShared) {
-    line.shared.hasPipelineFailed = true
+  if (tenancy.named !== undefined && !session.isAnswered()) return 'waits'
+  const outcome = leadTo(session, key, 'named')
+  if (outcome === 'stuck' && session.recorder.isShared) {
+    session.replayStatistics.hasPipelineFailed = true
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
   }
-  if (outcome === 'stuck') return namedTooLate(line.globalWrite.table)
-  if (outcome === 'there' || (outcome === 'waits' && line.phase.name === 'aside')) tenancy.name(key)
+  if (outcome === 'stuck') return namedTooLate(session.transaction.globalWrite.table)
+  if (outcome === 'there' || (outcome === 'waits' && session.phase.name === 'aside')) tenancy.name(key)
   return outcome === 'waits' ? outcome : undefined
 }
 
-/** Asks the database for the tenant of the running transaction. If that is news, it becomes `line.found`. */
-export async function findTenant(line: Line): Promise<void> {
-  const { tenancy, server, destinations } = line
-  const tenants = await line.step((signal) => peekTenants(server, destinations.keyNames.all, signal)).catch(untold)
+/** Asks the database for the tenant of the running transaction. If that is news, it becomes `session.transaction.reportedTenant`. */
+export async function findTenant(session: SessionContext): Promise<void> {
+  const { tenancy, server, destinations } = session
+  const tenants = await session
+    .step((signal) => peekTenants(server, destinations.keyNames.all, signal))
+    .catch(tenantUnreadable)
   const all = tenants.map(([setting, tenant]) => ({
     setting,
     tenant,
@@ -75,7 +76,7 @@ export async function findTenant(line: Line): Promise<void> {
   const next = [...changed, ...(isCleared ? all : [])].find(({ key }) => key !== undefined)
   // The change stays news until the transaction has followed it.
   if (next !== undefined && next.key !== tenancy.current) {
-    line.found = { tenant: next.tenant, setting: next.setting, isLocal: true }
+    session.transaction.reportTenant({ tenant: next.tenant, setting: next.setting, isLocal: true })
     return
   }
   for (const { setting, key } of changed) tenancy.noteCurrent(setting, key)
@@ -83,9 +84,11 @@ export async function findTenant(line: Line): Promise<void> {
 }
 
 /** Between transactions: asks the database for the tenant of the session, and follows it. */
-export async function followSessionTenant(line: Line): Promise<void> {
-  const { tenancy, server, destinations } = line
-  const tenants = await line.step((signal) => readTenants(server, destinations.keyNames.all, signal)).catch(untold)
+export async function followSessionTenant(session: SessionContext): Promise<void> {
+  const { tenancy, server, destinations } = session
+  const tenants = await session
+    .step((signal) => readTenants(server, destinations.keyNames.all, signal))
+    .catch(tenantUnreadable)
   const keys = tenants.map(
     ([setting, tenant]) => [setting, tenant === '' ? undefined : destinations.keyOf(tenant)] as const,
   )
@@ -95,11 +98,9 @@ export async function followSessionTenant(line: Line): Promise<void> {
   tenancy.set(tenancy.keyIn(tenancy.setting))
 }
 
-function untold(error: unknown): never {
+function tenantUnreadable(error: unknown): never {
   throw new SqlError(SQLSTATE.connectionFailure, `the database did not tell the tenant: ${messageOf(error)}`)
 }
-
-export const hasFailed = ({ exchange }: Line): boolean => exchange.status === FAILED || exchange.isSkipping
 
 /**
  * Lets the transaction of the current message run at the owner of `key`.
@@ -107,24 +108,29 @@ export const hasFailed = ({ exchange }: Line): boolean => exchange.status === FA
  * @returns `there`: the message may go on. `failed`: it may, because the database will not run it. `waits`: ask again. `stuck`: the
  *   transaction cannot leave its database
  */
-export function leadTo(line: Line, key: Key, reason: Reason = 'rows'): 'there' | 'failed' | 'waits' | 'stuck' {
-  const { tenancy, exchange, upstream, permit } = line
-  const found = line.destinations.find(key)
-  const isHere = typeof found !== 'string' && found.clientAddress === line.server.address
-  if (!(isHere && exchange.isRunningBatch) && !line.isAnswered()) return 'waits'
-  if (hasFailed(line)) return 'failed'
+export function leadTo(
+  session: SessionContext,
+  key: Key,
+  reason: Reason = 'rows',
+): 'there' | 'failed' | 'waits' | 'stuck' {
+  const { tenancy, exchange, upstream } = session
+  const { permit } = session.transaction
+  const found = session.destinations.find(key)
+  const isHere = typeof found !== 'string' && found.clientAddress === session.server.address
+  if (!(isHere && exchange.isRunningBatch) && !session.isAnswered()) return 'waits'
+  if (session.hasFailed) return 'failed'
   const before = tenancy.route
   tenancy.divert(key)
   if (permit === undefined || upstream.isSettled || exchange.isIdle) {
     if (reason !== 'named') tenancy.visit(key)
-    permit?.end()
-    line.permit = permit && upstream.isSettled ? upstream.permit(line.events) : undefined
+    session.transaction.endPermit()
+    if (permit !== undefined && upstream.isSettled) session.transaction.admit(upstream.permit(session.events))
     return 'there'
   }
   tenancy.divert(before)
-  if (!line.isAnswered()) return 'waits'
-  if (!isHere && (line.recorder.hasWritten || line.globalWrite.table !== undefined)) return 'stuck'
-  if (relocate(line, key, reason) === undefined) return 'waits'
+  if (!session.isAnswered()) return 'waits'
+  if (!isHere && (session.recorder.hasWritten || session.transaction.globalWrite.table !== undefined)) return 'stuck'
+  if (relocate(session, key, reason) === undefined) return 'waits'
   if (!isHere) return 'stuck'
   permit.lose('its tenant is not open')
   return 'waits'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { TRANSITIONS, transition } from './phase.ts'
+import { transition, TRANSITIONS } from './phase.ts'
 import type { Phase, PhaseName } from './phase.ts'
 
 const NAMES = Object.keys(TRANSITIONS) as PhaseName[]

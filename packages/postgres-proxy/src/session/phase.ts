@@ -1,10 +1,10 @@
 import type { Key } from '@meridian/topology'
 import type { AbortedTransaction } from './aborted-transaction.ts'
-import type { Recording } from './recording.ts'
-import type { Replay } from './replay.ts'
+import type { Recording } from './replay/recording.ts'
+import type { Replay } from './replay/replay.ts'
 
 /** The fence has refused a transaction's first write, which belongs to the owner of this key. */
-export interface Detour {
+export interface Reroute {
   readonly key: Key
   readonly isGlobal: boolean
   /** The whole ErrorResponse. */
@@ -27,7 +27,7 @@ export type Phase =
   /** The fence has refused a batch. Its answer is kept back until it is known whether the batch is repeated. */
   | { readonly name: 'refused' }
   /** The answers of a transaction are kept back, to play it again at another owner. */
-  | { readonly name: 'detouring'; readonly detour: Detour }
+  | { readonly name: 'rerouting'; readonly reroute: Reroute }
   /** The proxy itself waits, or works with a database. The client waits. */
   | { readonly name: 'aside'; readonly next: Resumed }
   /** A batch waits in the new owner's database for its fence. */
@@ -44,11 +44,11 @@ export const PASSING = { name: 'passing' } as const
 
 /** The phases that may follow each. Any may end. */
 export const TRANSITIONS: Readonly<Record<PhaseName, readonly PhaseName[]>> = {
-  passing: ['begun', 'refused', 'detouring', 'aside', 'committed', 'aborting'],
+  passing: ['begun', 'refused', 'rerouting', 'aside', 'committed', 'aborting'],
   begun: ['replaying', 'aside'],
   replaying: ['passing', 'aside', 'aborting'],
   refused: ['passing', 'aborting'],
-  detouring: ['passing', 'aborting'],
+  rerouting: ['passing', 'aborting'],
   aside: ['passing', 'begun', 'replaying', 'aborted', 'ahead'],
   ahead: ['aside'],
   committed: ['passing', 'begun'],
@@ -70,7 +70,7 @@ export const isBusy = ({ name }: Phase): boolean =>
 
 /** The client does not get the answers yet. */
 export const keepsAnswers = ({ name }: Phase): boolean =>
-  name === 'refused' || name === 'detouring' || name === 'committed'
+  name === 'refused' || name === 'rerouting' || name === 'committed'
 
 /** The phase, or that which follows the work aside. */
 export const resumed = (phase: Phase): Phase => (phase.name === 'aside' ? phase.next : phase)

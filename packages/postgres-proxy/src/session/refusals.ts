@@ -19,10 +19,22 @@ export const canStandIn = (type: number | undefined): boolean =>
  * skips the rest of the batch by its own rules. The client gets the proxy's error in place of the database's.
  */
 export class Refusals {
-  /** The wait of the current statement has ended with this error. */
-  due: SqlError | undefined
+  #due: SqlError | undefined
   readonly #errors = new Map<string, SqlError>()
   #made = 0
+
+  /** The wait of the current statement has ended with this error. */
+  get due(): SqlError | undefined {
+    return this.#due
+  }
+
+  failCurrent(error: SqlError): void {
+    this.#due = error
+  }
+
+  dropDue(): void {
+    this.#due = undefined
+  }
 
   /**
    * Returns what to send in place of a refused message.
@@ -32,7 +44,7 @@ export class Refusals {
    */
   standIn(reader: MessageReader, error: SqlError, begins = false): Buffer {
     const { type, size } = reader
-    this.due = undefined
+    this.#due = undefined
     const number = String(++this.#made)
     this.#errors.delete(String(this.#made - OPEN_MAX))
     this.#errors.set(number, error)

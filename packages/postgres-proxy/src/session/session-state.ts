@@ -1,5 +1,9 @@
+import { FIRST_USER_OID } from '../oids/type-lists.ts'
+import type { TypeLists } from '../oids/type-lists.ts'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
+import { OBSTACLES_SQL, obstaclesOf } from '../sql/obstacles.ts'
+import type { StatementWatch } from '../sql/statement-watch.ts'
 import { Fields } from '../wire/messages.ts'
 import { SqlError } from '../wire/sql-error.ts'
 import {
@@ -12,9 +16,6 @@ import {
   timeoutsOf,
   withoutTimeouts,
 } from './own-queries.ts'
-import type { StatementWatch } from './statement-watch.ts'
-import { FIRST_USER_OID } from './type-lists.ts'
-import type { TypeLists } from './type-lists.ts'
 
 /** Values travel as hex of UTF-8, because they can change `client_encoding` on the way. */
 const hex = (sql: string): string => `pg_catalog.encode(pg_catalog.convert_to(${sql}, 'UTF8'), 'hex')`
@@ -22,17 +23,6 @@ const unhex = (sql: string): string => `pg_catalog.convert_from(pg_catalog.decod
 
 /** The proxy changes these for its own queries, so it reads them before. */
 const OWN = ['search_path', ...TIMEOUTS]
-/** Those that only the home may have. */
-export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
-/** See {@link obstaclesOf}. */
-export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
-  ('temporary tables', exists (select from pg_catalog.pg_depend
-    where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),
-  ('LISTEN', exists (select from pg_catalog.pg_listening_channels())),
-  ('advisory locks', exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid())),
-  ('cursors WITH HOLD', exists (select from pg_catalog.pg_cursors where is_holdable)),
-  ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
-) as state (what, found) where found`
 const READ = `
 select 'setting', ${hex('name')}, ${hex('setting')}, null from pg_catalog.pg_settings
   where source = 'session' and name not in ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable', '${OWN.join("', '")}')
@@ -104,12 +94,6 @@ export function stateOf(
   const shown = rows.slice(start, end).map(([value = ''], at) => [toHex(TIMEOUTS[at] ?? ''), toHex(value)])
   return { settings: [...settings, ...shown.toReversed()], prepared, obstacles: obstaclesOf(rows, watch) }
 }
-
-/** What keeps a session in its database, in words. @param rows the answer to {@link OBSTACLES_SQL}, and maybe others */
-export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string[] => [
-  ...(watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []),
-  ...rows.flatMap(([kind, name = '']) => (kind === 'obstacle' ? name : [])),
-]
 
 /** Between transactions. @throws as `ask` */
 export async function readObstacles(

@@ -2,15 +2,15 @@ import { SeenStatements } from '@meridian/postgres/statements'
 import { seededRandom, seedOf } from '@meridian/testkit'
 import { expect, test } from 'vitest'
 import { keyNamesOf } from '../login/key-names.ts'
+import { TypeLists } from '../oids/type-lists.ts'
 import { SharedCatalog } from '../reads/catalog.ts'
 import { parseStatement, ServerConnection, SYNC } from '../server-connection.ts'
 import { bind, execute, NEVER, query } from '../testing/raw-client.ts'
 import { ToyDatabase, toySocket } from '../testing/toy-database.ts'
 import { errorOf, FLUSH, messagesOf, SERVER } from '../wire/messages.ts'
 import { Peer } from '../wire/peer.ts'
+import { ReplayStatistics } from './replay/statistics.ts'
 import { Session } from './session.ts'
-import { Shared } from './shared.ts'
-import { TypeLists } from './type-lists.ts'
 
 // A session between toy databases, without sockets. The home must end up as if the client had talked to it directly.
 
@@ -36,7 +36,7 @@ function startSession(random: Random) {
   const destinations = {
     keyNames: keyNamesOf(undefined),
     typeLists: new TypeLists(),
-    shared: new Shared(),
+    replayStatistics: new ReplayStatistics(),
     catalog: new SharedCatalog(new SeenStatements()),
     keyOf: (tenant) => tenant,
     reading: { address: 'away' },
@@ -65,7 +65,7 @@ function startSession(random: Random) {
     doubt() {},
     close() {},
   }
-  destinations.shared.hasPipelineFailed = true
+  destinations.replayStatistics.hasPipelineFailed = true
   let heard = Buffer.of()
   const client = new Peer(toySocket((bytes) => (heard = Buffer.concat([heard, bytes]))))
   const send = wireTo(client)

@@ -12,14 +12,12 @@ import { abort } from './abort.ts'
 import { takeAnswer } from './answers.ts'
 import { cancel, isClientWaiting } from './cancel.ts'
 import { finish, holdCommit } from './commit.ts'
+import { SessionContext } from './context.ts'
 import { leaveFormerHome } from './former-home.ts'
-import { Line } from './line.ts'
 import { abortedIn, isBusy, keepsAnswers, PASSING, resumed } from './phase.ts'
-import { takeDetour } from './relocation.ts'
+import { reroute } from './replay/relocation.ts'
+import { lostAhead } from './replay/send-ahead.ts'
 import { takeRequest } from './requests.ts'
-import { lostAhead } from './send-ahead.ts'
-import { Translation } from './translation.ts'
-import { TypeOids } from './type-oids.ts'
 import type { Upstream } from './upstream.ts'
 
 export interface SessionEvents {
@@ -36,10 +34,9 @@ export interface SessionEvents {
  * bytes. `phase.ts` has the phases, and `requests.ts` and `answers.ts` decide about each message.
  */
 export class Session {
-  readonly #line: Line
+  readonly #context: SessionContext
   readonly #events: SessionEvents
   readonly #slice = new TimeSlice(() => this.#fromServer())
-  #oids = TypeOids.NONE
   /** The next answer waits for a read lease. */
   #isWithheld = false
   /** A COPY has failed while data was passing. Nothing answers that data, so its end must finish the transaction. */
@@ -47,9 +44,9 @@ export class Session {
 
   constructor(client: Peer, destinations: Destinations, upstream: Upstream, events: SessionEvents) {
     this.#events = events
-    this.#line = new Line(client, destinations, upstream, events.meter, {
+    this.#context = new SessionContext(client, destinations, upstream, events.meter, {
       onResume: () => this.#fromServer(),
-      onLoss: (why) => abort(this.#line, why),
+      onLoss: (why) => abort(this.#context, why),
       onMove: (left) => this.#moved(left),
       onHeld: (ms) => events.onHeld(ms),
       onEnd: (error) => this.end(error),
@@ -58,12 +55,12 @@ export class Session {
 
   /** Ends the login. @param cancelKey process id and secret for the client */
   start(cancelKey: Buffer): void {
-    const line = this.#line
-    const { client } = line
-    const parameters = [...line.server.parameters].map((pair) => message(SERVER.parameter, ...pair))
+    const context = this.#context
+    const { client } = context
+    const parameters = [...context.server.parameters].map((pair) => message(SERVER.parameter, ...pair))
     client.socket.write(Buffer.concat([...parameters, message(SERVER.backendKey, cancelKey), ready(IDLE)]))
     client.listener = {
-      onInput: () => (line.isBlocked ? this.#regulate() : this.#fromClient()),
+      onInput: () => (context.isBlocked ? this.#regulate() : this.#fromClient()),
       onDrain: () => this.#regulate(),
       onClose: () => this.end(),
     }
@@ -79,66 +76,66 @@ export class Session {
    * @returns the move, if one has begun
    */
   review(): Promise<void> | undefined {
-    const line = this.#line
-    if (line.hasEnded) return undefined
-    isCatalogFresh(line)
-    if (isBusy(line.phase) || !line.isIdle || !line.upstream.isLeftBehind) return leaveFormerHome(line)
-    return line.aside(async () => {
-      await line.settle()
+    const context = this.#context
+    if (context.hasEnded) return undefined
+    isCatalogFresh(context)
+    if (isBusy(context.phase) || !context.isIdle || !context.upstream.isLeftBehind) return leaveFormerHome(context)
+    return context.aside(async () => {
+      await context.settle()
       // A ReadyForQuery starts the idle timeouts there.
-      if (line.client.reader.unread === 0 && !line.exchange.isInBatch)
-        await line.step((signal) => line.server.ask([], signal))
+      if (context.client.reader.unread === 0 && !context.exchange.isInBatch)
+        await context.step((signal) => context.server.ask([], signal))
     })
   }
 
   /** See `Upstream.prepare`. */
   prepare(): boolean {
-    const { phase, upstream, ended } = this.#line
+    const { phase, upstream, ended } = this.#context
     return !isBusy(phase) && upstream.prepare(ended.signal)
   }
 
   /** Carries out a cancel request of the client. It stays in force if `signal` aborts. */
   cancel(signal: AbortSignal): Promise<void> {
-    return unlessAborted(cancel(this.#line), signal)
+    return unlessAborted(cancel(this.#context), signal)
   }
 
   /** Ends the session as soon as it is outside a transaction. */
   stop(reason: SqlError): void {
-    this.#line.stop = reason
+    this.#context.stopAfterTransaction(reason)
     if (this.#isBetweenTransactions) this.end(reason)
   }
 
   end(error?: unknown): void {
-    const line = this.#line
-    const { client, server, phase } = line
-    if (line.hasEnded) return
-    line.enter({ name: 'ended' })
-    line.meter?.close(line.tenancy.current)
-    line.permit?.end()
-    line.ended.abort(new Error('the session has ended'))
-    line.toServer.flush(server.peer.socket)
+    const context = this.#context
+    const { client, server, phase } = context
+    if (context.hasEnded) return
+    context.enter({ name: 'ended' })
+    context.meter?.close(context.tenancy.current)
+    context.transaction.permit?.end()
+    context.ended.abort(new Error('the session has ended'))
+    context.toServer.flush(server.peer.socket)
     // A commit is not acknowledged before its wait is over.
-    if (phase.name !== 'committed' || error === undefined) line.toClient.flush(client.socket)
+    if (phase.name !== 'committed' || error === undefined) context.toClient.flush(client.socket)
     const isSilent = error === undefined || server.peer.reader.isInMessage
     client.end(isSilent ? undefined : fatal(lastError(error, phase.name)))
-    line.upstream.close(client.reader.isInMessage)
+    context.upstream.close(client.reader.isInMessage)
     this.#events.onEnd(error)
   }
 
   /** As the client sees it. */
   get #isBetweenTransactions(): boolean {
-    const { name } = resumed(this.#line.phase)
-    return this.#line.isIdle && name !== 'begun' && name !== 'replaying' && name !== 'committed'
+    const { name } = resumed(this.#context.phase)
+    return this.#context.isIdle && name !== 'begun' && name !== 'replaying' && name !== 'committed'
   }
 
   /** A cancel request that came too late must not hit the client's next statement. */
   #expireCancel(): void {
-    const line = this.#line
-    if (line.pendingCancel !== undefined && !isClientWaiting(line)) line.pendingCancel = undefined
+    const context = this.#context
+    if (context.pendingCancel !== undefined && !isClientWaiting(context)) context.endCancel()
   }
 
   #noteWait(): void {
-    const { meter, exchange, phase, isBlocked, server } = this.#line
+    const { meter, exchange, phase, isBlocked, server } = this.#context
     if (meter === undefined) return
     if (!exchange.isAnswered && !exchange.isCopying)
       return meter.wait(this.#isWithheld && server.peer.reader.unread > 0 ? 'proxy' : 'database')
@@ -148,110 +145,108 @@ export class Session {
   }
 
   #listen(): void {
-    const line = this.#line
-    const { server } = line
+    const context = this.#context
+    const { server } = context
     const onClose = (): void => {
       // Whoever asks learns of it, and knows better what to tell.
       if (server.isAsking) return
       const lost = `the connection to the database at ${server.address} was lost`
-      const error = line.hasError ? undefined : new SqlError(SQLSTATE.connectionFailure, lost)
-      this.end(abortedIn(line.phase)?.lastError(line.exchange) ?? error)
+      const error = context.isAfterError ? undefined : new SqlError(SQLSTATE.connectionFailure, lost)
+      this.end(abortedIn(context.phase)?.lastError(context.exchange) ?? error)
     }
-    server.onNotification = (whole) => line.client.socket.write(whole)
+    server.onNotification = (whole) => context.client.socket.write(whole)
     server.peer.listener = { onInput: () => this.#fromServer(), onDrain: () => this.#regulate(), onClose }
     this.#fromServer()
     if (server.peer.isClosed) onClose()
   }
 
   #moved(left: ServerConnection): void {
-    const line = this.#line
-    const { server, destinations } = line
+    const context = this.#context
+    const { server, destinations } = context
     left.peer.listener = left.onNotification = undefined
-    if (line.hasEnded) return server.close()
-    line.hasMoved = true
-    line.meter?.moved(destinations.link(server.address), line.tenancy.current)
-    line.tellParameters(left.parameters)
-    const { typeLists } = destinations
-    this.#oids = this.#oids.next(typeLists.of(left.address), typeLists.of(server.address))
-    line.translation = this.#oids.changesNothing ? undefined : new Translation(this.#oids)
+    if (context.hasEnded) return server.close()
+    context.noteMove(left)
+    context.meter?.moved(destinations.link(server.address), context.tenancy.current)
+    context.reportParameters(left.parameters)
     this.#events.onMove(left.address, server.address)
     this.#listen()
   }
 
   #fromClient(): void {
-    const line = this.#line
-    const { reader } = line.client
-    line.isBlocked = false
+    const context = this.#context
+    const { reader } = context.client
+    context.unblock()
     try {
-      while (!line.hasEnded) {
-        const hasNext = reader.advance(line.toServer)
-        if (this.#isEndDue && !reader.isInMessage) this.#tellAnswers()
-        if (!hasNext || !(this.#slice.isOver ? line.block() : takeRequest(line))) break
-        this.#slice.count(Math.max(reader.size, line.watch.statement?.sql?.length ?? 0))
-        line.longTexts.taken()
+      while (!context.hasEnded) {
+        const hasNext = reader.advance(context.toServer)
+        if (this.#isEndDue && !reader.isInMessage) this.#forwardAnswers()
+        if (!hasNext || !(this.#slice.isOver ? context.block() : takeRequest(context))) break
+        this.#slice.count(Math.max(reader.size, context.watch.statement?.sql?.length ?? 0))
+        context.longTexts.taken()
       }
     } catch (error) {
       this.end(error)
     }
-    if (line.hasEnded) return
+    if (context.hasEnded) return
     this.#expireCancel()
     this.#noteWait()
-    line.toServer.flush(line.server.peer.socket)
+    context.toServer.flush(context.server.peer.socket)
     this.#regulate()
   }
 
   #fromServer(): void {
-    const line = this.#line
-    if (line.hasEnded) return
+    const context = this.#context
+    if (context.hasEnded) return
     try {
       this.#readAnswers()
-      if (line.hasEnded) return
-      this.#tellAnswers()
+      if (context.hasEnded) return
+      this.#forwardAnswers()
     } catch (error) {
       return this.end(error)
     }
     this.#expireCancel()
-    if (line.stop !== undefined && this.#isBetweenTransactions) this.end(line.stop)
-    else if (line.isBlocked && !isBusy(line.phase)) this.#fromClient()
+    if (context.stopReason !== undefined && this.#isBetweenTransactions) this.end(context.stopReason)
+    else if (context.isBlocked && !isBusy(context.phase)) this.#fromClient()
     else this.#regulate()
   }
 
   #readAnswers(): void {
-    const line = this.#line
-    const { server, toClient } = line
+    const context = this.#context
+    const { server, toClient } = context
     // All that is here has arrived before this look at the clock.
-    const isCovered = line.permit?.mayAnswer() !== false
-    this.#isWithheld = !isCovered && line.phase.name !== 'aborting'
-    const mayRead = (): boolean => !server.isAsking && !server.isTelling && !this.#isWithheld && !line.hasEnded
-    while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(line, isCovered));
-    const { phase } = line
-    if (phase.name === 'detouring') {
-      if (line.isAnswered()) takeDetour(line, phase.detour)
-      else line.toServer.flush(server.peer.socket)
+    const isCovered = context.transaction.permit?.mayAnswer() !== false
+    this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
+    const mayRead = (): boolean => !server.isAsking && !server.isTelling && !this.#isWithheld && !context.hasEnded
+    while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(context, isCovered));
+    const { phase } = context
+    if (phase.name === 'rerouting') {
+      if (context.isAnswered()) reroute(context, phase.reroute)
+      else context.toServer.flush(server.peer.socket)
     }
     // Without a Sync on its way, the client waits for the error.
-    else if (phase.name === 'refused' && line.exchange.isInBatch) line.enter(PASSING)
+    else if (phase.name === 'refused' && context.exchange.isInBatch) context.enter(PASSING)
   }
 
-  #tellAnswers(): void {
-    const line = this.#line
-    const { toClient, meter } = line
-    this.#isEndDue = line.exchange.isIdle && line.client.reader.isInMessage
-    if (line.phase.name === 'passing' && line.hasSent && line.isQuiet) holdCommit(line)
+  #forwardAnswers(): void {
+    const context = this.#context
+    const { toClient, meter } = context
+    this.#isEndDue = context.exchange.isIdle && context.client.reader.isInMessage
+    if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
-    if (!keepsAnswers(line.phase) && !toClient.isEmpty) {
+    if (!keepsAnswers(context.phase) && !toClient.isEmpty) {
       const bytes = toClient.take()
-      line.recorder.told(bytes)
-      line.client.socket.write(bytes)
+      context.recorder.told(bytes)
+      context.client.socket.write(bytes)
     }
-    if (!isBusy(line.phase) && line.phase.name !== 'replaying' && line.isIdle) finish(line)
-    else if (meter?.isOverdue === true) meter.finish(line.tenancy.current)
+    if (!isBusy(context.phase) && context.phase.name !== 'replaying' && context.isIdle) finish(context)
+    else if (meter?.isOverdue === true) meter.finish(context.tenancy.current)
   }
 
   /** Each side is read only as fast as the other takes. A client that waits is read a little, to notice when it leaves. */
   #regulate(): void {
-    const { client, phase, permit, isBlocked } = this.#line
-    const { peer: server, isAsking } = this.#line.server
+    const { client, phase, isBlocked } = this.#context
+    const { permit } = this.#context.transaction
+    const { peer: server, isAsking } = this.#context.server
     const isDropped = phase.name === 'aborting' && permit?.mayAnswer() === false
     const isFull = client.socket.writableNeedDrain || (this.#isWithheld && server.reader.unread > READ_AHEAD_BYTES)
     server.flow(isAsking || isDropped || !isFull)

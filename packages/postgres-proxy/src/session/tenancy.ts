@@ -2,9 +2,9 @@ import { GLOBAL_WRITES } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
+import { KEY_HINT } from '../sql/statement-watch.ts'
+import type { Naming } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { KEY_HINT } from './statement-watch.ts'
-import type { Naming } from './statement-watch.ts'
 import type { Upstream } from './upstream.ts'
 
 /** The tenants of a session and of its transaction. They give the key by which it is placed. */
@@ -133,6 +133,15 @@ export class Tenancy {
   takeBack(): void {
     this.#restore?.()
     this.#restore = undefined
+  }
+
+  /** Notes an error or a rollback, which may have undone a change of the session's tenant. */
+  noteRollback(): void {
+    this.change &&= 'undone'
+  }
+
+  forgetChange(): void {
+    this.change = undefined
   }
 
   reset(): void {

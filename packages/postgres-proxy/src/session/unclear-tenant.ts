@@ -1,10 +1,10 @@
 import { systemClock } from '@meridian/loop'
+import { RUN } from '../reads/admission.ts'
+import type { Admission } from '../reads/admission.ts'
 import { COPY_EVERY_MS } from '../reads/copy-watch.ts'
+import { KEY_HINT } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { RUN } from './admission.ts'
-import type { Verdict } from './admission.ts'
-import type { Line } from './line.ts'
-import { KEY_HINT } from './statement-watch.ts'
+import type { SessionContext } from './context.ts'
 
 const CANNOT_FOLLOW = new SqlError(
   SQLSTATE.notSupported,
@@ -16,16 +16,16 @@ const CANNOT_FOLLOW = new SqlError(
  * Judges a text that changes the tenant and uses rows before the proxy can ask for the new value, such as
  * `SELECT log_in('ann'); SELECT * FROM orders`. It could read a stale copy, so it runs only in a database that owns all tenants.
  */
-export function verdictOnUnclear({ destinations, upstream, server, permit }: Line): Verdict {
+export function admissionOfUnclear({ destinations, upstream, server, transaction }: SessionContext): Admission {
   // The statement is judged again when the session has reached its database.
-  if (permit === undefined && !upstream.isSettled) return RUN
+  if (transaction.permit === undefined && !upstream.isSettled) return RUN
   const { login, holdMs } = upstream.options
   const { copy } = destinations.watch(server.address, login)
   if (copy.ownsAll) return RUN
   const until = async (signal: AbortSignal): Promise<void> => {
     const sinceMs = systemClock.nowMs()
     while (!copy.ownsAll && !signal.aborted) {
-      if ((copy.view?.lookedAtMs ?? -Infinity) >= sinceMs || systemClock.nowMs() - sinceMs > holdMs) throw CANNOT_FOLLOW
+      if ((copy.view?.polledAtMs ?? -Infinity) >= sinceMs || systemClock.nowMs() - sinceMs > holdMs) throw CANNOT_FOLLOW
       await copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
     }
   }

@@ -42,3 +42,26 @@ export function leadingParameters(start: Buffer): BindParameter[] {
   }
   return parameters
 }
+
+/** Returns the name of the portal that a Bind creates or an Execute runs, given the beginning of the message. */
+export const portalName = (start: Buffer): string => new Fields(start).string()
+
+/** Returns the name of the prepared statement that a Bind uses, given the beginning of the message. */
+export function boundStatementName(start: Buffer): string {
+  const fields = new Fields(start)
+  fields.string()
+  return fields.string()
+}
+
+/** Of a whole Bind: whether it asks for no column in binary. */
+export const wantsText = (whole: Buffer): boolean =>
+  parseBind(whole)
+    .tail.subarray(2)
+    .every((byte) => byte === 0)
+
+/** Reads the names in a Bind message, and leaves its formats and parameters encoded in `values`. */
+export const splitBind = (fields: Fields): { portal: string; statement: string; values: Buffer } => ({
+  portal: fields.string(),
+  statement: fields.string(),
+  values: fields.rest(),
+})

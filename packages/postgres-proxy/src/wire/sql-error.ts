@@ -34,3 +34,7 @@ export class SqlError extends Error {
 }
 
 export const violation = (what: string): SqlError => new SqlError(SQLSTATE.protocolViolation, what)
+
+export function unlessRefused(error: unknown): void {
+  if (!(error instanceof SqlError)) throw error
+}

@@ -62,9 +62,3 @@ export function bindFor(whole: Buffer, query: TypeQuery, types: readonly number[
   }
   return message(CLIENT.bind, head, ...translated.flatMap((value) => (value ? [value.length, value] : [-1])), tail)
 }
-
-/** Of a whole Bind: whether it asks for no column in binary. */
-export const wantsText = (whole: Buffer): boolean =>
-  parseBind(whole)
-    .tail.subarray(2)
-    .every((byte) => byte === 0)

@@ -1,8 +1,8 @@
 import type { KeyNames } from '../login/key-names.ts'
 import { assignmentsOf, assignmentsOfComment, formOf, isTrue } from './key-forms.ts'
 import type { Assignment } from './key-forms.ts'
-import { sqlTokens } from './sql-tokens.ts'
-import type { SqlToken } from './sql-tokens.ts'
+import { sqlTokens } from './tokens.ts'
+import type { SqlToken } from './tokens.ts'
 
 /**
  * How a statement sets the tenant. `assignments`: those that set it, or whose name is a parameter. `refused`: in a way that

@@ -1,8 +1,8 @@
 import { statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
-import { unlessRefused } from './aborted-transaction.ts'
-import { SETTING_BYTES_MAX, SETTINGS_MAX } from './sql-effects.ts'
-import type { KeyFunctions } from './sql-effects.ts'
+import { unlessRefused } from '../wire/sql-error.ts'
+import { SETTING_BYTES_MAX, SETTINGS_MAX } from './effects.ts'
+import type { KeyFunctions } from './effects.ts'
 
 /** A setting that a function sets, or no name if that is not written out. */
 const SETS = String.raw`\mset_config\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`

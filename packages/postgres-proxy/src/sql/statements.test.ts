@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SERVER } from '../wire/messages.ts'
-import { shapeOf } from './sql-shape.ts'
+import { shapeOf } from './shape.ts'
 import { NamedStatements, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
 

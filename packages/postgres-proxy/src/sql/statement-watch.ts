@@ -1,18 +1,18 @@
 import { KEY_SETTING } from '../login/key-names.ts'
 import type { KeyNames } from '../login/key-names.ts'
-import type { LongTexts } from '../scan/long-texts.ts'
 import { reject } from '../scan/rejection.ts'
 import type { ScannedText } from '../scan/scan.ts'
+import { boundStatementName } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { asText, CLIENT, Fields, HEADER_BYTES } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { SessionCatalog } from './catalog.ts'
+import { endingOf, SETTING_BYTES_MAX, SETTINGS_MAX, sqlEffects } from './effects.ts'
+import type { Ending, KeyEffect, SqlEffects } from './effects.ts'
 import { boundValues, isTrue } from './key-forms.ts'
 import type { Argument, Assignment } from './key-forms.ts'
-import { endingOf, SETTING_BYTES_MAX, SETTINGS_MAX, sqlEffects } from './sql-effects.ts'
-import type { Ending, KeyEffect, SqlEffects } from './sql-effects.ts'
-import { shapeOf } from './sql-shape.ts'
-import { NAME_BYTES, NamedStatements, secondString, UNKNOWN } from './statements.ts'
+import type { SessionCatalog } from './session-catalog.ts'
+import { shapeOf } from './shape.ts'
+import { NAME_BYTES, NamedStatements, textOfParse, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
 
 /** The text of a statement is read as a whole. Parameters, rows and COPY data are not, and have no limit here. */
@@ -25,6 +25,11 @@ export const TENANT_BYTES_MAX = 1024
 export const MAKES_OBSTACLE: RegExp = /\b(?:temp|temporary|pg_temp|listen|hold|prepare)\b|advisory_lock/i
 
 export const KEY_HINT = `Run SET LOCAL ${KEY_SETTING} = '...' or SELECT set_config('${KEY_SETTING}', $1, true) as a query of its own, before the transaction's first write. Use a transaction for each tenant. In a comment, write ${KEY_SETTING}='...'.`
+
+/** Finds the result of a worker thread for a long text. */
+interface Scans {
+  find(sql: string): ScannedText | undefined
+}
 
 /** A message names a tenant. */
 export interface Naming {
@@ -67,10 +72,10 @@ export class StatementWatch {
   readonly #names: () => KeyNames
   readonly #backslashes: () => boolean
   readonly #catalog: SessionCatalog | undefined
-  readonly #longTexts: LongTexts | undefined
+  readonly #longTexts: Scans | undefined
 
   /** @param backslashes see `sqlTokens` */
-  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog, longTexts?: LongTexts) {
+  constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog, longTexts?: Scans) {
     this.#longTexts = longTexts
     this.#catalog = catalog
     this.#names = names
@@ -165,8 +170,8 @@ export class StatementWatch {
   readonly statementOf = (whole: Buffer): Statement | undefined => {
     const [type] = whole
     if (type === CLIENT.query) return this.#statementOf(new Fields(whole).string(), UNKNOWN.types)
-    if (type === CLIENT.parse) return this.#statementOf(secondString(whole), UNKNOWN.types)
-    const name = type === CLIENT.bind ? secondString(whole).slice(0, NAME_BYTES) : ''
+    if (type === CLIENT.parse) return this.#statementOf(textOfParse(whole), UNKNOWN.types)
+    const name = type === CLIENT.bind ? boundStatementName(whole).slice(0, NAME_BYTES) : ''
     return name === '' ? undefined : this.#named.get(name)
   }
 
@@ -205,7 +210,7 @@ export class StatementWatch {
   #bind(reader: MessageReader): Meaning {
     const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
     if (start === undefined) return 'incomplete'
-    const name = secondString(start).slice(0, NAME_BYTES)
+    const name = boundStatementName(start).slice(0, NAME_BYTES)
     if (name === '' && this.#unnamed !== undefined)
       this.#unnamedStatement ??= this.#prepared(new Fields(this.#unnamed, HEADER_BYTES + 1))
     const { effect, types } = (this.statement =

@@ -1,8 +1,9 @@
 import type { Key } from '@meridian/topology'
-import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../wire/messages.ts'
-import { Outbox } from '../wire/outbox.ts'
-import { endsBatch } from './exchange.ts'
+import { boundStatementName } from '../../wire/bind.ts'
+import type { MessageReader } from '../../wire/message-reader.ts'
+import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../../wire/messages.ts'
+import { Outbox } from '../../wire/outbox.ts'
+import { endsBatch } from '../exchange.ts'
 
 /** Limit for the messages of a transaction in both directions, bytes. */
 export const RECORDING_BYTES_MAX = 1024 * 1024
@@ -22,7 +23,7 @@ export class Recorder {
   /** The database has answered a statement that changes rows. */
   hasWritten = false
   /** How often the fence has led it elsewhere. */
-  detours = 0
+  reroutes = 0
   /** The keys to which it was led. */
   visited: Key[] | undefined
   /** It is repeated only once: the refusal may be for the row of another tenant. */
@@ -43,7 +44,7 @@ export class Recorder {
   }
 
   begin(unnamed: Buffer | undefined): void {
-    this.detours = 0
+    this.reroutes = 0
     this.visited = undefined
     this.isRepeat = this.#willRepeat
     this.#willRepeat = false
@@ -146,7 +147,7 @@ export function needsUnnamed(sent: readonly Buffer[]): boolean {
   for (const whole of sent) {
     const [[type], fields] = [whole, new Fields(whole)]
     if (type === CLIENT.query || (type === CLIENT.parse && fields.string() === '')) return false
-    if (type === CLIENT.bind && [fields.string(), fields.string()][1] === '') return true
+    if (type === CLIENT.bind && boundStatementName(whole) === '') return true
     if (type === CLIENT.describe && fields.string() === 'S') return true
   }
   return true

@@ -1,8 +1,8 @@
 import { readTypeQuery } from '@meridian/postgres/type-query'
 import type { TypeQuery } from '@meridian/postgres/type-query'
 import type { Scan } from '../scan/scan.ts'
+import { sqlTokens } from '../sql/tokens.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { sqlTokens } from './sql-tokens.ts'
 
 /** Nearly all statements fail this test, and are not read further. */
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i

@@ -1,22 +1,22 @@
 // All sessions share one thread, so the time that one statement takes there delays all others. Reading an INSERT of a million rows
 // takes seconds. Therefore a long text is scanned in a worker thread first, and only its own session waits for the result.
 
-import type { Line } from '../session/line.ts'
-import { RECORDING_BYTES_MAX } from '../session/recording.ts'
-import { STATEMENT_BYTES_MAX } from '../session/statement-watch.ts'
-import { secondString } from '../session/statements.ts'
-import type { Statement } from '../session/statements.ts'
+import { reject } from '../scan/rejection.ts'
+import { INLINE_BYTES_MAX } from '../scan/scan.ts'
+import type { ScanContext, ScannedText } from '../scan/scan.ts'
+import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { textOfParse } from '../sql/statements.ts'
+import type { Statement } from '../sql/statements.ts'
 import { CLIENT, Fields } from '../wire/messages.ts'
-import { reject } from './rejection.ts'
-import { INLINE_BYTES_MAX } from './scan.ts'
-import type { ScanContext, ScannedText } from './scan.ts'
+import type { SessionContext } from './context.ts'
+import { RECORDING_BYTES_MAX } from './replay/recording.ts'
 
 /** After this many scans for one message, a further change of the catalog no longer delays it. */
 const SCANS_MAX = 3
 
 /** Holds the messages of one session back until their long texts are scanned. */
 export class LongTexts {
-  readonly #line: Line
+  readonly #session: SessionContext
   /** The texts of the current transaction, the newest first. A replay reads them again. */
   #recent: ScannedText[] = []
   #isScanning = false
@@ -25,8 +25,8 @@ export class LongTexts {
   /** The number of scans for the current message. */
   #scans = 0
 
-  constructor(line: Line) {
-    this.#line = line
+  constructor(session: SessionContext) {
+    this.#session = session
   }
 
   /** Returns the scan of a text of the current transaction, if the text is long. */
@@ -36,10 +36,10 @@ export class LongTexts {
 
   /** Returns whether the current message of the client can be read now. It replaces a message that is too long. */
   isMessageReady(): boolean {
-    const line = this.#line
-    const { reader } = line.client
+    const session = this.#session
+    const { reader } = session.client
     const { type, size } = reader
-    if (this.#isScanning) return line.block()
+    if (this.#isScanning) return session.block()
     if (size <= INLINE_BYTES_MAX || (type !== CLIENT.query && type !== CLIENT.parse)) return true
     if (size > STATEMENT_BYTES_MAX) {
       if (reader.firstByte() === undefined) return false
@@ -48,8 +48,8 @@ export class LongTexts {
     }
     const whole = reader.peek(size)
     if (whole === undefined) return false
-    const sql = type === CLIENT.query ? new Fields(whole).string() : secondString(whole)
-    return sql.length <= INLINE_BYTES_MAX || this.#scan(sql) !== undefined || line.block()
+    const sql = type === CLIENT.query ? new Fields(whole).string() : textOfParse(whole)
+    return sql.length <= INLINE_BYTES_MAX || this.#scan(sql) !== undefined || session.block()
   }
 
   /** Returns whether a statement can be judged now. A long one is scanned again if the catalog has changed since its Parse. */
@@ -59,7 +59,7 @@ export class LongTexts {
     if (scanned?.sql === sql && this.#isCurrent(scanned)) return true
     const current = this.#scan(sql)
     if (current !== undefined) statement.scanned = current
-    return current !== undefined || this.#line.block()
+    return current !== undefined || this.#session.block()
   }
 
   /** Notes that the session has taken its current message. */
@@ -70,16 +70,16 @@ export class LongTexts {
 
   /** Frees the texts of a transaction that has ended. */
   endTransaction(): void {
-    if (this.#recent.length > 0 && this.#line.client.reader.unread === 0) this.#recent = []
+    if (this.#recent.length > 0 && this.#session.client.reader.unread === 0) this.#recent = []
   }
 
   /** Returns the current scan of a text. Without one it returns undefined, and resumes the session when that can go on. */
   #scan(sql: string): ScannedText | undefined {
-    const line = this.#line
+    const session = this.#session
     if (this.#failed === sql) {
-      reject(line.client.reader, 'complex')
+      reject(session.client.reader, 'complex')
       this.#failed = undefined
-      queueMicrotask(() => line.events.onResume())
+      queueMicrotask(() => session.events.onResume())
       return undefined
     }
     const known = this.find(sql)
@@ -90,7 +90,7 @@ export class LongTexts {
   }
 
   async #run(sql: string, context: ScanContext): Promise<void> {
-    const { destinations, ended, events } = this.#line
+    const { destinations, ended, events } = this.#session
     this.#isScanning = true
     try {
       const scan = await destinations.catalog.scanPool.scan(sql, context, ended.signal)
@@ -116,8 +116,8 @@ export class LongTexts {
   }
 
   #context(): ScanContext {
-    const { catalog, keyNames } = this.#line.destinations
-    const { parameters } = this.#line.server
+    const { catalog, keyNames } = this.#session.destinations
+    const { parameters } = this.#session.server
     return {
       catalogJson: catalog.json,
       keyNames,

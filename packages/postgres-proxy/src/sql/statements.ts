@@ -1,8 +1,8 @@
 import type { ScannedText } from '../scan/scan.ts'
 import { Fields, SERVER } from '../wire/messages.ts'
-import type { KeyEffect } from './sql-effects.ts'
-import { UNKNOWN_SHAPE } from './sql-shape.ts'
-import type { SqlShape } from './sql-shape.ts'
+import type { KeyEffect } from './effects.ts'
+import { UNKNOWN_SHAPE } from './shape.ts'
+import type { SqlShape } from './shape.ts'
 
 /** PostgreSQL ignores the rest of a name. */
 export const NAME_BYTES = 63
@@ -33,8 +33,8 @@ export const UNKNOWN: Statement = {
   maySetKey: false,
 }
 
-/** The name of the statement of a Bind, or the text of a Parse. */
-export function secondString(start: Buffer): string {
+/** Returns the SQL text of a Parse message. */
+export function textOfParse(start: Buffer): string {
   const fields = new Fields(start)
   fields.string()
   return fields.string()

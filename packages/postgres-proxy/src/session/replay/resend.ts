@@ -1,7 +1,7 @@
-import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, Fields, messagesOf } from '../wire/messages.ts'
+import type { Statement } from '../../sql/statements.ts'
+import type { MessageReader } from '../../wire/message-reader.ts'
+import { CLIENT, Fields, messagesOf } from '../../wire/messages.ts'
 import type { Recording } from './recording.ts'
-import type { Statement } from './statements.ts'
 
 // The three rules for when messages of a client may be sent later than they came, or once more.
 

@@ -1,29 +1,32 @@
 import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
-import { closeStatement, parseStatement, statement } from '../server-connection.ts'
-import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { abort } from './abort.ts'
-import { AbortedTransaction, unlessRefused } from './aborted-transaction.ts'
-import { awaitReaders } from './await-readers.ts'
-import { CANCELED, unlessCanceled } from './cancel.ts'
-import type { Line } from './line.ts'
-import { askOwn, ROLLBACK } from './own-queries.ts'
-import { PASSING } from './phase.ts'
-import type { Detour, Resumed } from './phase.ts'
+import { HOME_IS_BEHIND } from '../../reads/admission.ts'
+import type { Reason } from '../../reads/admission.ts'
+import { closeStatement, parseStatement, statement } from '../../server-connection.ts'
+import { localUse } from '../../sql/local-use.ts'
+import { cannotLeave } from '../../sql/obstacles.ts'
+import { NAME_BYTES } from '../../sql/statements.ts'
+import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../../wire/messages.ts'
+import { SqlError, SQLSTATE, unlessRefused } from '../../wire/sql-error.ts'
+import { abort } from '../abort.ts'
+import { AbortedTransaction } from '../aborted-transaction.ts'
+import { CANCELED, unlessCanceled } from '../cancel.ts'
+import type { SessionContext } from '../context.ts'
+import { askOwn, ROLLBACK } from '../own-queries.ts'
+import { PASSING } from '../phase.ts'
+import type { Reroute, Resumed } from '../phase.ts'
+import { readObstacles } from '../session-state.ts'
+import { namedTooLate } from '../tenancy.ts'
+import { usesLocal } from '../visit.ts'
 import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
 import { failedReplay, Replay, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
-import { readObstacles } from './session-state.ts'
-import { kindOf } from './shared.ts'
-import { NAME_BYTES } from './statements.ts'
-import { namedTooLate } from './tenancy.ts'
-import { cannotLeave, localUse, usesLocal } from './visit.ts'
+import { kindOf } from './statistics.ts'
 
 /** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
-export const DETOURS_MAX = 8
+export const REROUTES_MAX = 8
 
 /** `currval` must not tell the ids of an attempt that was undone. */
 const FORGET_IDS = statement('discard sequences', [])
@@ -31,12 +34,6 @@ const FORGET_IDS = statement('discard sequences', [])
 const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
   where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) any ('{RowExclusiveLock,RowShareLock}')
     and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
-
-export const HOME_IS_BEHIND: SqlError = new SqlError(
-  SQLSTATE.tryAgain,
-  'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
-  'Run the transaction again. If that fails too, see: meridian status',
-)
 
 const TENANT_IS_MOVING = new SqlError(
   SQLSTATE.tryAgain,
@@ -51,49 +48,42 @@ const cannotReplay = (why: string): SqlError =>
     'Begin it with SET LOCAL meridian.key, and the tenant that it writes. For global rows, name the lowest tenant, such as 0.',
   )
 
-/**
- * Why a transaction goes elsewhere: it has `named` its tenant, it writes `global` rows, or it uses `rows` of a tenant that its
- * session has not named.
- */
-export type Reason = 'named' | 'global' | 'rows'
-
 /** Takes the messages as if the client had only just sent them. */
-export function play(line: Line, { sent, told }: Recording): void {
-  line.hasSent = false
-  line.seams.clear()
-  line.recorder.restart(line.watch.unnamed, told)
-  line.client.reader.unshift(Buffer.concat([...sent, ...line.prelude.take()]))
+export function play(session: SessionContext, { sent, told }: Recording): void {
+  session.transaction.beginReplay()
+  session.recorder.restart(session.watch.unnamed, told)
+  session.client.reader.unshift(Buffer.concat([...sent, ...session.prelude.take()]))
 }
 
 /** The refused batch is answered. It is sent once more if it may be: a proxy far from the owner learns of a freeze too late. */
-export function repeat(line: Line): void {
-  const { recorder, client } = line
-  line.enter(PASSING)
-  const taken = line.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
-  if (line.exchange.status === IDLE) recorder.forget()
-  if (taken === undefined || !mayRepeat(taken, line.watch.statementOf)) return
+export function repeat(session: SessionContext): void {
+  const { recorder, client } = session
+  session.enter(PASSING)
+  const taken = session.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
+  if (session.exchange.status === IDLE) recorder.forget()
+  if (taken === undefined || !mayRepeat(taken, session.watch.statementOf)) return
   recorder.willRepeat()
-  line.toClient.clear()
+  session.toClient.clear()
   client.reader.push(Buffer.concat(taken.sent))
-  line.isBlocked = true
+  session.block()
 }
 
 /** All is answered. If the transaction cannot go, its client gets the refusal, or the reason if that will stay. */
-export function takeDetour(line: Line, { key, isGlobal, error }: Detour): void {
-  line.enter(PASSING)
-  line.recorder.detours++
-  completeAnswer(line, error)
-  const visited = (line.recorder.visited ??= [])
+export function reroute(session: SessionContext, { key, isGlobal, error }: Reroute): void {
+  session.enter(PASSING)
+  session.recorder.reroutes++
+  completeAnswer(session, error)
+  const visited = (session.recorder.visited ??= [])
   // Each of two owners has refused a row of the other, because they read the rows in different orders.
-  const isCircle = visited.includes(key) && visited.at(-1) !== key && line.upstream.staysApartFrom(key)
+  const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.staysApartFrom(key)
   visited.push(key)
-  const obstacle = isCircle ? forGood(false) : relocate(line, key, isGlobal ? 'global' : 'rows', error)
-  if (obstacle === undefined || !line.upstream.staysApartFrom(key)) return
-  line.toClient.add(replaced(line.toClient.take(), error, obstacle))
+  const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
+  if (obstacle === undefined || !session.upstream.staysApartFrom(key)) return
+  session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
 /** A replay compares whole answers. If the client has only the start of one, it gets all that came before the refusal. */
-function completeAnswer({ recorder, toClient, client }: Line, refusal: Buffer): void {
+function completeAnswer({ recorder, toClient, client }: SessionContext, refusal: Buffer): void {
   const recording = recorder.read()
   if (recording !== undefined && Replay.of(recording) !== undefined) return
   const kept = toClient.take()
@@ -110,11 +100,11 @@ function completeAnswer({ recorder, toClient, client }: Line, refusal: Buffer): 
  * @param refusal the fence's error among the answers that the client has not got
  * @returns why it cannot be done
  */
-export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer): SqlError | undefined {
-  const { recorder, tenancy, watch, server, exchange } = line
+export function relocate(session: SessionContext, key: Key, reason: Reason, refusal?: Buffer): SqlError | undefined {
+  const { recorder, tenancy, watch, server, exchange } = session
   const { unnamed } = recorder
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
-  const taken = line.client.reader.isInMessage ? undefined : recorder.take()
+  const taken = session.client.reader.isInMessage ? undefined : recorder.take()
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
   // A driver that waits for a description has prepared its first statement before the recording began.
   const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
@@ -131,52 +121,55 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
   )
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
-  const isAway = line.upstream.staysApartFrom(key)
-  const use = statements.map((each) => localUse(each, line.destinations.catalog.forSessions.localTables)).find(Boolean)
+  const isAway = session.upstream.staysApartFrom(key)
+  const use = statements
+    .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
+    .find(Boolean)
   if (use !== undefined && isAway) return usesLocal(use)
 
   const { isSkipping } = exchange
   // No ReadyForQuery has reported a BEGIN in the open batch yet.
-  const status = exchange.isInBatch && line.seams.hasBegin ? FAILED : exchange.status
+  const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
-  const kept = line.toClient.isEmpty ? Buffer.of() : line.toClient.take()
+  const kept = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
   const mayHaveWritten = reason === 'named' && statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
-  line.endPermit()
-  line.globalWrite.table = undefined
+  session.transaction.endPermit()
+  session.transaction.globalWrite.forget()
   if (reason === 'named') tenancy.divert(key)
   else tenancy.visit(key)
-  line.meter?.replays()
+  session.meter?.replays()
 
   const stay = (error: SqlError): Resumed => {
-    line.toClient.add(replaced(kept, refusal, error))
+    session.toClient.add(replaced(kept, refusal, error))
     const aborted = AbortedTransaction.after(error, status, isSkipping)
     // Without a refusal to replace, the error answers the next message of the client.
-    if (refusal === undefined) line.client.reader.unshift(Buffer.concat(line.prelude.take()))
+    if (refusal === undefined) session.client.reader.unshift(Buffer.concat(session.prelude.take()))
     return aborted.isOver && refusal !== undefined ? PASSING : { name: 'aborted', aborted }
   }
   const work = async (): Promise<Resumed> => {
-    const hasWritten = mayHaveWritten && (await line.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0
-    await line.step((signal) => undoAttempt(line, isSkipping, signal))
-    line.tellParameters(before)
+    const hasWritten =
+      mayHaveWritten && (await session.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0
+    await session.step((signal) => undoAttempt(session, isSkipping, signal))
+    session.reportParameters(before)
     if (hasWritten) return stay(isAway ? namedTooLate(undefined) : TENANT_IS_MOVING)
     if (refusal !== undefined && isAway && watch.mayHaveObstacle) {
-      const obstacles = await line.step((signal) => readObstacles(server, watch, signal))
+      const obstacles = await session.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return stay(cannotLeave(obstacles))
     }
-    const isCurrent = reason !== 'global' || (await unlessCanceled(line, () => isHomeCurrent(line, key)))
+    const isCurrent = reason !== 'global' || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
     if (isCurrent !== true) return stay(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
     const closes = preparedBy(taken.sent).map(closeStatement)
-    if (closes.length > 0) await line.step((signal) => server.ask(closes, signal))
+    if (closes.length > 0) await session.step((signal) => server.ask(closes, signal))
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
-    if ((await unlessCanceled(line, () => line.settle().then(() => true))) === undefined) {
-      keepPrepared(line, taken)
+    if ((await unlessCanceled(session, () => session.settle().then(() => true))) === undefined) {
+      keepPrepared(session, taken)
       return stay(CANCELED)
     }
     // The replay uses and deallocates these statements once more.
     for (const [name, { sql, types }] of watch.deallocated)
-      if (sql !== undefined) line.upstream.missing.set(name, parseStatement(name, sql, types))
-    const recording = marked(line, taken, reason === 'global' ? tenant : undefined)
-    play(line, recording)
+      if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
+    const recording = marked(session, taken, reason === 'global' ? tenant : undefined)
+    play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
     replay.isUnseen = taken.told.length === 0
@@ -184,12 +177,12 @@ export function relocate(line: Line, key: Key, reason: Reason, refusal?: Buffer)
     if (replay.isChecking) replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }
   }
-  void line.aside(work, { name: 'replaying', replay: provisional })
+  void session.aside(work, { name: 'replaying', replay: provisional })
   return undefined
 }
 
 /** The named statements of a transaction that is not replayed after all are prepared again at their next use. */
-function keepPrepared({ upstream }: Line, { sent }: Recording): void {
+function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {
   for (const whole of sent) {
     const name = whole[0] === CLIENT.parse ? new Fields(whole).string().slice(0, NAME_BYTES) : ''
     if (name !== '') upstream.missing.set(name, Buffer.from(whole))
@@ -197,28 +190,34 @@ function keepPrepared({ upstream }: Line, { sent }: Recording): void {
 }
 
 /** The answers of a replay differ from those that the client has. @param wasChecking see `Replay.isChecking` */
-export function giveUp(line: Line, replay: Replay, wasChecking: boolean): void {
+export function giveUp(session: SessionContext, replay: Replay, wasChecking: boolean): void {
   const why = 'the transaction had to go to another database, and got other answers there'
-  const isHopeless = wasChecking && replay.refusal === undefined && line.shared.noteReplay(replay.kind, true)
+  const isHopeless =
+    wasChecking && replay.refusal === undefined && session.replayStatistics.noteReplay(replay.kind, true)
   const error = isHopeless
     ? cannotReplay(
         'it gets other answers there each time, as from now(), nextval(), or a write that ROLLBACK TO has undone',
       )
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
-  line.enter(PASSING)
-  if (!wasChecking || replay.hasPrepared || line.exchange.isSkipping) return line.events.onEnd(error)
+  session.enter(PASSING)
+  if (!wasChecking || replay.hasPrepared || session.exchange.isSkipping) return session.events.onEnd(error)
   // Its BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.
-  if (replay.isBlock && line.exchange.status === IDLE && line.exchange.isAnswered && !line.exchange.isInBatch) {
-    line.endPermit()
+  if (
+    replay.isBlock &&
+    session.exchange.status === IDLE &&
+    session.exchange.isAnswered &&
+    !session.exchange.isInBatch
+  ) {
+    session.transaction.endPermit()
     const aborted = AbortedTransaction.after(error, FAILED, false)
-    return void line.aside(() => Promise.resolve(), { name: 'aborted', aborted })
+    return void session.aside(() => Promise.resolve(), { name: 'aborted', aborted })
   }
-  line.permit?.end()
-  abort(line, error.code === SQLSTATE.tryAgain ? why : error)
+  session.transaction.permit?.end()
+  abort(session, error.code === SQLSTATE.tryAgain ? why : error)
 }
 
 /** In place of a refusal of the fence that no repetition would mend. */
-export const forGood = (isFree: boolean): SqlError =>
+export const permanentRefusal = (isFree: boolean): SqlError =>
   isFree
     ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
     : new SqlError(
@@ -228,23 +227,18 @@ export const forGood = (isFree: boolean): SqlError =>
       )
 
 /** Tells the fence what to check at the commit. @param visitor the tenant of a transaction that goes to the home */
-function marked({ tenancy }: Line, taken: Recording, visitor: Key | undefined): Recording {
+function marked({ tenancy }: SessionContext, taken: Recording, visitor: Key | undefined): Recording {
   if (visitor !== undefined)
     return withSetting(taken, GLOBAL_WRITES.visitor, `x${Buffer.from(keyBytes(visitor)).toString('hex')}`) ?? taken
   return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken
 }
 
-/** The transaction may read there what this database has committed. */
-export async function isHomeCurrent(line: Line, key: Key): Promise<boolean> {
-  await line.upstream.awaitRoute(line.ended.signal, line.holding?.signal)
-  const found = line.destinations.find(key)
-  if (typeof found === 'string') return false
-  if (found.clientAddress === line.server.address) return true
-  return (await line.step((signal) => awaitReaders(line.server, signal, { reader: found.leader }))) !== undefined
-}
-
 /** @param isSkipping see `Exchange.isSkipping` */
-async function undoAttempt({ server, exchange }: Line, isSkipping: boolean, signal: AbortSignal): Promise<void> {
+async function undoAttempt(
+  { server, exchange }: SessionContext,
+  isSkipping: boolean,
+  signal: AbortSignal,
+): Promise<void> {
   // A Sync would commit an open batch, unless that has failed.
   if (isSkipping) await server.ask([], signal).catch(unlessRefused)
   await askOwn(server, signal, () => server.ask([ROLLBACK, FORGET_IDS], signal))

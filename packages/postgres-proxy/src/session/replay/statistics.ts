@@ -5,7 +5,7 @@ const DIFFERENCES_MAX = 3
 const KINDS_MAX = 4096
 
 /** What the sessions of one proxy learn for each other. */
-export class Shared {
+export class ReplayStatistics {
   /** A transaction could not be replayed, because the next had run. From now on, each waits for the one before. */
   hasPipelineFailed = false
   /** How often each kind of transaction has got other answers in a replay. -Infinity once it has got the same. */

@@ -1,5 +1,5 @@
-import { statement } from '../server-connection.ts'
-import type { MessageReader } from '../wire/message-reader.ts'
+import { statement } from '../../server-connection.ts'
+import type { MessageReader } from '../../wire/message-reader.ts'
 import {
   CLIENT,
   errorOf,
@@ -10,10 +10,10 @@ import {
   messagesOf,
   ready,
   SERVER,
-} from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { HARMLESS } from './aborted-transaction.ts'
-import { endsBatch, Exchange } from './exchange.ts'
+} from '../../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../../wire/sql-error.ts'
+import { HARMLESS } from '../aborted-transaction.ts'
+import { endsBatch, Exchange } from '../exchange.ts'
 import { preparedBy, RECORDING_BYTES_MAX } from './recording.ts'
 import type { Recording } from './recording.ts'
 

@@ -1,14 +1,15 @@
 import type { TypeQuery } from '@meridian/postgres/type-query'
+import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { textOfParse, UNKNOWN } from '../sql/statements.ts'
+import type { Statement } from '../sql/statements.ts'
+import { boundStatementName, portalName, wantsText } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, Fields, HEADER_BYTES, message, messagesOf, SERVER } from '../wire/messages.ts'
 import { SqlError } from '../wire/sql-error.ts'
-import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from './statement-watch.ts'
-import { secondString, UNKNOWN } from './statements.ts'
-import type { Statement } from './statements.ts'
 import { descriptionFor, NO_CHANGES, parametersFor, rowFor } from './type-answers.ts'
 import type { TypeOids } from './type-oids.ts'
 import { MAY_BE_ABOUT_TYPES, SQL_BYTES_MAX, typeQueryOf, untranslatable } from './type-query.ts'
-import { bindFor, parseFor, textFor, wantsText } from './type-requests.ts'
+import { bindFor, parseFor, textFor } from './type-requests.ts'
 import { BUILT_IN } from './type-values.ts'
 
 /** A row that has to be translated is read as a whole, bytes. */
@@ -75,7 +76,7 @@ export class Translation {
   /** Of a whole Parse. A named statement keeps its text: it outlives the stay in this database. */
   parse(whole: Buffer): Buffer | undefined {
     if (whole[HEADER_BYTES] !== 0) return parseFor(whole, undefined, this.oids)
-    const sql = (this.#unnamed = secondString(whole))
+    const sql = (this.#unnamed = textOfParse(whole))
     // A longer statement about types is refused when it is bound.
     const query = sql.length > SQL_BYTES_MAX ? undefined : typeQueryOf(sql)
     const text = query === undefined || query instanceof SqlError ? undefined : textFor(sql, query, this.oids)
@@ -121,7 +122,7 @@ export class Translation {
   #bind(reader: MessageReader, statement: Statement | undefined): Buffer | SqlError | 'incomplete' | undefined {
     const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
     if (start === undefined) return 'incomplete'
-    const portal = new Fields(start).string()
+    const portal = portalName(start)
     const { sql = '', types = [] } = statement ?? {}
     const query = typeQueryOf(sql, statement?.scanned)
     this.#portals.delete(portal)
@@ -129,7 +130,7 @@ export class Translation {
     if (query === undefined || query instanceof SqlError) return query
     const text = textFor(sql, query, this.oids)
     if (text instanceof SqlError) return text
-    if (text !== sql && (secondString(start) !== '' || sql !== this.#unnamed))
+    if (text !== sql && (boundStatementName(start) !== '' || sql !== this.#unnamed))
       return untranslatable('this prepared statement has such an OID in its text')
     if (reader.size > STATEMENT_BYTES_MAX)
       return untranslatable(`the parameters of this statement about types have more than ${STATEMENT_BYTES_MAX} bytes`)
@@ -145,7 +146,7 @@ export class Translation {
   #execute(reader: MessageReader, isAnswered: () => boolean): Buffer | 'incomplete' | 'waits' | undefined {
     const whole = reader.whole(SHORT_BYTES_MAX)
     if (whole === undefined) return 'incomplete'
-    const portal = new Fields(whole).string()
+    const portal = portalName(whole)
     const query = this.#portals.get(portal)
     if (query !== undefined && !isAnswered()) return 'waits'
     if (query !== undefined) this.#running = query

@@ -1,6 +1,6 @@
-import { parseBind } from '../wire/bind.ts'
 import type { KeyNames } from '../login/key-names.ts'
-import type { SqlToken } from './sql-tokens.ts'
+import { parseBind } from '../wire/bind.ts'
+import type { SqlToken } from './tokens.ts'
 
 // The forms in which applications name a tenant.
 

@@ -1,6 +1,7 @@
+import type { Statement } from '../sql/statements.ts'
+import { portalName } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
-import { CLIENT, Fields } from '../wire/messages.ts'
-import type { Statement } from './statements.ts'
+import { CLIENT } from '../wire/messages.ts'
 
 /**
  * A statement after which the route may be wrong, although no ReadyForQuery says so. The next one waits until the proxy has seen to it.
@@ -8,15 +9,14 @@ import type { Statement } from './statements.ts'
  * - `chain`: it ends a transaction, and begins the next.
  * - `tenant`: it may have changed the tenant in a way that its text does not show.
  */
-export type Seam = 'end' | 'chain' | 'tenant'
+export type RoutingBoundary = 'end' | 'chain' | 'tenant'
 
 /** What a statement does to the tenant of its transaction. `unread`: only the database can tell the result. */
 export type TenantChange = 'names' | 'unread'
 
-/** Finds the seams in what is sent to a database. It starts anew when the session is idle. */
-export class Seams {
-  /** After the statement that was sent last. */
-  due: Seam | undefined
+/** Finds the boundaries in what is sent to a database. It starts anew when the session is idle. */
+export class RoutingBoundaries {
+  #due: RoutingBoundary | undefined
   /** A statement has begun a block. */
   hasBegin = false
   /** A statement may have ended a transaction. */
@@ -27,18 +27,33 @@ export class Seams {
   /** The tenant was changed after a savepoint. */
   #isUndoable = false
   /** Counts when the portal is executed. */
-  #bound: { readonly portal: string; readonly seam: Seam } | undefined
+  #bound: { readonly portal: string; readonly boundary: RoutingBoundary } | undefined
+
+  /** After the statement that was sent last. */
+  get due(): RoutingBoundary | undefined {
+    return this.#due
+  }
+
+  /** Notes that the boundary that was due needs no more work. */
+  close(): void {
+    this.#due = undefined
+  }
+
+  /** Notes a statement that may change the tenant of the session. */
+  doubtSessionTenant(): void {
+    this.isUnsure = true
+  }
 
   /** The current message of the client goes to the database. */
   sent(reader: MessageReader, statement: Statement | undefined, change: TenantChange | undefined): void {
     const { type } = reader
     if (statement !== undefined) {
-      const seam = this.#seamOf(statement, change)
-      if (type === CLIENT.bind) this.#bound = seam && { portal: portalOf(reader), seam }
-      else if (seam !== 'end') this.due = seam ?? this.due
-    } else if (type === CLIENT.sync && this.due === 'end') this.due = undefined
+      const boundary = this.#boundaryOf(statement, change)
+      if (type === CLIENT.bind) this.#bound = boundary && { portal: portalOf(reader), boundary }
+      else if (boundary !== 'end') this.#due = boundary ?? this.#due
+    } else if (type === CLIENT.sync && this.#due === 'end') this.#due = undefined
     else if (type === CLIENT.execute && this.#bound !== undefined && this.#bound.portal === portalOf(reader)) {
-      this.due = this.#bound.seam
+      this.#due = this.#bound.boundary
       this.#bound = undefined
     }
   }
@@ -55,11 +70,11 @@ export class Seams {
   }
 
   clear(): void {
-    this.due = undefined
+    this.#due = undefined
     this.hasBegin = this.hasEnding = this.isUnsure = this.#hasSavepoint = this.#isUndoable = false
   }
 
-  #seamOf({ sql, shape, maySetKey }: Statement, change: TenantChange | undefined): Seam | undefined {
+  #boundaryOf({ sql, shape, maySetKey }: Statement, change: TenantChange | undefined): RoutingBoundary | undefined {
     this.hasBegin ||= shape.begins
     this.hasEnding ||= sql === undefined || shape.afterEnd !== undefined
     this.isUnsure ||= maySetKey
@@ -73,4 +88,4 @@ export class Seams {
 
 /** Of a Bind or an Execute that the watch has read. */
 const portalOf = (reader: MessageReader): string =>
-  new Fields(reader.peek(Math.min(reader.size, reader.unread)) ?? Buffer.of()).string()
+  portalName(reader.peek(Math.min(reader.size, reader.unread)) ?? Buffer.of())

@@ -1,34 +1,36 @@
+import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
+import { Translation } from '../oids/translation.ts'
+import { TypeOids } from '../oids/type-oids.ts'
+import type { CheckedSession } from '../reads/checked-session.ts'
 import { ReadCheck } from '../reads/read-check.ts'
-import { LongTexts } from '../scan/long-texts.ts'
-import type { ServerConnection } from '../server-connection.ts'
-import { CLIENT, FLUSH, message, SERVER } from '../wire/messages.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
+import { StatementWatch } from '../sql/statement-watch.ts'
+import { CLIENT, FAILED, FLUSH, message, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import type { Peer } from '../wire/peer.ts'
 import type { SqlError } from '../wire/sql-error.ts'
+import { askReceipt, isHomeCurrent } from './await-readers.ts'
 import type { PendingCancel } from './cancel.ts'
 import { Exchange } from './exchange.ts'
-import { GlobalWrite } from './global-write.ts'
+import { LongTexts } from './long-texts.ts'
 import { forgetMissing } from './missing-statements.ts'
-import type { Permit, PermitEvents } from './permit.ts'
+import type { PermitEvents } from './permit.ts'
 import { abortedIn, PASSING, transition } from './phase.ts'
 import type { Phase, Resumed } from './phase.ts'
 import { Prelude } from './prelude.ts'
-import { Recorder } from './recording.ts'
 import { Refusals } from './refusals.ts'
-import { Seams } from './seams.ts'
-import type { Shared } from './shared.ts'
-import { StatementWatch } from './statement-watch.ts'
-import type { Naming } from './statement-watch.ts'
+import { Recorder } from './replay/recording.ts'
+import type { ReplayStatistics } from './replay/statistics.ts'
 import { Tenancy } from './tenancy.ts'
-import type { Translation } from './translation.ts'
+import { Transaction } from './transaction.ts'
 import type { Ahead, Upstream } from './upstream.ts'
 
 /** What the functions of the phases ask of their session. */
-export interface LineEvents extends PermitEvents {
+export interface ContextEvents extends PermitEvents {
   onLoss(why: string | SqlError): void
-  /** `Line.server` is another one. */
+  /** `SessionContext.server` is another one. */
   onMove(left: ServerConnection): void
   onHeld(ms: number): void
   /** @param error undefined if the client has ended the session */
@@ -36,69 +38,55 @@ export interface LineEvents extends PermitEvents {
 }
 
 /** The state of one session, which the functions of its phases share, and the steps that several of them take. */
-export class Line {
+export class SessionContext implements CheckedSession {
   readonly client: Peer
   readonly destinations: Destinations
   readonly upstream: Upstream
   readonly meter: SessionMeter | undefined
-  readonly events: LineEvents
+  readonly events: ContextEvents
   readonly tenancy: Tenancy
   readonly watch: StatementWatch
-  readonly shared: Shared
-  readonly seams = new Seams()
+  readonly replayStatistics: ReplayStatistics
   readonly exchange = new Exchange()
   readonly recorder = new Recorder()
   readonly prelude = new Prelude()
   readonly refusals = new Refusals()
-  readonly globalWrite = new GlobalWrite()
   readonly reads: ReadCheck = new ReadCheck(this)
   readonly longTexts: LongTexts = new LongTexts(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
   readonly ended = new AbortController()
-  /** From the first message of a transaction to its last answer. */
-  permit: Permit | undefined
-  translation: Translation | undefined
-  /** The next message of the client waits for answers, or for the proxy. */
-  isBlocked = false
-  /** A message has gone to the database since the last transaction ended. */
-  hasSent = false
-  /** The session has been in another database. */
-  hasMoved = false
-  /** Ends the session after its transaction. */
-  stop: SqlError | undefined
-  /** The last message of the database is an error. If it closes now, that is the reason. */
-  hasError = false
-  /** Interrupts the wait of a statement. */
-  waiting: AbortController | undefined
-  /** Interrupts the wait for the tenant's database. */
-  holding: AbortController | undefined
-  pendingCancel: PendingCancel | undefined
-  /** Why the permit was lost while the proxy was busy. */
-  loss: string | SqlError | undefined
-  /** What the end of the transaction waits for is over. */
-  hasWaited = false
-  /** A tenant that the database has told, and that the transaction does not follow yet. */
-  found: Naming | undefined
-  /** The missing statement whose Parse is the next to be answered. */
-  preparing: string | undefined
-  /** The address of the home, if the session has used advisory locks or notifications there. */
-  homeUsedAt: string | undefined
   #phase: Phase = PASSING
+  #transaction = new Transaction()
+  #oids = TypeOids.NONE
+  #translation: Translation | undefined
+  #isBlocked = false
+  #hasMoved = false
+  #stopReason: SqlError | undefined
+  #isAfterError = false
+  /** Interrupts a statement's wait for admission. */
+  #waiting: AbortController | undefined
+  /** Interrupts the hold, which is the wait for the tenant's database. */
+  #holding: AbortController | undefined
+  #pendingCancel: PendingCancel | undefined
+  /** Why the transaction lost its permit while the proxy was busy. */
+  #loss: string | SqlError | undefined
+  #preparing: string | undefined
+  #homeUsedAt: string | undefined
 
   constructor(
     client: Peer,
     destinations: Destinations,
     upstream: Upstream,
     meter: SessionMeter | undefined,
-    events: LineEvents,
+    events: ContextEvents,
   ) {
     this.client = client
     this.destinations = destinations
     this.upstream = upstream
     this.meter = meter
     this.events = events
-    this.shared = destinations.shared
+    this.replayStatistics = destinations.replayStatistics
     this.tenancy = new Tenancy(upstream, destinations)
     this.watch = new StatementWatch(
       () => destinations.keyNames,
@@ -114,6 +102,137 @@ export class Line {
 
   enter(phase: Phase): void {
     this.#phase = transition(this.#phase, phase)
+  }
+
+  get isPassing(): boolean {
+    return this.#phase.name === 'passing'
+  }
+
+  get isReplaying(): boolean {
+    return this.#phase.name === 'replaying'
+  }
+
+  get hasFailed(): boolean {
+    return this.exchange.status === FAILED || this.exchange.isSkipping
+  }
+
+  get transaction(): Transaction {
+    return this.#transaction
+  }
+
+  endTransaction(): void {
+    this.#transaction = new Transaction()
+  }
+
+  /** Translates the OIDs of types. Undefined while the database has the OIDs that the client knows. */
+  get translation(): Translation | undefined {
+    return this.#translation
+  }
+
+  /** Whether the session has ever changed its database. */
+  get hasMoved(): boolean {
+    return this.#hasMoved
+  }
+
+  noteMove(left: ServerConnection): void {
+    const { typeLists } = this.destinations
+    this.#hasMoved = true
+    this.#oids = this.#oids.next(typeLists.of(left.address), typeLists.of(this.server.address))
+    this.#translation = this.#oids.changesNothing ? undefined : new Translation(this.#oids)
+  }
+
+  /** The error with which the session ends as soon as its transaction is over. */
+  get stopReason(): SqlError | undefined {
+    return this.#stopReason
+  }
+
+  stopAfterTransaction(reason: SqlError): void {
+    this.#stopReason = reason
+  }
+
+  /** Whether the database's last message was an error. If the connection closes now, the client already has the reason. */
+  get isAfterError(): boolean {
+    return this.#isAfterError
+  }
+
+  noteResponse(type: number): void {
+    this.#isAfterError = type === SERVER.error
+  }
+
+  get pendingCancel(): PendingCancel | undefined {
+    return this.#pendingCancel
+  }
+
+  requestCancel(): PendingCancel {
+    return (this.#pendingCancel = { hasSparedBegin: false })
+  }
+
+  /** Forgets the cancel request, because it has taken effect or came too late. */
+  endCancel(): void {
+    this.#pendingCancel = undefined
+  }
+
+  beginWait(interruption: AbortController): void {
+    this.#waiting = interruption
+  }
+
+  interruptWait(): void {
+    this.#waiting?.abort()
+  }
+
+  endWait(): void {
+    this.#waiting = undefined
+  }
+
+  beginHold(): void {
+    this.#holding = new AbortController()
+  }
+
+  interruptHold(reason: SqlError): void {
+    this.#holding?.abort(reason)
+  }
+
+  endHold(): void {
+    this.#holding = undefined
+  }
+
+  /** Postpones the rollback of a transaction that has lost its permit until the work of {@link busy} is over. */
+  deferLoss(why: string | SqlError): void {
+    this.#loss = why
+    this.interruptWait()
+  }
+
+  /** Notes that the next response answers a Parse that the proxy has sent for this prepared statement. */
+  beginPreparing(name: string): void {
+    this.#preparing = name
+  }
+
+  /** Returns and forgets the name that {@link beginPreparing} got. */
+  endPreparing(): string | undefined {
+    const name = this.#preparing
+    this.#preparing = undefined
+    return name
+  }
+
+  /** The address of the database in which the session has used advisory locks or notifications. */
+  get homeUsedAt(): string | undefined {
+    return this.#homeUsedAt
+  }
+
+  noteHomeUse(): void {
+    this.#homeUsedAt = this.server.address
+  }
+
+  forgetHomeUse(): void {
+    this.#homeUsedAt = undefined
+  }
+
+  isHomeCurrent(key: Key): Promise<boolean> {
+    return isHomeCurrent(this, key, this.#holding?.signal)
+  }
+
+  askReceipt(): Promise<Row> {
+    return askReceipt(this)
   }
 
   get server(): ServerConnection {
@@ -143,8 +262,17 @@ export class Line {
 
   /** The current message of the client is taken again when something has changed. */
   block(): false {
-    this.isBlocked = true
+    this.#isBlocked = true
     return false
+  }
+
+  unblock(): void {
+    this.#isBlocked = false
+  }
+
+  /** Whether the client's current message waits for responses, or for the proxy. */
+  get isBlocked(): boolean {
+    return this.#isBlocked
   }
 
   /** A transaction begins with the prelude, or with the current message of the client. */
@@ -158,7 +286,7 @@ export class Line {
     this.recorder.sending(reader)
     if (this.#phase.name === 'replaying') this.#phase.replay.sent(reader.type)
     this.exchange.sent(reader.type)
-    this.hasSent = true
+    this.#transaction.noteSent()
     this.upstream.forgetState()
     reader.pass(out)
   }
@@ -173,13 +301,8 @@ export class Line {
     }
   }
 
-  endPermit(): void {
-    this.permit?.end()
-    this.permit = undefined
-  }
-
   /** Tells the client each parameter of the database that differs from `told`. */
-  tellParameters(told: ReadonlyMap<string, string>): void {
+  reportParameters(told: ReadonlyMap<string, string>): void {
     for (const [name, value] of this.server.parameters)
       if (told.get(name) !== value) this.toClient.add(message(SERVER.parameter, name, value))
   }
@@ -196,7 +319,7 @@ export class Line {
       (left) => this.events.onMove(left),
       this.ended.signal,
       ahead,
-      this.holding?.signal,
+      this.#holding?.signal,
     )
   }
 
@@ -214,10 +337,10 @@ export class Line {
     } catch (error) {
       this.events.onEnd(abortedIn(this.#phase)?.lastError(this.exchange) ?? error)
     }
-    const { loss } = this
-    this.isBlocked = true
-    this.loss = undefined
-    if (loss !== undefined && this.permit !== undefined && !this.hasEnded) this.events.onLoss(loss)
+    const loss = this.#loss
+    this.#isBlocked = true
+    this.#loss = undefined
+    if (loss !== undefined && this.#transaction.permit !== undefined && !this.hasEnded) this.events.onLoss(loss)
     else this.events.onResume()
   }
 

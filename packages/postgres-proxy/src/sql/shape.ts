@@ -1,4 +1,4 @@
-import { sqlTokens } from './sql-tokens.ts'
+import { sqlTokens } from './tokens.ts'
 
 /** What the statements of one text do to the transaction. */
 export interface SqlShape {

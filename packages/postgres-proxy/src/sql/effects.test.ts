@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { keyNamesOf } from '../login/key-names.ts'
 import { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, int16, message } from '../wire/messages.ts'
-import { sqlEffects } from './sql-effects.ts'
+import { sqlEffects } from './effects.ts'
 import { StatementWatch } from './statement-watch.ts'
 
 const NAMES = keyNamesOf('app.tenant_id')

@@ -2,19 +2,19 @@ import { tenantsIn, WAITER_LOCKS } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
-import type { ReadLease } from '../fence-watch.ts'
-import { statement, SYNC } from '../server-connection.ts'
-import type { ServerConnection } from '../server-connection.ts'
-import { CLIENT, Fields, FLUSH, SERVER } from '../wire/messages.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import type { Line } from './line.ts'
-import { askOwn, beginOwn, COMMIT, ROLLBACK } from './own-queries.ts'
+import type { ReadLease } from '../../fence-watch.ts'
+import { statement, SYNC } from '../../server-connection.ts'
+import type { ServerConnection } from '../../server-connection.ts'
+import { CLIENT, Fields, FLUSH, SERVER } from '../../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../../wire/sql-error.ts'
+import type { SessionContext } from '../context.ts'
+import { askOwn, beginOwn, COMMIT, ROLLBACK } from '../own-queries.ts'
+import type { Ahead } from '../upstream.ts'
 import { mayGoAhead } from './resend.ts'
-import type { Ahead } from './upstream.ts'
 
 /** Statements that may wait in databases at once. The others wait in the proxy. */
 const AHEAD_MAX = 32
-const LOOK_EVERY_MS = 2
+const POLL_EVERY_MS = 2
 const WAIT_MS_MAX = 1500
 /** Of the time for which a session is held. */
 const WAIT_SHARE = 0.1
@@ -56,38 +56,39 @@ export function fenceWait(
     perform pg_catalog.pg_advisory_xact_lock(${WAITER_LOCKS}, pg_catalog.hashtext(${tenant}));
     while pg_catalog.starts_with(meridian.open_token(${tenant}), 'g${generation}.') is not true loop
       if meridian.now_ms() > end_ms then perform meridian.refuse('NOT_LEADER', 'The proxy goes on waiting.'); end if;
-      perform pg_catalog.pg_sleep(${LOOK_EVERY_MS / 1000});
+      perform pg_catalog.pg_sleep(${POLL_EVERY_MS / 1000});
     end loop; end $$`
   return Buffer.concat([...beginOwn(server), statement(wait, []), COMMIT])
 }
 
 /** Lets the batch that waits in the proxy wait at the new owner instead, if it may. */
 export const aheadOf =
-  (line: Line): Ahead =>
+  (session: SessionContext): Ahead =>
   async (wait, permit) => {
-    const { client, destinations, phase } = line
+    const { client, destinations, phase } = session
     const { reader } = client
-    const batch = mayGoAhead(reader, line.watch.statementOf)
-    if (line.pendingCancel !== undefined) return false
-    if (batch === undefined || line.hasEnded || destinations.ahead >= AHEAD_MAX) return false
-    if (line.upstream.missing.size > 0 || line.translation?.changes(batch, line.watch.statement) === true) return false
+    const batch = mayGoAhead(reader, session.watch.statementOf)
+    if (session.pendingCancel !== undefined) return false
+    if (batch === undefined || session.hasEnded || destinations.ahead >= AHEAD_MAX) return false
+    if (session.upstream.missing.size > 0 || session.translation?.changes(batch, session.watch.statement) === true)
+      return false
     const onPassed = (): void => {
-      line.ended.signal.throwIfAborted()
-      line.permit = permit(line.events)
-      line.begin()
-      for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) line.pass(undefined)
-      line.meter?.wait('database')
+      session.ended.signal.throwIfAborted()
+      session.transaction.admit(permit(session.events))
+      session.begin()
+      for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) session.pass(undefined)
+      session.meter?.wait('database')
     }
-    const hasRun = line.step((signal) => sendAhead(line.server, wait, batch, onPassed, signal))
+    const hasRun = session.step((signal) => sendAhead(session.server, wait, batch, onPassed, signal))
     destinations.ahead++
-    line.enter({ name: 'ahead', hasRun })
+    session.enter({ name: 'ahead', hasRun })
     try {
       return await hasRun
     } catch (error) {
-      line.events.onEnd(lostAhead())
+      session.events.onEnd(lostAhead())
       throw error
     } finally {
-      line.enter(phase)
+      session.enter(phase)
       destinations.ahead--
     }
   }

@@ -1,0 +1,37 @@
+import type { Key } from '@meridian/topology'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+
+/** What becomes of a statement. */
+export type Admission =
+  /** It goes to the database that the tenancy chooses. */
+  | { readonly kind: 'run' }
+  /** Its transaction goes to the owner of the key, by a replay if it has begun. If that cannot be done, the statement fails with `otherwise`. */
+  | { readonly kind: 'route'; readonly key: Key; readonly otherwise: SqlError; readonly reason?: Reason }
+  /**
+   * Its transaction is replayed at the owner of the key, even if it is there already, to take a new snapshot. All must be answered.
+   * If that cannot be done, the statement fails with `otherwise`.
+   */
+  | { readonly kind: 'restart'; readonly key: Key; readonly otherwise: SqlError }
+  /**
+   * It is judged again when `until` resolves. That is called once all earlier messages are answered, and must end by itself. If it
+   * rejects with an SqlError, the statement fails with that.
+   */
+  | { readonly kind: 'wait'; readonly until: (signal: AbortSignal) => Promise<void> }
+  /** More of its Bind has to arrive, or the scan of its text has to end. */
+  | { readonly kind: 'incomplete' }
+  /** It fails as if the database had refused it. The session goes on. */
+  | { readonly kind: 'refuse'; readonly error: SqlError }
+
+export const RUN: Admission = { kind: 'run' }
+
+/**
+ * Why a transaction goes elsewhere: it has `named` its tenant, it writes `global` rows, or it uses `rows` of a tenant that its
+ * session has not named.
+ */
+export type Reason = 'named' | 'global' | 'rows'
+
+export const HOME_IS_BEHIND: SqlError = new SqlError(
+  SQLSTATE.tryAgain,
+  'meridian: the transaction has to go to the home, which does not have the latest writes of this region yet',
+  'Run the transaction again. If that fails too, see: meridian status',
+)

@@ -1,0 +1,85 @@
+import type { Naming } from '../sql/statement-watch.ts'
+import { GlobalWrite } from './global-write.ts'
+import type { Permit } from './permit.ts'
+import { RoutingBoundaries } from './routing-boundaries.ts'
+
+/**
+ * The state of a session that lasts for one transaction. The session replaces this object whenever its database is idle and the
+ * client has all responses, so pipelined transactions share one.
+ *
+ * What the proxy learns while a transaction's first statement still waits, such as its tenant, must survive that idle time. It is
+ * therefore kept in `Tenancy` and `ReadCheck`.
+ */
+export class Transaction {
+  /** The statements after which the route has to be checked again. */
+  readonly boundaries = new RoutingBoundaries()
+  /** Whether the transaction has written a global table, which every region copies. */
+  readonly globalWrite = new GlobalWrite()
+  #permit: Permit | undefined
+  #hasSent = false
+  #isCommitHandled = false
+  #reportedTenant: Naming | undefined
+
+  /** The right to use the present database, held from the transaction's first message to its last response. */
+  get permit(): Permit | undefined {
+    return this.#permit
+  }
+
+  /** Whether a message of the transaction has gone to the database. */
+  get hasSent(): boolean {
+    return this.#hasSent
+  }
+
+  /** `holdCommit` has run for this transaction, and must not delay its response again. */
+  get isCommitHandled(): boolean {
+    return this.#isCommitHandled
+  }
+
+  /** A tenant that the proxy has read from the session's settings, and to whose database it has yet to route the transaction. */
+  get reportedTenant(): Naming | undefined {
+    return this.#reportedTenant
+  }
+
+  admit(permit: Permit): void {
+    this.#permit = permit
+  }
+
+  endPermit(): void {
+    this.#permit?.end()
+    this.#permit = undefined
+  }
+
+  noteSent(): void {
+    this.#hasSent = true
+  }
+
+  noteCommitHandled(): void {
+    this.#isCommitHandled = true
+  }
+
+  reportTenant(naming: Naming): void {
+    this.#reportedTenant = naming
+  }
+
+  dropReportedTenant(): void {
+    this.#reportedTenant = undefined
+  }
+
+  /** Notes that the transaction's messages are about to be sent again from the first. */
+  beginReplay(): void {
+    this.#hasSent = false
+    this.boundaries.clear()
+  }
+
+  /** Drops the work that was due, because the proxy is rolling the transaction back. The permit still judges the last responses. */
+  beginAbort(): void {
+    this.globalWrite.forget()
+    this.boundaries.close()
+    this.#reportedTenant = undefined
+  }
+
+  /** Notes that the rollback is complete, and forgets the lost permit. */
+  finishAbort(): void {
+    this.#permit = undefined
+  }
+}

@@ -1,0 +1,24 @@
+import type { Statement } from './statements.ts'
+import { sqlTokens } from './tokens.ts'
+
+const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])
+const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
+
+/** What the statement uses that each database has for itself, in words. */
+export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
+  if (scanned !== undefined) return scanned.localUse
+  let [last, isInFrom] = [';', false]
+  for (const { kind, text } of sqlTokens(sql ?? '', false)) {
+    const word = kind === 'name' ? text.slice(text.lastIndexOf('.') + 1) : kind === 'sign' ? text : '?'
+    if (last === ';' && (word === 'notify' || word === 'listen')) return `uses ${word.toUpperCase()}`
+    if (word === '(' && last === 'pg_notify') return 'uses NOTIFY'
+    if (word === '(' && /^pg_(?:try_)?advisory_(?:xact_)?lock/.test(last)) return 'takes an advisory lock'
+    const isTable = BEFORE_TABLE.has(last) || (last === ',' && isInFrom)
+    // `excluded.jobs`, after IS DISTINCT FROM, is a column.
+    if (isTable && kind === 'name' && localTables.has(word) && !text.startsWith('excluded.'))
+      return `uses the local table ${word}`
+    isInFrom = word === 'from' || (isInFrom && !ENDS_FROM.has(word) && word !== ')')
+    last = word
+  }
+  return undefined
+}

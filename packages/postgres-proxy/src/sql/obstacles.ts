@@ -1,0 +1,29 @@
+import type { Row } from '../server-connection.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { StatementWatch } from './statement-watch.ts'
+
+/** Those that only the home may have. */
+export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
+/** See {@link obstaclesOf}. */
+export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
+  ('temporary tables', exists (select from pg_catalog.pg_depend
+    where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),
+  ('LISTEN', exists (select from pg_catalog.pg_listening_channels())),
+  ('advisory locks', exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid())),
+  ('cursors WITH HOLD', exists (select from pg_catalog.pg_cursors where is_holdable)),
+  ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
+) as state (what, found) where found`
+
+/** What keeps a session in its database, in words. @param rows the answer to {@link OBSTACLES_SQL}, and maybe others */
+export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string[] => [
+  ...(watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []),
+  ...rows.flatMap(([kind, name = '']) => (kind === 'obstacle' ? name : [])),
+]
+
+/** @param obstacles see `obstaclesOf` */
+export const cannotLeave = (obstacles: readonly string[]): SqlError =>
+  new SqlError(
+    SQLSTATE.notSupported,
+    `meridian: this transaction has to run in another region, and its session cannot go there: it has ${obstacles.join(' and ')}`,
+    'Use another connection for this transaction: one without such state, or one whose login names the tenant.',
+  )
