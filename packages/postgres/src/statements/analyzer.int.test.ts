@@ -110,7 +110,7 @@ const TABLES = tablesFile.parse({
 })
 const UUID = '0b9c6d1e-0000-4000-8000-000000000001'
 
-/** Each is followed by its reach, and by the tenants or the keys that it names. */
+/** Each statement is followed by its reach (see `Reach`), and by the tenants or the row keys that it names. */
 const CASES = String.raw`
   select * from a where t = 1 => pinned 1
   select * from a where t = 1 or x = 2 => open
@@ -546,7 +546,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     const [part, partOpen] = [await answers(confined), await answers(open)]
     await owner.query('rollback')
     expect(confined.filter((_, at) => whole[at] !== part[at])).toEqual([])
-    // The check has teeth.
+    // The comparison can fail: some statements that are not confined do give another result.
     expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(50)
     expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(2)
   })

@@ -7,29 +7,40 @@ import { judgeByWords, ROW_LOCK } from './unparsed.ts'
 import { doubtOf, judge, withCode } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
+// The entry point of the statement analyzer. Tenants live in different regions, so the proxy must know whose rows a
+// statement can reach before it picks a database: `select * from orders where tenant_id = 42` reaches only tenant 42.
+//
+// The result, the verdict, is cached by shape: the text with placeholders for its literals. Its pins say which literals
+// or parameters (slots) name the tenants. A statement that may reach any tenant is called open.
+
 export interface Analysis {
-  /** The same object for all short statements of a shape, while it is cached. */
+  /** The analysis of the shape. All short statements of one shape share this object while it is cached. */
   readonly verdict: Verdict
   readonly literals: readonly (string | undefined)[]
 }
 
-/** A longer text is folded before it is parsed, and a longer shape is shown only in part. */
+/**
+ * A longer text is folded (loses its repeated list items) before it is parsed. A longer shape is shown only in part.
+ */
 const SHORT_CHARS_MAX = 16 * 1024
 /** The parse tree of a longer shape can take several hundred megabytes. The 65,535 parameters that PostgreSQL allows fit. */
 const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
-/** What a verdict takes beside its text, and each of its values. */
+/** The estimated memory of a cached verdict without its text, of each pin, and of each slot. */
 const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
 const HAS_DO = /(?:^|;)\s*do\b/i
 const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
-/** A text without it uses no advisory lock, row lock, LISTEN or NOTIFY by itself. */
+/**
+ * Matches any text that may itself use an advisory lock, a row lock, LISTEN or NOTIFY. Each database has these for
+ * itself, so such a statement may have to run in one agreed region, the home.
+ */
 export const WORD_OF_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
 
 const bytesOf = ({ shape, pins }: Verdict): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)
 
-/** Judges statements by one version of a catalog. */
+/** Analyzes statements against one snapshot of a database's schema. */
 export class Analyzer {
   /** Some function, view or policy has a {@link WORD_OF_HOME}. */
   readonly hasCodeOfHome: boolean

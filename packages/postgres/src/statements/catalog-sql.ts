@@ -1,12 +1,16 @@
 import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 
+// The query that reads what the statement analyzer must know of a database's schema, and the types of its JSON result.
+// The analyzer decides which tenants' rows a statement can reach, so beside columns and keys it needs all code that a
+// statement can set off: views, functions, triggers, policies, rules, operators and casts.
+
 /** What a statement does to a table. Each write also reads. */
 export type Access = 'read' | 'insert' | 'update' | 'delete'
 
 /** Code that runs although a statement does not name it. */
 export interface Hook {
-  /** Such as `the trigger audit`. */
+  /** The description for messages, such as `the trigger audit`. */
   readonly name: string
   /** A list of expressions, or the definition of a rule. */
   readonly source: string | null
@@ -27,7 +31,7 @@ export interface StoredRoutine extends QualifiedName {
   readonly isVolatile: boolean
   readonly isTrigger: boolean
   readonly isSecurityDefiner: boolean
-  /** It has a SET clause for a custom setting or the role. */
+  /** The routine has a SET clause for a custom setting or the role. */
   readonly hasOwnSettings: boolean
   readonly parameters?: readonly {
     readonly name: string | null
@@ -41,15 +45,15 @@ export interface StoredColumn {
   /** Set if equal values of the column are equal as values of this type. */
   readonly type: KeyType | null
   readonly notNull: boolean
-  /** Its default comes from a sequence, or is a new UUID. */
+  /** The column's default comes from a sequence, or is a new UUID. */
   readonly isDrawn: boolean
 }
 
 export interface StoredRelation extends QualifiedName {
   readonly id: string
-  /** Its own id, unless it is a partition. */
+  /** The OID of the root of the partition tree, or the relation's own if it is not a partition. */
   readonly root: string
-  /** The tables that inherit from it, unless they are partitions. */
+  /** The tables that inherit from this one, other than partitions. */
   readonly heirs?: readonly QualifiedName[]
   readonly view: string | null
   /** The view has `security_invoker`, so the policies of its reader apply to its tables. */
@@ -57,7 +61,7 @@ export interface StoredRelation extends QualifiedName {
   /** The query of a materialized view. */
   readonly materialized?: string | null
   readonly policies?: readonly StoredPolicy[]
-  /** A trigger of ours gives its rows the tenant of their parent. */
+  /** A trigger of Meridian gives each row the tenant of the parent row that it refers to. */
   readonly followsParent: boolean
   readonly columns: readonly StoredColumn[]
   /** Unique indexes and exclusion constraints. `isTotal`: no two rows have the same values in these columns. */
@@ -75,7 +79,7 @@ export interface StoredRelation extends QualifiedName {
 }
 
 export interface StoredCatalog {
-  /** As in `meridian.listed_table`. */
+  /** The tables that Meridian manages, from `meridian.listed_table`, each with its tenant column. */
   readonly listed: readonly (QualifiedName & { readonly column: string | null; readonly via?: string })[]
   readonly relations: readonly StoredRelation[]
   readonly routines: readonly StoredRoutine[]
@@ -83,7 +87,7 @@ export interface StoredCatalog {
   readonly mutableFunctions: readonly string[]
   /** Relations and functions of PostgreSQL and Meridian. */
   readonly builtIn: readonly { readonly schema: string; readonly names: readonly string[] }[]
-  /** Operators, casts and checks of domains: any expression may run them, unless they have a spelling that it lacks. */
+  /** Operators, casts and domain checks. Any expression may run one, unless it has a `spelling` that the text lacks. */
   readonly everywhere: readonly (Hook & {
     readonly spelling: string | null
     /** The name of the domain, or of the target of the cast, in lower case. */
@@ -93,7 +97,7 @@ export interface StoredCatalog {
 
 /** Lower OIDs are those of PostgreSQL itself. */
 const FIRST_OID = 16_384
-/** None of their functions runs SQL. */
+/** Extensions in which no function runs SQL. */
 const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,intarray,isn,ltree,moddatetime,
   pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,plpgsql,seg,unaccent,uuid-ossp,vector}'`
 const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
@@ -105,7 +109,9 @@ const columnsAt = (table: string, numbers: string): string =>
 const extensionOf = (catalog: string, id: string): string =>
   `(select extname from pg_depend join pg_extension e on e.oid = refobjid
     where classid = '${catalog}'::regclass and objid = ${id} and deptype = 'e' limit 1)`
-/** A source that calls the application's functions on which an object depends, also by an operator. */
+/**
+ * SQL for a text such as `public.f(), public.g()`, which calls each function of the application that an object uses.
+ */
 const callsOf = (catalog: string, id: string): string =>
   `(select coalesce(string_agg(format('%I.%I()', nspname, proname), ', '), '')
     from pg_depend join pg_proc f on f.oid = case refclassid when 'pg_proc'::regclass then refobjid
@@ -186,9 +192,10 @@ const BUILT_IN = `
 const typeName = (id: string): string => `(select lower(typname) from pg_type named where named.oid = ${id})`
 const EVERYWHERE = `
   select 'the operator ' || oprname as name,
-      -- It could take the place of PostgreSQL's own equality.
+      -- An = operator on built-in types could replace the built-in equality, so its source counts as unknown.
       case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source,
-      -- PostgreSQL runs some without their name: for LIKE, BETWEEN, IN or an order, and in place of their opposite.
+      -- PostgreSQL runs some operators that the text does not name: for LIKE, BETWEEN, IN or sorting, and as negators
+      -- or commutators.
       case when oprname not in ('=', '<>', '<', '>', '<=', '>=', '~~', '!~~', '~~*', '!~~*', '~', '!~') and oprnegate = 0
         and oprcom in (0, o.oid) and not exists (select from pg_amop where amopopr = o.oid) then oprname end as spelling,
       null as type
@@ -203,16 +210,16 @@ const catalogSql = (listed: string): string =>
   `select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
      'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
-/** Gives one text, for `parseCatalog`. Every role of a database with the fence may run it. */
+/** Returns one JSON text, for `parseCatalog`. Any role may run it in a database where Meridian is installed. */
 export const CATALOG_SQL = catalogSql(
   list(`select nspname as schema, relname as name, tenant_column as column
         from meridian.listed_table join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`),
 )
 
-/** The same for a database without the fence. It lists no tables. */
+/** {@link CATALOG_SQL} for a database where Meridian is not installed. Its `listed` is empty. */
 export const UNLISTED_CATALOG_SQL = catalogSql(`'[]'::json`)
 
-/** Temporary tables come and go all the time, and the catalog has none. */
+/** SQL that matches the application's relations. Temporary ones change all the time, and the analyzer ignores them. */
 const ofTable = (column: string): string =>
   `${column} in (select oid from pg_class where oid >= ${FIRST_OID} and relpersistence <> 't')`
 const VERSIONED = [
@@ -232,7 +239,9 @@ const VERSIONED = [
   'meridian.listed_table',
 ]
 
-/** Gives one text, which changes whenever the answer of {@link CATALOG_SQL} may. It is far cheaper. Read it first. */
+/**
+ * Returns a fingerprint that changes whenever the result of {@link CATALOG_SQL} may. It is far cheaper. Read it first.
+ */
 export const CATALOG_STAMP_SQL = `select concat_ws(' ', ${VERSIONED.map(
   (rows) => `(select count(*) || ':' || coalesce(sum(xmin::text::int8), 0) from ${rows})`,
 ).join(', ')})`

@@ -5,25 +5,36 @@ import { copiedTables } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 import type { Access, Hook, StoredCatalog, StoredColumn, StoredRelation } from './catalog-sql.ts'
 
-/** A table that is not listed is local. */
+// Turns the JSON of `CATALOG_SQL` into the statement analyzer's model of a schema. The analyzer decides which tenants a
+// statement can reach, so this file also derives which unique keys identify a tenant, and which foreign keys stay
+// within one.
+
+/**
+ * How a table's rows are distributed.
+ *
+ * - `tenant`: each row belongs to a tenant, and only that tenant's region writes it.
+ * - `global`: one region writes the rows, and they are replicated to all.
+ * - `shared`: the user fills the table alike in every region.
+ * - `local`: each region has its own rows. This is the kind of any table that Meridian does not list.
+ */
 export type TableKind = 'tenant' | 'global' | 'shared' | 'local'
 
 /** A relation of the application. */
 export interface Table {
   readonly stored: StoredRelation
-  /** For messages. */
+  /** The table's name for messages. */
   readonly label: string
   readonly kind: TableKind
   /** The tenant column. */
   readonly tenant: string | undefined
   readonly columns: ReadonlyMap<string, StoredColumn>
-  /** Columns whose value belongs to one row for ever. */
+  /** The unique columns whose values never pass to another row: UUIDs and generated ids. */
   readonly keys: ReadonlySet<string>
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
-  /** With those of its partitions. */
+  /** The triggers, policies, rules, defaults and constraints that run code, including those of the partitions. */
   readonly hooks: (Hook & { readonly on: readonly Access[] })[]
-  /** Foreign keys to it that have an action. */
+  /** The foreign keys that refer to this table and have an ON DELETE or ON UPDATE action. */
   readonly cascades: { readonly table: Table; readonly key: StoredRelation['foreignKeys'][number] }[]
 }
 
@@ -33,14 +44,16 @@ export type Routine = StoredCatalog['routines'][number]
 export interface Catalog {
   readonly tables: ReadonlyMap<string, readonly Table[]>
   readonly routines: ReadonlyMap<string, readonly Routine[]>
-  /** Names by schema. */
+  /** The names of the relations and functions of PostgreSQL and Meridian, by schema. */
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
   /** The built-in functions that may run on a copy only if the allow-list has them. */
   readonly mutableFunctions: ReadonlySet<string>
   readonly everywhere: StoredCatalog['everywhere']
 }
 
-/** Those that a name may mean, whatever the search path is. */
+/**
+ * Returns the objects that a name may refer to under any search path: those in `schema`, or all if it is unqualified.
+ */
 export const meanings = <T>(
   all: readonly T[] | undefined,
   schema: string | undefined,
@@ -75,7 +88,7 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   }
 }
 
-/** @param tables for a database without the fence */
+/** @param tables the planned kinds of the tables, for a database where Meridian is not installed yet */
 export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'global' | 'shared'>): Catalog {
   const stored = JSON.parse(json) as StoredCatalog
   const entries: readonly Listed[] = tables
@@ -87,12 +100,12 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
 
   const keysToTenants = (table: Table): StoredRelation['foreignKeys'] =>
     table.stored.foreignKeys.filter(({ target }) => listed.get(target)?.column)
-  /** The column by which its rows get their tenant. The proxy's role cannot read that, but may infer it. */
+  /** Returns the foreign key column by which a table's rows get their tenant. The proxy's role can only infer it. */
   const viaOf = (table: Table): string | undefined => {
     const [only, other] = keysToTenants(table)
     return listed.get(table.stored.root)?.via ?? (table.stored.followsParent && !other ? only?.columns[0] : undefined)
   }
-  /** `install` will add a missing tenant column, as strict as the way to the parent. */
+  /** Whether the tenant column is NOT NULL. If `install` has yet to add it, that depends on the keys to the parent. */
   const hasOnlyTenantRows = (table: Table | undefined, depth = 0): boolean => {
     if (table === undefined || depth > byId.size) return false
     const [present, via] = [table.columns.get(table.tenant ?? ''), viaOf(table) ?? '']

@@ -3,10 +3,14 @@ import type { KeyType } from '../db/keys.ts'
 import { namesOf } from './scope.ts'
 import type { Shaped } from './shape.ts'
 
-/** Where each run of a statement has a value. */
+// The statement analyzer parses a shape, the SQL text with placeholders for its literals, and reuses the result for
+// every execution. So for `tenant_id = 42` it records not the value, but where to find it: "the first literal". This
+// file maps expressions of the parse tree to such slots.
+
+/** Where an execution has a value: in a literal (counted from 0), or in a Bind parameter (counted from 1). */
 export type Slot =
   | { readonly literal: number; readonly isArray: boolean }
-  /** `isRepeated`: another place may have given it its type. */
+  /** `isRepeated`: the parameter also occurs elsewhere, and PostgreSQL may have inferred its type from there. */
   | { readonly parameter: number; readonly isArray: boolean; readonly isRepeated: boolean }
 
 const CASTS = new Map<string | undefined, KeyType>([
@@ -18,7 +22,7 @@ const CASTS = new Map<string | undefined, KeyType>([
   ['varchar', 'text'],
 ])
 
-/** Undefined for a cast that may change a value, as `varchar(1)` does. */
+/** Returns the tenant id type that a cast yields, or undefined if the cast may change a value, as `varchar(1)` does. */
 function typeOf({ typeName }: TypeCast): KeyType | undefined {
   const [name, schema = 'pg_catalog'] = namesOf(typeName?.names).toReversed()
   return schema === 'pg_catalog' && typeName?.typmods === undefined ? CASTS.get(name) : undefined
@@ -28,7 +32,7 @@ function typeOf({ typeName }: TypeCast): KeyType | undefined {
 export class Constants {
   /** The number of each literal, by its `location` in the tree. */
   readonly #literals = new Map<number | undefined, number>()
-  /** For each place of a parameter, the type of its cast. */
+  /** The types to which each parameter is cast where it occurs, by its number. */
   readonly #casts = new Map<number | undefined, (KeyType | undefined)[]>()
 
   constructor({ shape, starts }: Shaped, tree: unknown) {
@@ -51,7 +55,11 @@ export class Constants {
     }
   }
 
-  /** The slots of an expression that is nothing but values of this type. @param isArray it is the array of `ANY` */
+  /**
+   * Returns the slots of an expression that consists only of literals and parameters of this type, or else undefined.
+   *
+   * @param isArray the expression is the array of `= ANY (...)`
+   */
   slotsOf(node: Node | undefined, type: KeyType, isArray = false, isCast = false): Slot[] | undefined {
     if (node === undefined) return undefined
     if ('TypeCast' in node)

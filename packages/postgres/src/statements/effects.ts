@@ -6,6 +6,15 @@ import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
 import { nameOf, TOKEN } from './routine-body.ts'
 import { shapeOf } from './shape.ts'
 
+// Collects what a statement reads, writes and locks, so that the proxy does not run it in the wrong region. For
+// example, `select f()` looks like a read that a replica (copy) could serve, but `f` may lock a row, which protects
+// nothing there. `Walk` calls these methods as it visits the parse tree. Code that is not parsed is scanned for names
+// instead.
+//
+// A tenant's rows are written only by their owner region, which triggers (the fence) enforce. Global tables are written
+// in one region, the home, and local tables are not replicated. A hook is code that runs unnamed, such as a trigger or
+// policy.
+
 /**
  * What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, the locks of global rows,
  * LISTEN and NOTIFY, sequences, and local tables.
@@ -65,14 +74,15 @@ export class Effects {
   readonly perDatabase = new Set<PerDatabase>()
   /** The kinds of tables in which the statement searches for rows to update or delete. */
   readonly searches = new Set<TableKind>()
-  /** The names of the local tables that it uses, in lower case and without schema. */
+  /** The names of the local tables that the statement uses, in lower case and without schema. */
   readonly localNames = new Set<string>()
+  /** What ties the statement to the session's own database, such as `uses NOTIFY`. */
   regional: string | undefined
-  /** Why it may reach tenant rows that its text does not show. */
+  /** Why the statement may reach tenant rows that its text does not show. */
   doubt: string | undefined
-  /** What it does that the allow-list lacks. */
+  /** What the statement does that is not known to behave on a copy as at the owner (see `allow-list.ts`). */
   unproven: string | undefined
-  /** Its call of a function of the class `transaction`. */
+  /** The statement's call of a function that identifies a transaction or snapshot, such as `txid_current()`. */
   transactionCall: string | undefined
   /** Code that was analyzed only by its words may need the owner of tenant rows. */
   hasHiddenTarget = false

@@ -2,6 +2,13 @@ import { pinsOf } from './pins.ts'
 import type { Equality, Pin } from './pins.ts'
 import type { Use } from './scope.ts'
 
+// Concludes which tenants a statement can reach, from what `Walk` has found in its parse tree. The proxy routes by
+// that.
+//
+// A use is one mention of a table. A pin is the values that confine a use to certain tenants, as `$1` does in `where
+// tenant_id = $1`. A statement is confined if every use has a pin. The fence is the triggers that let a write commit
+// only in the database that owns the row's tenant.
+
 /**
  * Which rows of tenants a statement can reach.
  *
@@ -17,7 +24,7 @@ export type Reach = 'none' | 'pinned' | 'keyed' | 'insert' | 'open'
 export interface Confinement {
   readonly reach: Reach
   readonly pins: readonly Pin[]
-  /** Why it is open. It continues "This statement". */
+  /** Why the statement is open, as a phrase that continues "This statement". */
   readonly why: string | undefined
   /** If only the reads of the statement are open, these pins confine the rows that it writes or locks. */
   readonly targetPins?: readonly Pin[] | undefined

@@ -1,6 +1,11 @@
-// The parse tree of a bulk statement takes about a hundred times the memory of its text. But its shape repeats itself:
-// `insert into orders values (1,''),(1,''),(1,'')` has the verdict of `insert into orders values (1,'')`, if each remaining literal
-// stands for the values of all its repetitions. Folding removes the repetitions before the parser sees them.
+// Keeps a bulk statement from exhausting the proxy's memory: a parse tree takes about a hundred times the size of its
+// text.
+//
+// The analyzer, which finds the tenants that a statement reaches, parses its shape: the text with `1` and `''` for all
+// literals. A bulk shape repeats itself. `insert into orders values (1,''),(1,''),(1,'')` has the same analysis
+// (verdict) as `insert into orders values (1,'')`, if each remaining literal stands for all its repetitions. `fold`
+// removes the repetitions before parsing. `unfold` puts their values back into the pins, which list the literals
+// (slots) that name tenants.
 
 import type { Slot } from './constants.ts'
 import { scanLiterals, SHAPE_TOKEN } from './shape.ts'

@@ -10,13 +10,17 @@ import type { Need } from './need.ts'
 import { shownText } from './seen.ts'
 import type { Verdict } from './verdict.ts'
 
+// Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are
+// spread over regions. It runs the proxy's analyzer over `pg_stat_statements`. A statement's need is what it requires
+// of the placement of tenants: `select * from jobs for update`, for example, needs one database to own them all.
+
 export interface RankedStatement {
-  /** Without literals and comments. */
+  /** The statement without its literals and comments. */
   readonly text: string
   readonly calls: number
-  /** Null under `review`. */
+  /** What the statement requires. Null in the list `review`. */
   readonly need: Need | null
-  /** It continues "This statement". */
+  /** The reason, as a phrase that continues "This statement". */
   readonly why: string
 }
 
@@ -24,14 +28,20 @@ export interface RankedStatement {
 export interface Forecast {
   /** What could not be seen, and what to do about that. The lists are complete only if this is empty. */
   readonly unknown: readonly string[]
-  /** Of all statements that may use a tenant table. */
+  /** The total calls of all statements that may use a tenant table. */
   readonly calls: number
   /** When PostgreSQL began to count. */
   readonly since: string | null
+  /** Statements that may be refused once tenants have different owner regions. */
   readonly refusedAfterMove: readonly RankedStatement[]
+  /** Statements that may be refused once a region no longer has a copy of every tenant. */
   readonly refusedAfterRestriction: readonly RankedStatement[]
+  /** Statements that need a current copy of all tenants, and so wait while another region is unreachable. */
   readonly waitingInOutage: readonly RankedStatement[]
-  /** As for advisory locks, LISTEN and NOTIFY. They are also refused in a session whose tenant has left the home. */
+  /**
+   * Statements that run only at the home, the region that writes global tables: advisory locks, LISTEN and NOTIFY, for
+   * example. They are also refused in a session whose tenant has left the home.
+   */
   readonly refusedAwayFromHome: readonly RankedStatement[]
   /** Updates that assign the tenant column. Only their values tell whether they change it. */
   readonly review: readonly RankedStatement[]
@@ -47,7 +57,9 @@ const THEN_RUN = 'let the application and its jobs run, and inspect again'
 const PRELOAD = 'Add pg_stat_statements to shared_preload_libraries, restart PostgreSQL'
 /** PostgreSQL's own check of a deferred foreign key. */
 const KEY_CHECK = /^SELECT .* OPERATOR\(.* FOR KEY SHARE OF x$/s
-/** They use no table, and the extension has put parameters where SQL allows none. */
+/**
+ * Commands that are skipped: they use no table, and pg_stat_statements puts parameters in them where SQL allows none.
+ */
 const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|move|prepare\s+transaction)\b/i
 /** The extension counts an EXECUTE under the text of its PREPARE. */
 const PREPARED = /^\s*prepare\s+((?:"[^"]*")+|[^\s(]+)/i

@@ -1,4 +1,6 @@
-// The parser is that of PostgreSQL 18, compiled to WebAssembly. This file covers where it differs from the parser of a server.
+// The proxy analyzes statements with the parser of PostgreSQL 18, compiled to WebAssembly. This file covers where that
+// differs from a server's parser: the limit of its stack, and keywords that older versions allow as names. A shape is
+// an SQL text whose literals were replaced by placeholders.
 
 import { isBuiltIn } from './catalog.ts'
 import type { Catalog } from './catalog.ts'

@@ -1,3 +1,6 @@
+// The statement analyzer, which finds the tenants whose rows an SQL statement can reach. The proxy routes by it, and
+// `meridian postgres inspect` predicts by it which statements would be refused. Only Meridian's own packages use it.
+
 /** @internal */
 export { Analyzer, WORD_OF_HOME } from './analyzer.ts'
 /** @internal */

@@ -3,6 +3,12 @@ import type { PerDatabase } from './effects.ts'
 import { partsOf } from './parts.ts'
 import type { Verdict } from './verdict.ts'
 
+// Derives from a statement's analysis (verdict) where tenants must live for the statement to keep working.
+//
+// A tenant's owner is the one database that may write it; others may have a copy. The home is the database that writes
+// global rows, which belong to no tenant. A session "has a tenant" if it has declared one to the proxy. A statement's
+// reach is `open` if nothing confines it to certain tenants.
+
 /**
  * What a statement needs of the places of tenants. `inspect` and the previews of moves announce by this. A test of the proxy's
  * `decide` shows that it refuses no statement whose needs are met. A session with a tenant has the needs of rows only
@@ -27,11 +33,11 @@ export type Need =
 
 export interface Needed {
   readonly need: Need
-  /** It continues "This statement". */
+  /** The reason, as a phrase that continues "This statement". */
   readonly why: string
 }
 
-/** Each continues "This statement". */
+/** Describes the use of each thing that databases do not share, as a phrase that continues "This statement". */
 export const USES: Readonly<Record<PerDatabase, string>> = {
   locks: 'takes an advisory lock',
   'row-locks': 'locks global rows',
@@ -40,14 +46,22 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   tables: 'uses a local table',
 }
 
+/** Whether the statement writes or locks tables of this kind, or needs their owner for another reason. */
 const holds = ({ writes, locks, ownerOnly, homeOnly, unproven }: Verdict, kind: TableKind): boolean =>
   writes.has(kind) || locks.has(kind) || (kind === 'tenant' ? (ownerOnly ?? unproven) : homeOnly) !== undefined
 
-/** Without a tenant, the proxy takes a lock of global rows to the home. So it does with a write of them, in every session. */
+/**
+ * Returns what the statement uses that databases do not share. A lock of global rows does not count if the proxy sends
+ * it to the home, as it does in a session without a tenant, and for any statement that writes global rows.
+ */
 export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boolean): readonly PerDatabase[] =>
   hasTenant && locks.has('global') && !writes.has('global') ? [...perDatabase, 'row-locks'] : perDatabase
 
-/** @param regional what its session is content to share with one region only */
+/**
+ * Returns all needs of a statement.
+ *
+ * @param regional the things, such as advisory locks, that the session is content to share only within its region
+ */
 export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): Needed[] {
   const needs: Needed[] = []
   const isOwn = hasTenant && ((verdict.bySettings ?? verdict).reach !== 'open' || verdict.onlyInserts === true)

@@ -2,6 +2,9 @@ import type { TableKind } from './catalog.ts'
 import { reachOf } from './findings.ts'
 import type { Verdict } from './verdict.ts'
 
+// A verdict is the analysis by which the proxy routes a statement. It has `targetPins` if the statement may read any
+// tenant, but its values name the tenants that it writes or locks.
+
 const TENANT: ReadonlySet<TableKind> = new Set(['tenant'])
 
 /**

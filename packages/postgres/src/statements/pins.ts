@@ -5,7 +5,15 @@ import type { Table } from './catalog.ts'
 import type { Slot } from './constants.ts'
 import type { Column, Use } from './scope.ts'
 
-/** Only those rows of the target matter to the statement in which the column equals the source. Both have this type. */
+// Infers from a statement's equality conditions which tenants each use (mention) of a table can reach, so that the
+// proxy can route it. In `from orders o join lines l on l.order_id = o.id where o.tenant_id = $1`, `$1` "pins"
+// `orders`, and the pin passes to `lines` along the foreign key to its parent. A slot refers to a literal or parameter
+// of the statement.
+
+/**
+ * A condition `target = source` that each row of the target's table must meet to affect the statement. Both have
+ * `type`.
+ */
 export interface Equality {
   readonly target: Column
   readonly source: Column | readonly Slot[]
@@ -16,9 +24,11 @@ export interface Equality {
 export interface Pin {
   readonly slots: readonly Slot[]
   readonly type: KeyType
-  /** They go into new rows, where NULL does not mean "no row". */
+  /** The values go into new rows, so a NULL does not mean "matches no row". */
   readonly isInserted: boolean
-  /** The values are not tenants, but keys of this table. With a value at its end, the SQL gives the row's tenant. */
+  /**
+   * Set if the values are unique keys of this table instead of tenants. `sql` with a value appended selects the tenant.
+   */
   readonly key?: { readonly table: string; readonly column: string; readonly sql: string }
   /** The tenant is the value of a setting, if the SQL `condition` holds in the session. Without `name`, the slots name the setting. */
   readonly setting?: { readonly name?: string; readonly condition: string }
@@ -30,7 +40,7 @@ function keyOf({ stored, label, tenant = '', columns }: Table, column: string): 
   return { table: label, column, sql }
 }
 
-/** The column of which this one holds a value: its parent's, or itself. */
+/** Returns the parent column that this column refers to, if any, and the column itself. */
 const originsOf = ({ use: { table }, name }: Column): { table: Table; column: string }[] => {
   const parent = table.parents.get(name)
   return [...(parent ? [parent] : []), { table, column: name }]

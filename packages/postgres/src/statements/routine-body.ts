@@ -1,5 +1,7 @@
-// `select take_account(42, 1)` does not show that the function locks a row of tenant 42, so the lock could be taken on a copy. This
-// file cuts the SQL statements out of a body in SQL or PL/pgSQL, so that the analyzer can treat them like those of a client.
+// `select take_account(42, 1)` does not show that the function locks a row of tenant 42, so the proxy might run it on a
+// replica, where the lock protects nothing. This file cuts the SQL statements out of a body in SQL or PL/pgSQL, so that
+// the analyzer can treat them like those of a client. It works on the body's shape: its text with placeholders for the
+// literals.
 
 import { parseSync } from 'libpg-query'
 import type { Node } from 'libpg-query'

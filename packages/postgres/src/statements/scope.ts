@@ -2,6 +2,10 @@ import type { Node } from 'libpg-query'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Table } from './catalog.ts'
 
+// Resolves column references to tables by PostgreSQL's scoping rules, for the analyzer that finds which tenants a
+// statement can reach. It must never guess: if `tenant_id = 1` were credited to the wrong table, a read of all tenants
+// would be routed as a read of one.
+
 /** One mention of a table. */
 export interface Use {
   readonly table: Table
@@ -16,13 +20,13 @@ export interface Column {
   readonly name: string
 }
 
-/** The name may have a meaning here, but we cannot tell which. */
+/** The name may refer to something in this scope, but the analyzer cannot determine what. */
 export const UNCLEAR = 'unclear'
 type Meaning = Column | typeof UNCLEAR | undefined
 
 /** An entry of FROM, which may be a join. */
 export interface Item {
-  /** Those whose rows a condition on this item filters. */
+  /** The table uses whose rows a condition on this item filters. */
   readonly uses: readonly Use[]
   column(name: string): Meaning
   /** @param schema if the reference has three parts */
@@ -34,7 +38,7 @@ export type Outputs = ReadonlyMap<string, Column>
 
 export interface Scope {
   readonly items: readonly Item[]
-  /** By name. */
+  /** The visible common table expressions, by name. */
   readonly ctes: ReadonlyMap<string, Outputs>
   readonly outer: Scope | undefined
 }
@@ -46,7 +50,9 @@ export const unknownItem = (alias: string | undefined): Item => ({
   qualified: (wanted) => (alias === undefined || wanted === alias ? UNCLEAR : undefined),
 })
 
-/** Conditions on it filter no table, but pins pass out of it. */
+/**
+ * A reference to a CTE. Conditions on it filter no table, but its columns can confine the tables that are joined to it.
+ */
 export function cteItem(outputs: Outputs, alias: string): Item {
   const column = (name: string): Meaning => outputs.get(name) ?? UNCLEAR
   return { uses: [], column, qualified: (wanted, name) => (wanted === alias ? column(name) : undefined) }
@@ -66,7 +72,9 @@ export function tableItem(use: Use, alias: string | undefined): Item {
   }
 }
 
-/** Of the meanings on one level. If a known one had a rival, PostgreSQL would refuse the statement. */
+/**
+ * Picks among a name's meanings at one query level. A known one wins: PostgreSQL would refuse an ambiguous reference.
+ */
 function single(found: readonly Meaning[]): Meaning {
   const known = found.filter((each) => typeof each === 'object')
   if (known.length === 1) return known[0]
@@ -87,11 +95,11 @@ export function joinItem(left: Item, right: Item, type: string, merged: readonly
   }
 }
 
-/** Undefined stands for `*`. */
+/** Returns the parts of a qualified name, with undefined for `*`. */
 export const namesOf = (nodes: readonly Node[] = []): (string | undefined)[] =>
   nodes.map((node) => ('String' in node ? node.String.sval : undefined))
 
-/** The column of a table that an expression surely is. */
+/** Returns the table column that an expression refers to, if that is certain. */
 export function columnOf(node: Node | undefined, innermost: Scope): Column | undefined {
   const meaning = meaningOf(node, innermost)
   return meaning === UNCLEAR ? undefined : meaning

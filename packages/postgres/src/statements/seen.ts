@@ -3,23 +3,30 @@ import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 import type { Verdict } from './verdict.ts'
 
+// A proxy's record of recent statements that depend on where tenants live, so that the preview of a move can warn of
+// what it would break. Such a dependency is a need: `select * from jobs for update` needs one database to own all
+// tenants.
+
 /** A statement with a need. It has no literals and no comments, so it may leave its region. */
 export interface SeenStatement {
   readonly text: string
   readonly need: Need
-  /** It continues "This statement". */
+  /** The reason for the need, as a phrase that continues "This statement". */
   readonly why: string
   readonly calls: number
-  /** Since its last call. */
+  /** The time since the statement's last call. */
   readonly agoMs: number
 }
 
 const TEXT_CHARS_MAX = 300
 const OF_ONE_NEED_MAX = 50
-/** A weekly job stays known. */
+/** Statements are kept for eight days, so that those of a weekly job stay known. */
 const KEPT_MS = 8 * 24 * 3_600_000
 
-/** On one line, with `?` for a value or a list of them, and without the long lists of columns that ORMs write. */
+/**
+ * Formats a shape (SQL with placeholders for its literals) for display: on one line, with `?` for a value or a list of
+ * values, and without the long column lists that ORMs write.
+ */
 export function shownText(shape: string): string {
   const text = shape
     .replaceAll(/"[^"]*"|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|(''|\$?\d+)/g, (token, value) => (value ? '?' : token))
@@ -45,7 +52,7 @@ export class SeenStatements {
     this.#nowMs = nowMs
   }
 
-  /** See `needsOf`. */
+  /** Counts one execution of an analyzed statement under each of its needs. The parameters are those of `needsOf`. */
   note(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): void {
     for (const needed of needsOf(verdict, hasTenant, regional)) this.#count(verdict, needed)
   }
@@ -65,7 +72,7 @@ export class SeenStatements {
     entry.lastMs = this.#nowMs()
   }
 
-  /** Those of the last eight days, the most frequent first. */
+  /** Returns the statements of the last eight days, the most frequent first, and forgets older ones. */
   list(): SeenStatement[] {
     const nowMs = this.#nowMs()
     const seen: SeenStatement[] = []

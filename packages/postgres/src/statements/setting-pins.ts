@@ -1,6 +1,8 @@
-// With row-level security, `select * from orders` names no tenant, although a policy such as
-// `tenant_id = current_setting('app.tenant_id')::bigint` confines it to one. Trusting the policy would be wrong for a role that
-// bypasses it. So such a condition gives a pin whose value the proxy has to ask of the session's database.
+// With row-level security, `select * from orders` names no tenant, although a policy such as `tenant_id =
+// current_setting('app.tenant_id')::bigint` confines it to one. This file recognizes such conditions, so that the proxy
+// can route the statement to that tenant's region. The result is a pin: a description of where to find the tenant.
+// Trusting the policy would be wrong for a role that bypasses it, so the pin has SQL by which the proxy checks the
+// session.
 
 import type { Node } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'

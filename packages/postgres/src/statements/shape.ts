@@ -1,10 +1,14 @@
+// A lexer that separates an SQL text into its literals and the rest, its shape. `where id = 42` and `where id = 7` both
+// have the shape `where id = 1`, so the proxy parses and analyzes them only once. A shape also has no values, so
+// reports may show it.
+
 /** An SQL text, cut into what all its runs share and what differs. */
 export interface Shaped {
-  /** Still SQL: each string is `''`, each number `1`, and each comment a space. */
+  /** The SQL with `''` for each string, `1` for each number, and a space for each comment. */
   readonly shape: string
   /** The values of the literals. A value is undefined if it has escapes, or characters that could not be decoded. */
   readonly literals: readonly (string | undefined)[]
-  /** Where they are in the shape. */
+  /** The offset of each literal's placeholder in the shape. */
   readonly starts: readonly number[]
 }
 

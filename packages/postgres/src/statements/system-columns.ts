@@ -1,5 +1,7 @@
-// A system column differs between a copy and its owner, but some statements never let its value reach the client. The usual
-// batch delete, `delete from logs where ctid in (select ctid from logs limit 100)`, is right in every database.
+// A system column differs between a logical replica and the database that owns the rows, so the proxy normally sends a
+// statement that reads one to the owner. This file finds the exceptions, in which the value never reaches the client.
+// The usual batch delete, `delete from logs where ctid in (select ctid from logs limit 100)`, is right in every
+// database.
 
 import type { Node } from 'libpg-query'
 import { namesOf } from './scope.ts'

@@ -9,7 +9,7 @@ import { factsOf, unreadable } from './verdict.ts'
 import type { Verdict } from './verdict.ts'
 
 const WORD = /[a-z_][a-z\d_]*/g
-/** PostgreSQL cuts longer names, bytes. */
+/** PostgreSQL truncates longer identifiers. */
 const NAME_BYTES_MAX = 63
 /** Matches the words of a row lock. A comment may stand between them. */
 export const ROW_LOCK: RegExp = /\b(?:for|key)(?:\s+(?:update|share)\b|\s*(?:\/\*|--))/i
@@ -18,7 +18,7 @@ const WRITE = /\b(?:insert|delete|merge|truncate|copy|(?<!\b(?:for|key) )update)
 /** Functions whose effects are local to one database, even if the catalog does not list them. */
 const LOCAL_FUNCTIONS: readonly string[] = ['pg_advisory_lock', 'pg_notify', 'nextval']
 
-/** Returns those of the names that a text in lower case may contain. */
+/** Returns the names that may occur in a text, which must be in lower case. */
 function namesIn(text: string, names: readonly string[]): string[] {
   // A name with Unicode escapes can be any name.
   if (text.includes('u&"')) return [...names]
@@ -35,11 +35,13 @@ function namesIn(text: string, names: readonly string[]): string[] {
 }
 
 /**
- * Returns an open verdict with every effect that the words of a text may have.
+ * Returns the analysis (verdict) by which the proxy routes such a statement: it may reach any tenant, and has every
+ * effect that its words may have.
  *
- * @param sql the shape of the statement, or its whole text if it has no shape
- * @param shape what the verdict shows, which must have no literals
- * @param why continues "This statement"
+ * @param sql the statement's shape (its text with placeholders for literals), or its whole text if that could not be
+ * made
+ * @param shape the text for reports, which must have no literals
+ * @param why why it was not parsed, as a phrase that continues "This statement"
  */
 export function judgeByWords(sql: string, shape: string, why: string, catalog: Catalog): Verdict {
   const text = sql.toLowerCase()

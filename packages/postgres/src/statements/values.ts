@@ -5,23 +5,27 @@ import { quoteText } from '../db/quoting.ts'
 import type { Analysis } from './analyzer.ts'
 import type { Pin } from './pins.ts'
 
+// Reads the tenants of one execution of a statement, so that the proxy can route it. The cached analysis has only pins,
+// which say in which literals or Bind parameters (slots), or in which setting, the tenants are. This file decodes those
+// values, in text or binary format. If one is uncertain, the execution counts as open: it may reach any tenant.
+
 /** A parameter of a Bind message. */
 export interface Bound {
   readonly value: Buffer | null
   readonly isBinary: boolean
-  /** The OID that Parse gave it, or 0. */
+  /** The OID of the type that the Parse message declared, or 0. */
   readonly type: number
 }
 
 /** The tenants of one run of a statement. If both lists are empty, it can match no row of a tenant. */
 export interface Named {
-  /** Each is valid for `keyOfTenant`. */
+  /** The tenant ids as text, each valid for the type of the tenant column. */
   readonly tenants: string[]
-  /** Each gives one more tenant, as text. If one gives no row, the tenants are not known. */
+  /** Queries that each return one more tenant, as text. If one returns no row, the tenants are not known. */
   readonly lookUps: string[]
 }
 
-/** Null is SQL's NULL, and undefined cannot be read. */
+/** A decoded value: null for SQL's NULL, and undefined if it cannot be decoded. */
 type Value = string | null | undefined
 
 /** OIDs of types, and of their arrays. */
@@ -39,7 +43,7 @@ const ARRAY_HEAD_BYTES = 20
 
 const textOf = (bytes: Buffer): Value => (isUtf8(bytes) ? bytes.toString() : undefined)
 
-/** @param mayBeFloat another place in the statement may have made it one */
+/** Decodes a binary value. @param mayBeFloat another occurrence of the parameter may have given it a float type */
 function binary(bytes: Buffer, type: KeyType, mayBeFloat: boolean): Value {
   if (type === 'text') return textOf(bytes)
   if (type === 'uuid') return bytes.length === UUID_BYTES ? bytes.toString('hex') : undefined
@@ -51,7 +55,7 @@ function binary(bytes: Buffer, type: KeyType, mayBeFloat: boolean): Value {
   return String(bytes.length === 4 ? bytes.readInt32BE() : bytes.readBigInt64BE())
 }
 
-/** Of one dimension. It names the type of its elements. */
+/** Decodes a one-dimensional array in binary format, whose header names the type of its elements. */
 function binaryArray(bytes: Buffer, type: KeyType): Value[] {
   if (bytes.length >= 4 && bytes.readInt32BE() === 0) return []
   if (bytes.length < ARRAY_HEAD_BYTES || bytes.readInt32BE() !== 1 || !OIDS[type].includes(bytes.readInt32BE(8)))
@@ -66,7 +70,7 @@ function binaryArray(bytes: Buffer, type: KeyType): Value[] {
   return values
 }
 
-/** Of one dimension, without escapes, and without commas or braces in its elements. */
+/** Decodes a one-dimensional array in text format, unless its elements have escapes, commas or braces. */
 function textArray(text: Value): Value[] {
   if (text === '{}') return []
   const inner = /^\{([^{}\\]+)\}$/.exec(text ?? '')?.[1]
@@ -113,9 +117,9 @@ export function settingQueries({ setting, slots }: Pin, literals: Analysis['lite
 }
 
 /**
- * Undefined if the statement is open, or if a value cannot be read for sure: treat this run as open then.
+ * Returns the tenants that an execution names, or undefined if it must be treated as open.
  *
- * @param settings the answers to {@link settingQueries}
+ * @param settings the results of {@link settingQueries}, by query
  */
 export function namedBy(
   { verdict, literals }: Analysis,

@@ -1,5 +1,6 @@
-// Inside a function, `where tenant_id = t` confines a table to whatever the caller has passed as `t`. This file binds the variables
-// of stored code to those values. A variable that the code assigns stays unbound, and so confines nothing.
+// The proxy's analyzer follows a statement into functions and triggers to find which tenants it can reach. There,
+// `where tenant_id = t` confines a table to whatever the caller has passed as `t`. This file binds the variables of
+// stored code to those values. A variable that the code assigns stays unbound, and so confines nothing.
 
 import type { Node } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'

@@ -10,6 +10,13 @@ import type { Pin } from './pins.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 
+// Parses a statement and assembles its analysis, the verdict, by which the proxy chooses a database or refuses it.
+// `Analyzer` calls `judge` once for each shape: an SQL text with placeholders for its literals.
+//
+// Pins are the values that confine a statement to certain tenants; one that may reach any tenant is open. A tenant's
+// owner is the only database that may write it, which triggers (the fence) enforce. Others may have a copy. The home is
+// the database that writes the global tables.
+
 await loadModule()
 
 /** What holds for all statements of one shape. */
@@ -20,35 +27,43 @@ export interface Verdict extends Confinement {
   readonly bySettings?: Confinement | undefined
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
-  /** By `FOR UPDATE` and the like. */
+  /** The kinds of tables that the statement locks, by `FOR UPDATE` and the like. */
   readonly locks: ReadonlySet<TableKind>
-  /** What binds it to one database. It continues "This statement", as in `uses NOTIFY`. */
+  /** What ties the statement to one database, as a phrase that continues "This statement", such as `uses NOTIFY`. */
   readonly regional: string | undefined
-  /** Ids count only if it writes nothing, so that they are drawn for a later statement. */
+  /**
+   * What the statement uses that databases do not share. `ids` counts only without a write: they are then for later
+   * use.
+   */
   readonly perDatabase: readonly PerDatabase[]
   /** An update assigns the tenant column, perhaps the value that it has. */
   readonly setsTenant: boolean
-  /** It is open because it may do more than its text shows. So it may also write and lock more than is said here. */
+  /**
+   * The statement is open because it may do more than its text shows. It may also write and lock more than is listed.
+   */
   readonly isOpaque: boolean
   /** The parser could not read the statement. */
   readonly isUnparsed?: true
-  /** It names a table or a function that the catalog lacks. */
+  /** The statement names a table or a function that the catalog lacks. */
   readonly hasUnknownName: boolean
-  /** Why only their owner can answer for the tenant rows that it reads, as in `reads the system column xmin`. */
+  /** Why only the owner can serve the statement's reads of tenant rows, as in `reads the system column xmin`. */
   readonly ownerOnly?: string | undefined
-  /** Why only the home can answer it, as in `uses the materialized view totals`. */
+  /** Why only the home can serve the statement, as in `uses the materialized view totals`. */
   readonly homeOnly?: string | undefined
-  /** What it does that the allow-list lacks. It then runs only at the owner of a tenant that it or its session names. */
+  /**
+   * What the statement does that is not known to be safe on a copy. It then runs only at the owner of a tenant that it
+   * or its session names.
+   */
   readonly unproven?: string | undefined
-  /** What it writes depends on the tenant rows that it finds, so a copy must have every commit from before the statement. */
+  /** The statement's writes depend on the tenant rows that it finds, so a copy must have every earlier commit. */
   readonly needsLatest?: boolean
-  /** It updates or deletes the global rows that it finds. */
+  /** The statement updates or deletes the global rows that it finds. */
   readonly searchesGlobal?: boolean
-  /** It uses tenant tables only as the targets of INSERT or COPY, so the fence sees each of its rows. */
+  /** The statement uses tenant tables only as the targets of INSERT or COPY, so the fence sees each of its rows. */
   readonly onlyInserts?: boolean
-  /** The names of the local tables that it uses, in lower case and without schema. */
+  /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
   readonly localNames?: readonly string[]
-  /** It may change a setting or the role of its session. */
+  /** The statement may change a setting or the role of its session. */
   readonly changesSettings?: boolean
 }
 
@@ -71,7 +86,9 @@ export const unreadable = (shape: string, why: string): Verdict => ({
   why,
 })
 
-/** Why every expression in this database is in doubt, if it is. */
+/**
+ * Returns why any expression in this database may reach any tenant, if so: a cast may read a tenant table, for example.
+ */
 export function doubtOf(catalog: Catalog): string | undefined {
   const effects = new Effects(catalog)
   for (const hook of catalog.everywhere) if (hook.spelling === null) effects.follow(hook, `may run ${hook.name}`)
@@ -141,7 +158,7 @@ const isTemporaryTableSql = (name: string): string =>
   `select relname from pg_catalog.pg_class where oid = pg_catalog.to_regclass(${quoteText(quoteName(name))})
    and relpersistence = 't' and relkind = 'r' and not (relhastriggers or relhasrules or relrowsecurity)`
 
-/** @param standing from {@link doubtOf} */
+/** Analyzes the statements of one shape. @param standing the result of {@link doubtOf} for this catalog */
 export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): Verdict {
   const { shape } = shaped
   const [effects, found] = [new Effects(catalog), new Findings()]

@@ -33,6 +33,15 @@ import { harmlessReferences } from './system-columns.ts'
 import { bindArguments, bindTriggerRow } from './variables.ts'
 import type { Value, Variables } from './variables.ts'
 
+// Walks a parse tree to find which tenants a statement can reach, so that the proxy can route it. A mistake would run
+// it in a database that lacks some of its rows. So only certain conditions count: `where tenant_id = 1 and paid`
+// confines a table to tenant 1, and `where tenant_id = 1 or paid` does not.
+//
+// Each mention of a table (a use) and each equality goes into `Findings`, which later derives the pins: the values that
+// name the tenants. Writes, locks and calls go into `Effects`. Views, functions and triggers get a nested walk. The
+// fence is the triggers that let a write commit only in the database that owns its tenant; code that such a write fires
+// is `fenced`.
+
 /** Further views, functions and triggers of one statement are analyzed only by their words. */
 const INLINED_MAX = 200
 /** The lock mode that every SELECT takes. */
@@ -73,7 +82,7 @@ export class Walk {
   readonly #effects: Effects
   readonly #found: Findings
   readonly #source: Source
-  /** Of each SELECT, UPDATE and DELETE that has been walked. */
+  /** The scope of each SELECT, UPDATE and DELETE that has been walked. */
   readonly #scopes = new Map<object | undefined, Scope>()
   readonly #prepared: PrepareStmt[] = []
   /** References to system columns whose values do not depend on the database. */
@@ -188,7 +197,7 @@ export class Walk {
     if (namesOf(language).some((name) => name !== 'plpgsql')) effects.runsUnknownCode('runs code in another language')
   }
 
-  /** A second PREPARE of a name may have failed, so each one counts. */
+  /** Walks what an EXECUTE runs. A second PREPARE of the same name may have failed, so each one counts. */
   #execute({ name, params = [] }: ExecuteStmt): void {
     const candidates = this.#prepared.filter((each) => each.name === name)
     if (candidates.length === 0) this.#effects.runsUnknownCode('executes a prepared statement')
@@ -296,7 +305,10 @@ export class Walk {
     return scope
   }
 
-  /** Only a DELETE returns rows as its WHERE saw them. */
+  /**
+   * Returns the columns of a CTE that come straight from a table. Among writes, only DELETE returns rows as WHERE saw
+   * them.
+   */
   #outputsOf({ ctequery, aliascolnames }: CommonTableExpr): Outputs {
     const [select, removal] = [
       selectOf(ctequery),
@@ -342,7 +354,7 @@ export class Walk {
     this.#any(returningClause, this.#afterWrite(start, scope.items.length > 1))
   }
 
-  /** Nothing confines its target. */
+  /** Walks a MERGE. None of its conditions is taken to confine the target table. */
   #merge({ withClause, relation, sourceRelation, ...rest }: MergeStmt, outer: Scope): void {
     const start = this.#with(withClause, outer)
     const table = this.#target(relation)
@@ -393,7 +405,7 @@ export class Walk {
     this.#item(use, relation, 'written')
     this.#any(rest, this.#afterWrite(start, false))
     const scope = (select?.valuesLists ? undefined : this.#scopes.get(select)) ?? start
-    // The first that names a tenant counts, and NULL names none.
+    // NOT NULL columns go first, because the first column that names a tenant counts, and NULL names none.
     for (const { name } of table.stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull))) {
       const items = valuesOf(name)
       if (!items.every((each) => each !== undefined)) continue
@@ -441,7 +453,7 @@ export class Walk {
     return scope
   }
 
-  /** @param scope has the items to its left */
+  /** Walks one entry of FROM. @param scope has the entries to its left */
   #from(node: Node, scope: Scope, locking: Locking): Item {
     if ('JoinExpr' in node) return this.#join(node.JoinExpr, scope, locking)
     if ('RangeVar' in node) {
@@ -499,7 +511,11 @@ export class Walk {
     )
   }
 
-  /** Only what is joined by AND counts. @param filtered the uses whose rows matter only if the condition holds */
+  /**
+   * Records the equalities of a condition. Only those joined by AND count.
+   *
+   * @param filtered the uses whose rows matter only if the condition holds
+   */
   #condition(node: Node | undefined, scope: Scope, filtered: readonly Use[]): void {
     if (node === undefined) return
     const confine = (target: Node | undefined, source: Node | undefined, isArray = false): void => {
@@ -572,13 +588,13 @@ export class Walk {
   }
 }
 
-/** Of a row constructor. None if one of them stands for several. */
+/** Returns the fields of a row constructor, or none if one of them is a `*`. */
 function fieldsOf(node: Node | undefined): Node[] {
   const fields = node !== undefined && 'RowExpr' in node ? (node.RowExpr.args ?? []) : []
   return fields.some(isStar) ? [] : fields
 }
 
-/** Of a row, or of each in a list of rows. */
+/** Returns one field of a row constructor, or the list of that field from a list of rows. */
 function fieldAt(node: Node | undefined, at: number): Node | undefined {
   if (node === undefined || !('List' in node)) return fieldsOf(node)[at]
   const items = (node.List.items ?? []).map((row) => fieldsOf(row)[at])
@@ -592,6 +608,9 @@ function isStar(node: Node | undefined): boolean {
   return path?.some((each) => 'A_Star' in each) === true
 }
 
+/**
+ * Classifies an INSERT: `plain` has no ON CONFLICT, an `upsert` conflicts only within its tenant, and `blind` with any.
+ */
 function conflictsOf(
   { onConflictClause }: InsertStmt,
   table: Table,
