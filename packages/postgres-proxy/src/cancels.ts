@@ -5,16 +5,23 @@ import { hostAndPort, sendCancel } from './dial.ts'
 import type { CancelRequest } from './login/opening.ts'
 import { OPENING, packet } from './wire/messages.ts'
 
-/** To how many proxies one request is passed. */
+/** The most proxies to which one cancel request is forwarded. */
 const PEERS_MAX = 64
-/** Requests that are being passed on; more are dropped. They need no password, and each takes a socket for each proxy. */
+/**
+ * The limit for requests that are being forwarded; more are dropped. They need no password, and each takes a socket for each
+ * proxy.
+ */
 export const PASSING_MAX = 64
 
 interface Cancelable {
   cancel(signal: AbortSignal): Promise<void>
 }
 
-/** The cancel keys of one proxy. The secrets of the databases change with each move, so clients never get them. */
+/**
+ * Issues the cancel keys of one proxy, and delivers CancelRequests to their sessions. A session's key in the database
+ * changes whenever it moves to another database, so clients get a key of the proxy. A load balancer may send the request to
+ * the wrong proxy, so a request with an unknown key is forwarded once to the peers.
+ */
 export class Cancels {
   readonly #sessions = new Map<bigint, Cancelable>()
   readonly #peers: readonly string[]
@@ -26,8 +33,10 @@ export class Cancels {
   }
 
   /**
-   * @param processId in the database of the login. Applications compare it with that of a notification, or end the session by it
-   * @returns that, and a secret
+   * Registers a session, and returns its cancel key: the process id and a random secret.
+   *
+   * @param processId the backend's id in the database of the login. Applications compare it with that of a notification, or
+   * end the session by it
    */
   add(session: Cancelable, processId = 0): Buffer {
     const key = randomBytes(8)

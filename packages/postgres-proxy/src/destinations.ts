@@ -1,3 +1,10 @@
+// Answers the question that precedes every transaction: which database owns this tenant, and may it be used now?
+//
+// The map, which comes from the control plane, assigns ranges of keys (encoded tenants) to databases, and may be stale. So
+// the proxy also polls each database's fence, its own record of the shards that it owns, and gets a short read lease on
+// each. A token orders the successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies
+// have given their leases up.
+
 import { systemClock } from '@meridian/loop'
 import { homeTenant, keyOfTenant } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/statements'
@@ -30,20 +37,20 @@ const NO_MAP = 'the proxy has no map, and the database of its region does not se
 /** A running transaction. */
 export interface Running {
   readonly server: ServerConnection
-  /** The map or a read lease may have changed. */
+  /** Called when the map or a read lease may have changed. */
   review(): void
   lose(why: string): void
 }
 
-/** Only the map tells `region` and `leader`. */
+/** The database that owns a range of keys. `region` and `leader` are absent while the proxy has no map. */
 export type Destination = Pick<Route, 'start' | 'end' | 'token' | 'frozen'> &
   Partial<Pick<Route, 'region' | 'leader'>> & { readonly clientAddress: string }
 
-/** The database of sessions without a tenant. */
+/** The reading database, in which sessions without a tenant run. */
 export interface Reading {
-  /** Undefined until the map names one. */
+  /** The database's address. Undefined until the map names one. */
   readonly address: string | undefined
-  /** Before this time, writers waited for another. */
+  /** When this became the reading database. Before that, writers waited for another. */
   readonly sinceMs: number
 }
 
@@ -52,7 +59,7 @@ export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
   /** Rises whenever the routes change. */
   version = 0
-  /** Statements that wait in a database for its fence. */
+  /** How many statements were sent ahead to a new owner, and wait there for its fence to open. */
   ahead = 0
   /** The settings that name the tenant. */
   keyNames: KeyNames
@@ -60,7 +67,7 @@ export class Destinations implements Disposable {
   readonly catalog: SharedCatalog
   readonly replayStatistics = new ReplayStatistics()
   readonly unused = new UnusedLeases()
-  /** That of the global rows. */
+  /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
   readonly running = new Set<Running>()
   readonly #routes: Routes
@@ -68,7 +75,7 @@ export class Destinations implements Disposable {
   readonly #waiting = new Set<() => void>()
   /** First keys of the shards that are frozen, or have just changed. Undefined: any may be. */
   #leaving: Set<Key> | undefined
-  /** By address. */
+  /** The monitoring connection to each database, by address. */
   readonly #watches = new Map<string, FenceWatch>()
   readonly #links = new Map<string, Link>()
   readonly #measuredFrom: string | undefined
@@ -97,7 +104,7 @@ export class Destinations implements Disposable {
     })
   }
 
-  /** @throws SqlError if it is no value of the tenant column */
+  /** Encodes a tenant as a key. @throws SqlError if the text is no valid value of the tenant column */
   keyOf(tenant: string): Key {
     try {
       return keyOfTenant(this.keyspace.keyType, tenant)
@@ -106,7 +113,7 @@ export class Destinations implements Disposable {
     }
   }
 
-  /** @param key undefined: the session has no tenant @returns a string says why there is none */
+  /** Returns the database of a key, or a text that says why there is none. @param key undefined for a session without a tenant */
   find(key: Key | undefined): Destination | string {
     if (this.#isUnmapped) return this.#inOwnFence(this.routedKey(key)) ?? NO_MAP
     const found = this.#routes.route(this.keyspace.name, this.routedKey(key))
@@ -139,7 +146,7 @@ export class Destinations implements Disposable {
     return this.#reading
   }
 
-  /** Undefined unless that database is watched. */
+  /** Returns what is known about a database's copy of other owners' tenants, if the database is being polled. */
   copyAt(address: string): CopyWatch | undefined {
     return this.#watches.get(address)?.copy
   }
@@ -155,8 +162,8 @@ export class Destinations implements Disposable {
   }
 
   /**
-   * The lease under which a transaction may begin there. The map is ahead of the agent, so a lower token is about to be frozen,
-   * unless the range was only cut or merged. A move would have ended the lease.
+   * Returns the lease under which a transaction may begin at a destination. The map is ahead of the fence, so a lease with a
+   * lower token is about to be frozen, unless the range was only split or merged. A move would have ended the lease.
    */
   openLease({ clientAddress, token }: Destination, key: Key): ReadLease | undefined {
     const lease = this.#watches.get(clientAddress)?.leaseOf(key)
@@ -172,7 +179,7 @@ export class Destinations implements Disposable {
     return getOrInsert(this.#links, address, () => new Link(this.#measuredFrom))
   }
 
-  /** Begins to watch that database, if it does not yet. @param login of any session */
+  /** Returns the monitoring connection to a database, and opens it if necessary. @param login the credentials of any session */
   watch(address: string, login: ServerLogin): FenceWatch {
     const known = this.#watches.get(address)
     if (known?.isSpent === false) return known
@@ -201,7 +208,7 @@ export class Destinations implements Disposable {
     if (lease.isLeaving && lease.users === 0) this.#watches.get(transaction.server.address)?.release(lease)
   }
 
-  /** See {@link UnusedLeases}. */
+  /** Gives up unused leases on shards that are about to move, so that their freeze need not wait for this proxy. */
   releaseUnused(): void {
     const sourceOf = (start: Key): FenceWatch | undefined => {
       const found = this.find(start)
@@ -246,7 +253,10 @@ export class Destinations implements Disposable {
     return this.#routes.hasMap?.(this.keyspace.name) === false
   }
 
-  /** A read lease proves that the database owns the key. Any other key has no route, so nothing takes a copy for the owner. */
+  /**
+   * Finds a route without the map. A read lease proves that the database owns the key. Any other key has no route, so
+   * nothing takes a copy for the owner.
+   */
   #inOwnFence(key: Key): Destination | undefined {
     for (const clientAddress of this.keyspace.ownMembers ?? []) {
       const lease = this.#watches.get(clientAddress)?.leaseOf(key)
@@ -265,7 +275,7 @@ export class Destinations implements Disposable {
     for (const wake of this.#waiting) wake()
   }
 
-  /** A release tells the freeze that this proxy has drained, and spares it a round trip. */
+  /** Releases the idle leases on shards that are frozen or have moved. That spares the freeze a round trip to this proxy. */
   #releaseLeaving(): void {
     for (const start of this.#leaving ?? this.#allStarts()) {
       const found = this.find(start)
@@ -276,7 +286,7 @@ export class Destinations implements Disposable {
         lease.isLeaving =
           typeof found !== 'string' &&
           (found.frozen === true || found.clientAddress !== address) &&
-          // The fence may be ahead of the map, or not have the cut that leaves the other tenants here.
+          // The fence may be ahead of the map, or not have the split that leaves the other tenants here.
           compareTokens(lease.token, found.token) <= 0 &&
           compareEnds(lease.end, found.end) <= 0
         if (lease.isLeaving && lease.users === 0) watch.release(lease)

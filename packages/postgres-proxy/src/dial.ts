@@ -1,3 +1,6 @@
+// Opens the proxy's outgoing connections, to databases and to other proxies, and negotiates TLS with PostgreSQL's
+// SSLRequest.
+
 import { once } from 'node:events'
 import { isIP } from 'node:net'
 import { connect as connectTls } from 'node:tls'
@@ -12,7 +15,7 @@ import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 export interface Way {
   /** `host:port` to connect to instead. The certificate must still be for the host of the address. */
   readonly via?: string | undefined
-  /** Absent: plain text. */
+  /** The TLS options. Without them, the connection is not encrypted. */
   readonly tls?: ConnectionOptions | undefined
 }
 

@@ -1,3 +1,5 @@
+// Runs real PostgreSQL clients, such as psql and pgbench, through a proxy while their tenant moves between two databases.
+
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -126,7 +128,7 @@ it('follows the comment of a write that a driver prepares inside its transaction
 })
 
 describe('a session that has left the database of its login', () => {
-  /** Of `mood`. */
+  /** The OID of the type `mood` in each database. */
   const oid = { east: 0, west: 0 }
   const everywhere = async (sql: string): Promise<void> => {
     for (const { database } of [regions.east, regions.west]) await (await database.session('meridian')).query(sql)

@@ -79,7 +79,7 @@ it.each([
     let db = await pool.reserve()
     return {
       async run(order, ...values) {
-        // With these options, it sends what it sends for a tagged template.
+        // With these options, the driver sends what it sends for a tagged template.
         if (order !== 'lend')
           return db.unsafe(order, values, { prepare, simple: false }).then(
             ([row = {}]) => Object.values(row)[0] ?? '',

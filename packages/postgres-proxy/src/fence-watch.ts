@@ -1,3 +1,11 @@
+// Prevents stale reads at a former owner. A database's fence (its record of the shards, or ranges of tenants, that it owns)
+// refuses writes, but not reads: after tenant 42 has moved away, a SELECT would still return its old rows. So the proxy
+// forwards statements and responses only under a read lease, which it renews by polling the fence.
+//
+// A freeze stops a shard before a move. It recalls the leases by NOTIFY, and waits until each proxy confirms, has reported
+// the shard as drained (unused), or lets its lease expire. An opening is the number that a shard gets when it is opened in a
+// database. A token's generation rises when the range gets another owner or other bounds.
+
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { mirrorFence, overlapping, PAUSE_CHANNEL, READ_LEASE } from '@meridian/postgres'
 import type { FenceMirror, ShardRow } from '@meridian/postgres'
@@ -11,20 +19,23 @@ import type { Row, ServerLogin } from './server-connection.ts'
 import { CLIENT, errorOf, Fields, message, SERVER } from './wire/messages.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
-/** Between two looks at a closed fence, ms. */
+/** The interval between polls of a closed fence, ms. */
 export const FENCE_EVERY_MS = 10
 const RENEW_EVERY_MS = READ_LEASE.ms / 4
 /** After this silence, either side closes the connection. That frees the locks of a proxy that is cut off. */
 const SILENT_MS = 5_000
 const AGAIN_MS = 200
 const LOOKS_MAX = 256
-/** Each is a lock in the database. A freeze of more shards costs a round trip. */
+/**
+ * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
+ * trip.
+ */
 const REPORTS_MAX = 32
-/** The first look has all shards. */
+/** The size limit for a response. The first poll returns all shards. */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024
-/** `meridian`, its table or its function does not exist. */
+/** The SQLSTATEs which mean that the schema `meridian`, its table or its function does not exist. */
 const NOT_INSTALLED = ['3F000', '42P01', '42883']
-/** They replace those of the role and of the database. */
+/** The settings of the proxy's own connections. They override those of the role and of the database. */
 const SETTINGS = Object.entries({
   client_encoding: 'UTF8',
   default_transaction_isolation: 'read committed',
@@ -36,36 +47,42 @@ const SETTINGS = Object.entries({
   statement_timeout: '0',
 })
 
-/** See `READ_LEASE`. Its keys are those in the fence: a stale map may not know of a split. */
+/**
+ * The proxy's right to read one shard for a short time. Its bounds are those in the fence, because a stale map may not know
+ * of a split.
+ */
 export interface ReadLease extends KeyRange {
   readonly opening: number
   readonly token: Token
-  /** `recalled`: by a freeze after the last commit, or by a cut or a merge. `expired`: the owner's lease has ended. None is ever `held` again. */
+  /**
+   * `recalled`: by a freeze after the last commit, or by a split or a merge. `expired`: the owner's lease has ended. A lease
+   * that has ended is never `held` again.
+   */
   state: 'held' | 'recalled' | 'expired' | 'none'
-  /** By `systemClock`. */
+  /** When the lease ends, by `systemClock`. */
   untilMs: number
   /** Transactions may begin. */
   isOpen: boolean
-  /** Looks that began earlier do not open it. */
+  /** Polls that were sent before this time do not set `isOpen`. */
   doubtedAtMs: number
-  /** Running transactions. */
+  /** The number of running transactions that use the lease. */
   users: number
-  /** The map shows a freeze or another owner, so the last transaction releases it. */
+  /** The map shows a freeze or another owner, so the last transaction releases the lease. */
   isLeaving: boolean
-  /** Those that a cut or a merge put in its place while it was valid. */
+  /** The leases that a split or a merge put in this lease's place while it was valid. */
   successors: readonly ReadLease[]
 }
 
 export const isValid = (lease: ReadLease): boolean => lease.state === 'held' && systemClock.nowMs() < lease.untilMs
 
-/** Whether no other database can have owned the key between the two. */
+/** Whether no other database can have owned the key between the two leases. */
 export function continues(lease: ReadLease, next: ReadLease, key: Key): boolean {
   if (lease.token.generation === next.token.generation) return true
   const successor = lease.successors.find((each) => rangeContains(each, key))
   return successor !== undefined && continues(successor, next, key)
 }
 
-/** No transaction begins until the fence is seen open again. */
+/** Keeps transactions from beginning under a lease until the fence is seen open again. */
 export function doubt(lease: ReadLease): void {
   lease.isOpen = false
   lease.doubtedAtMs = systemClock.nowMs()
@@ -91,17 +108,17 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
   successors: [],
 })
 
-/** For a connection of the proxy itself. @param login of any session */
+/** Returns the login for a connection of the proxy itself. @param login the credentials of any session */
 export function ownLogin(login: ServerLogin, name: string): ServerLogin {
   const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
   return { ...login, parameters: new Map([...kept, ...SETTINGS, ['application_name', name]]) }
 }
 
 export interface FenceEvents {
-  /** The fence has told the application's own name for `meridian.key`. */
+  /** Called when the fence reports the application's own name for the setting `meridian.key`. */
   onSetting(name: string | undefined): void
   onChange(): void
-  /** The transaction of this process of the database holds up a freeze. */
+  /** Called when the transaction of this backend holds up a freeze. */
   onAbort(processId: number): void
   /** If given, each renewal also measures the round trip. */
   readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
@@ -114,9 +131,9 @@ interface Question {
 
 /** The proxy's own connection to one database. It keeps a read lease on every open shard, and hears of freezes and pauses. */
 export class FenceWatch {
-  /** By opening, for the shards in use. The last look stands for the others, so a renewal costs nothing for them. */
+  /** The leases on the shards in use, by opening. The last poll stands for the others, so a renewal costs nothing for them. */
   readonly #leases = new Map<number, ReadLease>()
-  /** Why it has ended. An SqlError if trying again is of no use. */
+  /** Why the watch has ended. It is an SqlError if trying again is of no use. */
   failure: Error | undefined
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
     if (this.#questions.length < LOOKS_MAX) this.#ask(sql, onRow)
@@ -125,24 +142,24 @@ export class FenceWatch {
   readonly #keyspace: ServedKeyspace
   readonly #events: FenceEvents
   readonly #closed = new AbortController()
-  /** Without an answer, oldest first. */
+  /** The queries that have no response yet, oldest first. */
   readonly #questions: Question[] = []
-  /** Openings that were released: only a look after this time gives a lease again. Infinity until one is wanted. */
+  /** Openings that were released: only a poll after this time gives a lease again. Infinity until one is wanted. */
   readonly #releasedAtMs = new Map<number, number>()
   /** Openings that are reported as drained, and since when. */
   readonly #reports = new Map<number, number>()
   #fence: FenceMirror | undefined
-  /** When the look was sent that `#fence` answers. */
+  /** When the poll was sent that `#fence` answers. */
   #sentAtMs = -Infinity
   #pausedAtMs = -Infinity
   #lookedAtMs = -Infinity
   #confirmed = 0
-  /** A recall has named an opening that no look has shown, so its keys may be under an older lease. */
+  /** A recall has named an opening that no poll has shown, so its keys may be under an older lease. */
   #isBehind = false
   #server: ServerConnection | undefined
   #failedAtMs = Infinity
 
-  /** @param login of any session */
+  /** @param login the credentials of any session */
   constructor(address: string, login: ServerLogin, keyspace: ServedKeyspace, events: FenceEvents) {
     this.#address = address
     this.#keyspace = keyspace
@@ -158,7 +175,7 @@ export class FenceWatch {
     })
   }
 
-  /** It has failed, and it is time for another one. */
+  /** Whether this watch has failed long enough ago to be replaced. */
   get isSpent(): boolean {
     return systemClock.nowMs() - this.#failedAtMs > AGAIN_MS
   }
@@ -168,17 +185,17 @@ export class FenceWatch {
     return this.#fence?.shards.map(({ start }) => start) ?? []
   }
 
-  /** Its first look has neither an answer nor an error yet. */
+  /** Whether the first poll has neither a result nor an error yet. */
   get isUnread(): boolean {
     return this.#fence === undefined && this.failure === undefined
   }
 
-  /** The order of `force-open` that runs in the database. */
+  /** The operator's `force-open` order that is in force in the database, if any. */
   get forced(): FenceMirror['forced'] {
     return this.#fence?.forced
   }
 
-  /** Whether a person keeps the key open there. The map may then be ahead of a fence that no agent changes. */
+  /** Whether an operator has forced the key's shard open. The map may then be ahead of a fence that no agent changes. */
   isForced(key: Key): boolean {
     const shard = this.forced ? this.#shardOf(key) : undefined
     return shard?.state === 'open' && this.forced?.openings.includes(shard.opening) === true
@@ -196,7 +213,7 @@ export class FenceWatch {
     return shard !== undefined && rangeContains(shard, key) ? shard : undefined
   }
 
-  /** Tries to get the lease, unless a look has just begun. An older one may be a round trip behind. */
+  /** Polls for the lease on a key, unless a poll has just been sent. An older poll may be a round trip behind. */
   look(key: Key): void {
     const opening = this.leaseOf(key)?.opening ?? 0
     if (this.#releasedAtMs.get(opening) === Infinity) {
@@ -256,7 +273,7 @@ export class FenceWatch {
   #renew(): void {
     if (systemClock.nowMs() - (this.#questions[0]?.sentAtMs ?? Infinity) > SILENT_MS)
       return this.#closed.abort(new Error('the database does not answer'))
-    // Those of freezes that were called off make room.
+    // Old reports, whose freezes were called off, make room for new ones.
     for (const [opening, atMs] of this.#reports)
       if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
     this.#ping()
@@ -269,7 +286,7 @@ export class FenceWatch {
     if (onPing) this.#ask(PING_SQL, ([answer], sentAtMs) => onPing(systemClock.nowMs() - sentAtMs, answer === 't'))
   }
 
-  /** @param why for `pg_stat_activity` */
+  /** Polls the fence. @param why a comment that shows in `pg_stat_activity` */
   #look(why: string, then?: () => void): void {
     this.#ask(`${READ_LEASE.lookSql} -- ${why}`, ([json = ''], sentAtMs) => {
       this.#note(mirrorFence(this.#fence, json), sentAtMs)
@@ -302,7 +319,7 @@ export class FenceWatch {
       return this.#leases.forEach(doubt)
     }
     const [order, number] = fields.string().split(' ')
-    // A freeze recalls nothing from a proxy that has drained, and a look since then may have found the fence still open.
+    // A freeze recalls nothing from a proxy that has drained, and a poll since then may have found the fence still open.
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'release') this.#recall(Number(number))
@@ -379,7 +396,7 @@ export class FenceWatch {
     this.#withdraw(lease.opening)
   }
 
-  /** Only leases that `leaseOf` would make again just as they are. */
+  /** Frees unused leases, but only those that `leaseOf` would create again just as they are. */
   #forgetUnused(): void {
     for (const [opening, lease] of this.#leases) {
       if (lease.users > 0 || lease.isLeaving || !lease.isOpen || lease.state !== 'held') continue

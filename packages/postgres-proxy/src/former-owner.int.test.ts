@@ -1,3 +1,5 @@
+// No client may read or commit in a database that has lost its tenant, whatever the session is doing at that moment.
+
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
@@ -43,7 +45,7 @@ const SLEEP = 'select here() from pg_sleep(600)'
 const SCRATCH = 'insert into scratch values (1)'
 const COPY_DONE = message(CLIENT.copyDone)
 
-/** What a client sends before the loss, the last answer that it waits for, what it sends afterwards, and what it then gets. */
+/** What a client sends before the loss, the last response that it waits for, what it sends afterwards, and what it then gets. */
 const SPANNING: Record<string, readonly [Buffer[], string, Buffer[], string]> = {
   'a read': [[BEGIN], 'Z T', [query('table notes'), ROLLBACK], 'E 40001, Z E, C, Z I'],
   'a write of no row': [
@@ -272,7 +274,7 @@ it('tells the truth about every transaction while moves race them', async () => 
   const stored = await Promise.all([regions.east, regions.west].map(({ agent }) => value<string[]>(agent, sql)))
   const known = stored.flatMap((ids) => ids ?? []).filter((id) => !unknown.has(id))
   expect(known.toSorted(), `seed ${seed}`).toEqual(acknowledged.toSorted())
-  // Only a machine that stands still for a read lease causes one.
+  // Only a machine that stands still for a read lease causes an unknown outcome.
   expect(unknown.size).toBeLessThanOrEqual(4)
 })
 

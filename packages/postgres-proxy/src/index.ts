@@ -1,3 +1,6 @@
+// The public interface of the proxy, which speaks PostgreSQL's wire protocol and routes each session to the database that
+// owns its tenant.
+
 export type { Way } from './dial.ts'
 export { Users } from './login/users.ts'
 /** @internal */

@@ -1,3 +1,5 @@
+// Tests the proxy from a client's side, against two real databases between which a tenant moves.
+
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
@@ -442,7 +444,7 @@ describe('a move', () => {
         ...(await answers(peer, (each) => each === 'D end')),
         ...(await answers(peer, isReady)),
       ])
-    // It waits for running transactions, which would else get 40001.
+    // The move waits for running transactions, which would else get 40001.
     let moving: Promise<void> | undefined
     const move = async (): Promise<void> => {
       regions.announceFreeze()

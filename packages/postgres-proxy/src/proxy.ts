@@ -26,22 +26,22 @@ import { Peer } from './wire/peer.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 const REVIEW_EVERY_MS = 500
-/** Idle sessions that move at one time. Sessions with a statement do not wait for them. */
+/** How many idle sessions move at one time. Sessions with a statement do not wait for them. */
 const REVIEWS_AT_ONCE = 16
-/** Sessions that begin to log in for a coming move at one time, and the pause until the next do. */
+/** How many sessions begin to log in for a coming move at one time, and the pause until the next do. */
 const PREPARED_AT_ONCE = 32
 const PREPARE_EVERY_MS = 50
-/** Connections without a session, besides one for each session that the proxy may have. */
+/** How many unauthenticated connections are allowed, besides one for each session that the proxy may have. */
 const SPARE_SOCKETS = 64
-/** To a database: one for TCP, three for SCRAM, and two for TLS. */
+/** The round trips of a login to a database: one for TCP, three for SCRAM, and two for TLS. */
 const LOGIN_ROUND_TRIPS = { plain: 4, tls: 6 }
 
 export interface ProxyLimits {
-  /** Sessions. */
+  /** The most sessions at one time. */
   readonly connections: number
   /** How long a transaction or a login waits for its tenant. */
   readonly holdMs: number
-  /** From the connect to the proof of the password. */
+  /** How long a client may take from connecting to proving its password. */
   readonly loginMs: number
   /** How long transactions may go on when the proxy stops. */
   readonly drainMs: number
@@ -62,20 +62,24 @@ export interface ProxyOptions {
   /** The functions are called for each connection, so that what they return can be renewed. */
   readonly users: () => Users
   readonly clientTls?: { readonly context: () => SecureContext; readonly isRequired: boolean } | undefined
-  /** To the database at the client address of a route. Default: directly, in plain text. */
+  /** Returns how to reach the database at the client address of a route. Default: directly, in plain text. */
   readonly wayTo?: (address: string) => Promise<Way>
-  /** See `Cancels`. */
+  /** The `host:port` of the proxies behind the same address. They get the cancel requests for sessions that this proxy lacks. */
   readonly peers?: readonly string[]
   readonly limits?: Partial<ProxyLimits>
   readonly observer?: ProxyObserver
-  /** Without it, the proxy counts nothing. */
+  /** Receives the times that clients have waited. Without a meter, the proxy measures nothing. */
   readonly meter?: ProxyMeter | undefined
   /** Counts the statements of sessions without a tenant that depend on where tenants are. */
   readonly statements?: SeenStatements | undefined
   readonly log: Logger
 }
 
-/** Speaks PostgreSQL's protocol, and leads each session to the owner of its tenant. Make `server` listen. */
+/**
+ * A server for PostgreSQL's wire protocol that routes each session to the regional database that owns its tenant. It serves
+ * one keyspace (a sharded database). This class authenticates and limits connections, creates a `Session` for each, and
+ * periodically lets idle sessions follow tenants that have moved. The caller makes `server` listen.
+ */
 export class PostgresProxy implements AsyncDisposable {
   readonly server: Server = createServer((socket) => void this.#accept(socket))
   readonly #options: ProxyOptions
@@ -88,7 +92,7 @@ export class PostgresProxy implements AsyncDisposable {
   readonly #sockets = new Set<Socket>()
   readonly #stopping = new AbortController()
   readonly #reviews = setInterval(() => void this.#review(), REVIEW_EVERY_MS).unref()
-  /** Logins that wait for their database. */
+  /** The number of logins that wait for their database. */
   #opening = 0
   #isReviewing = false
   #willPrepare = false
@@ -105,7 +109,7 @@ export class PostgresProxy implements AsyncDisposable {
       options.statements,
     )
     this.#cancels = new Cancels(options.peers ?? [])
-    // Such as no free file descriptor. The listener goes on.
+    // Accepting can fail, as when no file descriptor is free. The listener goes on.
     this.server.once('listening', () => this.server.on('error', (err) => options.log.warn({ err }, 'accept failed')))
   }
 
@@ -146,7 +150,10 @@ export class PostgresProxy implements AsyncDisposable {
     }
   }
 
-  /** When strangers fill the proxy, the oldest has to go. Refusing the newest would let idle sockets lock everybody out. */
+  /**
+   * When unauthenticated connections fill the proxy, the oldest has to go. Refusing the newest would let idle sockets lock
+   * everybody out.
+   */
   #track(socket: Socket): void {
     if (this.#strangers.size >= this.#limits.connections + SPARE_SOCKETS) {
       const [oldest = socket] = this.#strangers
@@ -160,7 +167,7 @@ export class PostgresProxy implements AsyncDisposable {
     })
   }
 
-  /** Up to the proof of the password. Undefined: it was a cancel request. */
+  /** Reads the startup packet and authenticates the client. Returns undefined if the connection was a cancel request. */
   #greet(client: Peer): Promise<{ startup: Startup; keysFor: KeysFor } | undefined> {
     const { users, clientTls } = this.#options
     const { loginMs } = this.#limits

@@ -50,7 +50,7 @@ const run = (sql: string): Buffer[] => [parseStatement('', sql), bind(''), execu
 const batch = (...texts: string[]): Buffer[] => [...texts.flatMap(run), SYNC]
 const WHERE = `select current_setting('app.tenant_id') || here()`
 
-/** A text is a Query. A list is sent at once. */
+/** One step of a client: a string is sent as a Query, and a list of messages is sent at once. */
 type Step = string | Buffer[]
 
 /** The rows and errors of all steps, and the last status. */
@@ -180,7 +180,7 @@ describe('a tenant that is set inside a transaction', () => {
       end: fc.constantFrom('commit', 'rollback'),
       isExtended: fc.boolean(),
     })
-    // This comes last in its transaction, since a replay would get another answer to it.
+    // This comes last in its transaction, since a replay would get another response to it.
     const placed = `select coalesce((nullif(current_setting('app.tenant_id', true), '')::int < 100) = (here() = 'east'), true)`
     const property = fc.asyncProperty(fc.array(transactions, { maxLength: 4 }), async (all) => {
       const stepsWith = (check: string): Step[] =>
@@ -231,7 +231,7 @@ describe('a global write is replayed', () => {
     expect(await play(await rawSession(proxy.port, 'shop'), sent)).toBe('D west, Z T')
   })
 
-  /** Until a proxy has looked at the copy, it sends no transaction behind a write. This statement waits for that look. */
+  /** Until a proxy has polled the copy, it sends no transaction behind a write. This statement waits for that poll. */
   async function lookAtCopy(proxy: RunningProxy): Promise<void> {
     await one(await proxy.connect({ database: 'shop/100' }), 'select pg_advisory_xact_lock(1)')
   }

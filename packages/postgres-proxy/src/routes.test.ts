@@ -1,3 +1,6 @@
+// Checks the routes that the proxy derives from the map, also while a region's record of a range's shards (its page) is
+// missing.
+
 import { RouteMap } from '@meridian/router'
 import type { Router } from '@meridian/router'
 import {

@@ -1,3 +1,7 @@
+// The proxy's interface to the map, the control plane's record of which region owns each range of keys (encoded tenants). A
+// keyspace is one sharded database. A range's page, which its owner region publishes, lists its shards and the agent (the
+// manager of a database) that leads each. Tests implement `Routes` themselves, so they need only PostgreSQL.
+
 import type { KeyType } from '@meridian/postgres'
 import type { Route, Router } from '@meridian/router'
 import { EMPTY_KEY, losslessSince, shardId, token } from '@meridian/topology'
@@ -5,12 +9,15 @@ import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/top
 
 export interface ServedKeyspace {
   readonly name: KeyspaceName
-  /** The name of its database, in every region. */
+  /** The name of the keyspace's PostgreSQL database, in every region. */
   readonly database: string
   readonly keyType: KeyType
-  /** The application's own name for `meridian.key`, until a fence tells another. */
+  /** The application's own name for `meridian.key`, until a database reports another. */
   readonly setting?: string | undefined
-  /** `host:port` of the members of its database in the proxy's region. Until the map arrives, their fences tell the routes. */
+  /**
+   * The `host:port` of the database's servers in the proxy's region. Until the map arrives, the proxy asks them what they
+   * own.
+   */
   readonly ownMembers?: readonly string[]
 }
 
@@ -20,19 +27,19 @@ export interface Routes extends Pick<Router, 'route' | 'replicas'> {
   subscribe(listener: (starts?: readonly Key[]) => void): () => void
   /** Sessions without a tenant go where this key is. */
   homeKey(keyspace: KeyspaceName): Key
-  /** False until the map has arrived. Absent: it has. */
+  /** Whether the map has arrived. Without this method, it is assumed to have. */
   hasMap?(keyspace: KeyspaceName): boolean
   /** Whether a transfer of the key has begun. */
   isMoving?(keyspace: KeyspaceName, key: Key): boolean
-  /** The first keys of all such ranges. */
+  /** Returns the first keys of all ranges whose transfer has begun. */
   moving?(keyspace: KeyspaceName): Key[]
-  /** From this generation on, the key has seen no takeover. */
+  /** Returns the generation (a counter of changes of owner or bounds) since which the key has seen no region failover. */
   losslessSince?(keyspace: KeyspaceName, key: Key): bigint | undefined
 }
 
 /**
- * For one proxy of this router. Sessions without a tenant stay in `region` if it owns a range: then they need no other region to
- * log in.
+ * Adapts a router's copy of the map for one proxy. Sessions without a tenant stay in `region` if it owns a range: then they
+ * need no other region to log in.
  */
 export function routesOf(router: Router, region: RegionId | undefined): Routes {
   const { global } = router.map
@@ -71,8 +78,9 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
 const isInTransfer = (range?: RangeDescriptor): boolean => range?.status === 'moving' || range?.status === 'frozen'
 
 /**
- * After a move, a cut or a merge, the new page may still cross the WAN. It can only name the one agent that the pool has in
- * the owner region. While that agent is down, its database may go on. The read lease checks this route like every other.
+ * Predicts a route whose page is missing. After a move, a split or a merge, the new page may still cross the WAN. It can
+ * only name the one agent that the pool has in the owner region. While that agent is down, its database may go on. The proxy
+ * confirms this route with the database, like every other.
  */
 function expectedRoute({ map }: Router, range: RangeDescriptor): Route | undefined {
   const { keyspace, rangeId, start, end, owner: region, pool } = range

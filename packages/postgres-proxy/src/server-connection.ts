@@ -19,22 +19,22 @@ import {
 import type { Peer } from './wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from './wire/sql-error.ts'
 
-/** Limit for all that a database answers to one question of the proxy, or to its login, bytes. */
+/** Limit for all that a database answers to one query of the proxy, or to its login, bytes. */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024
-/** The statement that the proxy prepares. The unnamed one belongs to the client. */
+/** The name of the statement that the proxy prepares. The unnamed one belongs to the client. */
 export const OWN_STATEMENT = 'meridian proxy'
 export const SYNC = message(CLIENT.sync)
 
 export type Row = readonly (string | undefined)[]
 
-/** Of a whole DataRow. */
+/** Returns the values of a whole DataRow. NULL becomes undefined. */
 export function rowOf(whole: Buffer): Row {
   const fields = new Fields(whole)
   return Array.from({ length: fields.int16() }, () => fields.value())
 }
 
 export interface ServerLogin {
-  /** Of the startup message. */
+  /** The parameters of the startup message. */
   readonly parameters: ReadonlyMap<string, string>
   readonly keysFor: KeysFor
   readonly wayTo: (address: string) => Promise<Way>
@@ -61,7 +61,11 @@ function statementIn(portal: string, text: string, runs: readonly (readonly stri
   return Buffer.concat([close, parseStatement(OWN_STATEMENT, text), ...runs.flatMap(run), close])
 }
 
-/** A session in a database, as the user of a client. */
+/**
+ * The proxy's connection to a database, logged in as a client's user. The client's messages pass through `peer`. The proxy
+ * can put queries of its own between them, whose responses the client never sees: `ask` between transactions, `peek` inside
+ * one, and `tell` without waiting.
+ */
 export class ServerConnection {
   readonly address: string
   readonly peer: Peer
@@ -69,14 +73,14 @@ export class ServerConnection {
   readonly parameters = new Map<string, string>()
   /** While true, the messages of the database are for the proxy. */
   isAsking = false
-  /** Of the ReadyForQuery after the messages of the last `ask`, before its optional one. */
+  /** The transaction status after the messages of the last `ask`, before its optional batch. */
   askedStatus = IDLE
   onNotification: ((whole: Buffer) => void) | undefined
   readonly #way: Way
   #cancelKey: Buffer | undefined
-  /** Until the answer to the last `tell` is read. It never rejects. */
+  /** Pending until the response to the last `tell` is read. It never rejects. */
   #telling: Promise<void> | undefined
-  /** Until the database has got all cancel requests. It never rejects. */
+  /** Pending until the database has got all cancel requests. It never rejects. */
   #canceling: Promise<unknown> | undefined
 
   private constructor(address: string, peer: Peer, way: Way) {
@@ -85,7 +89,7 @@ export class ServerConnection {
     this.#way = way
   }
 
-  /** @throws SqlError if the database or the proxy refuses; Error if the connection fails */
+  /** Connects and logs in. @throws SqlError if the database or the proxy refuses; Error if the connection fails */
   static async open(address: string, login: ServerLogin, signal: AbortSignal): Promise<ServerConnection> {
     const way = await login.wayTo(address)
     return dial(address, way, signal, async (peer) => {
@@ -93,7 +97,8 @@ export class ServerConnection {
       peer.socket.write(packet(OPENING.version3, ...[...login.parameters].flat(), ''))
       await logIn(peer, login.keysFor, signal)
       await server.#answer(signal, true)
-      // A former primary that has come back. The map names the promoted one as soon as its agent has registered.
+      // This is a former primary that has come back. The route changes to the promoted server as soon as that has
+      // registered.
       if (server.parameters.get('in_hot_standby') === 'on') throw new SqlError(SQLSTATE.notNow, 'it is not the primary')
       return server
     })
@@ -123,7 +128,7 @@ export class ServerConnection {
   }
 
   /**
-   * Runs a query inside the client's transaction, also in the middle of a batch. All must be answered.
+   * Runs a query inside the client's transaction, also in the middle of a batch. No response may be outstanding.
    *
    * @throws Error if it fails; the connection is then closed
    */
@@ -140,7 +145,10 @@ export class ServerConnection {
     })
   }
 
-  /** As `ask`, but more may be sent at once. A failure closes the connection. */
+  /**
+   * Sends messages of the proxy without waiting for their responses, so that more can follow at once. A failure closes the
+   * connection.
+   */
   tell(messages: readonly Buffer[]): void {
     this.peer.socket.write(Buffer.concat([...messages, SYNC]))
     const read = async (before: Promise<void> | undefined): Promise<void> => {
@@ -154,7 +162,7 @@ export class ServerConnection {
     const telling = (this.#telling = read(this.#telling))
   }
 
-  /** The next messages of the database answer a `tell`. It stays true after a failure. */
+  /** Whether the next messages of the database answer a `tell`. It stays true after a failure. */
   get isTelling(): boolean {
     return this.#telling !== undefined
   }
@@ -176,7 +184,7 @@ export class ServerConnection {
       this.isAsking = false
       return answer
     } finally {
-      // The rest of the answer must not reach the client.
+      // The rest of the response must not reach the client.
       if (this.isAsking) this.peer.socket.destroy()
       else this.peer.listener?.onInput()
     }
@@ -186,7 +194,7 @@ export class ServerConnection {
     return this.#cancelKey?.readInt32BE()
   }
 
-  /** Of a whole ParameterStatus. */
+  /** Stores the value of a whole ParameterStatus. */
   noteParameter(whole: Buffer): void {
     const fields = new Fields(whole)
     this.parameters.set(fields.string(), fields.string())
@@ -233,7 +241,7 @@ export class ServerConnection {
   }
 }
 
-/** Up to AuthenticationOk. */
+/** Authenticates to the database with SCRAM, up to AuthenticationOk. */
 async function logIn(peer: Peer, keysFor: KeysFor, signal: AbortSignal): Promise<void> {
   const request = async (): Promise<{ code: number; text: string }> => {
     const whole = await peer.next(ANSWER_BYTES_MAX, signal)

@@ -1,3 +1,6 @@
+// Tests what the proxy does to keep the pause of a tenant's move short, and how cancel requests behave while a statement
+// waits.
+
 import { DRAINED_LOCKS, keyOfTenant, openShards, switchChecks, value } from '@meridian/postgres'
 import { startTcpCutter, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, parseShardId, token } from '@meridian/topology'

@@ -1,3 +1,5 @@
+// A login must not keep waiting for a database that has stopped responding once its tenant has another owner.
+
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'

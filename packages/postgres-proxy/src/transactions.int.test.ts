@@ -1,3 +1,5 @@
+// Tests transactions that run in another database than their session's, because they name a tenant or write a global table.
+
 import { closeShard } from '@meridian/postgres'
 import { parseShardId } from '@meridian/topology'
 import fc from 'fast-check'

@@ -4,12 +4,16 @@ import type { FenceWatch } from './fence-watch.ts'
 
 /** A lease that nobody has asked for in this time is unused, ms. */
 const UNUSED_MS = 5_000
-/** A freeze of more shards costs a round trip anyway. */
+/** With more moving shards than this, nothing is released: their freeze costs a round trip anyway. */
 const MOVING_MAX = 16
 
-/** Gives up the unused read leases of shards whose transfer has begun. Their freeze would wait a round trip for this proxy. */
+/**
+ * Shortens the pause of a move. Before a shard (a range of tenants) changes its owner, a freeze stops its writes and waits
+ * for every proxy to give up its read lease, the right to read the shard there. That costs a round trip. So a proxy gives up
+ * early the leases on moving shards that it has not used lately, and takes them back when they are needed.
+ */
 export class UnusedLeases {
-  /** Both by the first key of a shard. */
+  /** When each shard's lease was last used. This map and the next are keyed by the shard's first key. */
   readonly #usedAtMs = new Map<Key, number>()
   readonly #released = new Map<Key, FenceWatch>()
   #allUsedAtMs = -Infinity
@@ -26,7 +30,7 @@ export class UnusedLeases {
 
   /**
    * @param moving the first keys of the ranges that are being transferred
-   * @param sourceOf the watch of the database that has one now
+   * @param sourceOf returns the monitoring connection to the present owner of such a range
    */
   release(moving: readonly Key[], sourceOf: (start: Key) => FenceWatch | undefined): void {
     const sinceMs = systemClock.nowMs() - UNUSED_MS

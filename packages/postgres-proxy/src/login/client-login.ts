@@ -1,3 +1,6 @@
+// Authenticates a client with SCRAM-SHA-256, as a PostgreSQL server would. The exchange also yields the keys with which the
+// proxy later logs in to any region's database as the same user.
+
 import { TLSSocket } from 'node:tls'
 import { AUTHENTICATION, CLIENT, Fields, message, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
@@ -9,7 +12,7 @@ import type { Users } from './users.ts'
 
 const SCRAM_BYTES_MAX = 2048
 
-/** Logs in to a database as the user of a session. */
+/** Returns the SCRAM keys with which the proxy logs in to a database as the session's user. */
 export type KeysFor = (salting: Salting) => Promise<Keys>
 
 /**

@@ -1,13 +1,16 @@
+// In an emergency, an operator can force a database's fence (its check of tenant ownership) open without the control plane.
+// Another region may have taken the tenants over meanwhile, so each client is warned at its login.
+
 import { systemClock } from '@meridian/loop'
 import type { Destinations } from '../destinations.ts'
 import type { ServerLogin } from '../server-connection.ts'
 import { errorResponse } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
-/** How long the first login to a database waits for a look at its fence, ms. Its first statement would wait for that anyway. */
+/** How long the first login to a database waits for a poll of its fence, ms. Its first statement would wait for that anyway. */
 const LOOK_MS_MAX = 2_000
 
-/** For the login of a client whose database is forced open. Undefined: it is not, or its fence cannot be read. */
+/** Returns the warning for a new client, or undefined if its database is not forced open or the fence cannot be read. */
 export async function forcedWarning(
   destinations: Destinations,
   address: string,

@@ -1,3 +1,7 @@
+// Reads the first packets of a client's connection: the request for TLS, and then a StartupMessage or a CancelRequest. The
+// database name is a keyspace (the name of a sharded database), optionally with a tenant, as in `shop/42`. A setting such as
+// `meridian.key` can name the tenant too.
+
 import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import { asText, CLIENT, Fields, message, OPENING, SERVER } from '../wire/messages.ts'
@@ -5,7 +9,7 @@ import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
 import { KEY_SETTING } from './key-names.ts'
 
-/** As in PostgreSQL. */
+/** The size limit of a startup packet, as in PostgreSQL. */
 export const OPENING_BYTES_MAX = 10_000
 export const ALPN = ['postgresql']
 /** The first byte of a TLS handshake. No length of an opening packet begins with it. */
@@ -16,7 +20,7 @@ export interface CancelRequest {
   readonly kind: 'cancel'
   /** Process id and secret. */
   readonly key: Buffer
-  /** It comes from another proxy. */
+  /** Another proxy has forwarded the request. */
   readonly isPassed: boolean
 }
 
@@ -25,7 +29,7 @@ export interface Startup {
   readonly user: string
   readonly keyspace: string
   readonly tenant: string | undefined
-  /** For the database: all but its name and the tenant. */
+  /** The startup parameters to pass to the database: all except the database name and the tenant. */
   readonly parameters: ReadonlyMap<string, string>
 }
 
@@ -75,8 +79,8 @@ export async function readOpening(
 }
 
 /**
- * For a client that sends Terminate before its login, as node-postgres does. It listens for no error any more, and one would
- * end its process.
+ * Silently closes the connection of a client that sends Terminate before its login, as node-postgres does. It listens for no
+ * error any more, and one would end its process.
  *
  * @throws Error when the connection has closed
  */

@@ -1,3 +1,7 @@
+// Both sides of SCRAM-SHA-256. The proxy is the server for its clients, and the client for the databases. A client's valid
+// proof reveals its client key, so the proxy can log in as that user wherever the same secret is stored, without knowing the
+// password.
+
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { X509Certificate } from 'node:crypto'
 import { promisify } from 'node:util'
@@ -6,7 +10,7 @@ import { violation } from '../wire/sql-error.ts'
 export const SCRAM = 'SCRAM-SHA-256'
 const SCRAM_PLUS = 'SCRAM-SHA-256-PLUS'
 const KEY_BYTES = 32
-/** More would let a database keep the proxy busy. */
+/** More iterations would let a database keep the proxy busy. */
 const ITERATIONS_MAX = 1_000_000
 
 export interface Salting {
@@ -20,7 +24,7 @@ export interface Secret extends Salting {
   readonly serverKey: Buffer
 }
 
-/** Logs in wherever the secret is stored. */
+/** A secret with its client key, which is enough to log in wherever that secret is stored. */
 export interface Keys extends Secret {
   readonly clientKey: Buffer
 }
@@ -33,7 +37,7 @@ const newNonce = (): string => randomBytes(18).toString('base64')
 
 export const isSameSalting = (a: Salting, b: Salting): boolean => a.iterations === b.iterations && a.salt.equals(b.salt)
 
-/** Of `pg_authid.rolpassword`; undefined if the text has another form. */
+/** Parses `pg_authid.rolpassword`. Returns undefined if the text has another form. */
 export function parseSecret(text: string): Secret | undefined {
   const found = /^SCRAM-SHA-256\$([1-9]\d{0,8}):([\w+/=]+)\$([\w+/]{43}=):([\w+/]{43}=)$/.exec(text)
   if (found === null) return undefined
@@ -72,11 +76,15 @@ export const mechanismsFor = (binding: Buffer | undefined): string[] => (binding
 
 export interface Challenge {
   readonly serverFirst: string
-  /** Undefined: the password is wrong. @throws SqlError if the message is malformed */
+  /** Checks the client's proof. Returns undefined if the password is wrong. @throws SqlError if the message is malformed */
   verify(clientFinal: string): { readonly keys: Keys; readonly serverFinal: string } | undefined
 }
 
-/** The side of the server (RFC 5802). A right proof reveals the client key. @throws SqlError if the message is malformed */
+/**
+ * Begins the server's side of an exchange (RFC 5802). A right proof reveals the client key.
+ *
+ * @throws SqlError if the message is malformed
+ */
 export function challenge(
   secret: Secret,
   binding: Buffer | undefined,
@@ -114,7 +122,7 @@ export interface Attempt {
   prove(serverFirst: string): Promise<{ readonly clientFinal: string; readonly serverFinal: string }>
 }
 
-/** The side of the client. PostgreSQL takes the name of the user from the startup message. */
+/** Begins the client's side of an exchange. PostgreSQL takes the name of the user from the startup message. */
 export function attempt(keysFor: (salting: Salting) => Promise<Keys>): Attempt {
   const ownNonce = newNonce()
   const bare = `n=,r=${ownNonce}`

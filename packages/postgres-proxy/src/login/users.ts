@@ -1,10 +1,14 @@
+// The proxy's users file. The proxy checks each client's login against it, and then logs in to the databases as that user.
+// An entry with a SCRAM secret works only if every database stores the same secret; an entry with a password works with any
+// salt.
+
 import { createHmac, randomBytes } from 'node:crypto'
 import { linesOf, MeridianError } from '@meridian/topology'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { deriveKeys, isSameSalting, parseSecret } from './scram.ts'
 import type { Keys, Salting, Secret } from './scram.ts'
 
-/** PostgreSQL's default. */
+/** PostgreSQL's default number of SCRAM iterations. */
 const ITERATIONS = 4096
 /** Keys kept for one password: one for the proxy, and one for each database. */
 const SALTINGS_MAX = 64

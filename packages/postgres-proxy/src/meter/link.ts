@@ -1,11 +1,14 @@
-/** Of the last 8 s. The least of them has no time in queues. */
+/** How many pings are kept, which covers 8 s. The fastest of them is taken to have spent no time in queues. */
 const PINGS = 16
 
-/** What the way to one database costs. */
+/**
+ * The measured network latency from the proxy to one database. Sessions use it to work out how much of a client's wait is
+ * due to the distance between regions.
+ */
 export class Link {
-  /** Of the database. Empty until a route has named it. */
+  /** The database's region. Empty until a route has named it. */
   region = ''
-  /** Its commits wait for another region. */
+  /** Whether the database's commits wait for a synchronous standby in another region. */
   isSynchronous = false
   readonly #clientRegion: string | undefined
   #pingsMs: number[] = []
@@ -26,11 +29,11 @@ export class Link {
     this.isSynchronous = isSynchronous
   }
 
-  /** The pings of an earlier connection may be of any age. */
+  /** Forgets the pings of an earlier connection, which may be of any age. */
   restart(): void {
     this.#pingsMs = []
   }
 }
 
-/** Any role may ask it, and it takes no time. The agent signs the setting when it names a standby. */
+/** The ping, which any role may run and which takes no time. It returns whether Meridian has configured a synchronous standby. */
 export const PING_SQL = `select strpos(current_setting('synchronous_standby_names'), 'meridian_of_') > 0`

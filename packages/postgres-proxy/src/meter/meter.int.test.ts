@@ -1,3 +1,5 @@
+// Checks how the proxy attributes its clients' round trips and waiting times to tenants.
+
 import { once } from 'node:events'
 import { tenantAtOrAbove } from '@meridian/topology'
 import type { Client } from 'pg'
@@ -7,7 +9,7 @@ import { TwoRegions } from '../testing/two-regions.ts'
 import type { RunningProxy } from '../testing/two-regions.ts'
 
 vi.setConfig({ testTimeout: 30_000, hookTimeout: 60_000 })
-/** By tenant and owner. Counts of 0 are left out. */
+/** The counts by tenant and owner. Counts of 0 are left out. */
 let counts: Record<string, Record<string, number>> = {}
 let times: Record<string, number> = {}
 let regions: TwoRegions
@@ -38,7 +40,7 @@ beforeEach(forget)
 async function run(client: Client, ...statements: readonly string[]): Promise<void> {
   for (const sql of statements) await Promise.all([once(client, 'drain'), client.query(sql).catch(() => {})])
 }
-/** Past its login. */
+/** Returns a session whose login has been counted already. */
 async function session(database: string): Promise<Client> {
   const client = await running.connect({ database })
   await run(client, 'select 1')

@@ -1,4 +1,9 @@
-// The global of that name is a getter, which costs half as much again as the clock.
+// Measures the latency tax: the time that clients lose because of where their tenants are. A session reports when its client
+// starts and stops waiting. The time is split into network distance, synchronous standbys, writes to global tables (which go
+// to one region, the home), and holds (waits in the proxy, as during a move). A switch is a change of database for another
+// tenant or for a replay. The sums are reported by tenant and owner region after each transaction.
+
+// The global `performance` is a getter, which costs half as much again as the clock.
 import { performance } from 'node:perf_hooks'
 import type { Key } from '@meridian/topology'
 import { SERVER } from '../wire/messages.ts'
@@ -8,7 +13,7 @@ const WROTE_ROWS = /^(?:INSERT 0|UPDATE|DELETE|MERGE) [1-9]/
 /** A pipeline that never runs empty is counted after this many transactions. */
 const UNCOUNTED_MAX = 100
 
-/** As the message `TaxUsage`, which describes the fields. */
+/** The counters of a transaction. The protobuf message `TaxUsage` describes the fields. */
 class Waits {
   transactions = 0
   roundTrips = 0
@@ -31,9 +36,9 @@ class Waits {
  * @internal
  */
 export interface ProxyMeter {
-  /** Of the proxy. */
+  /** The proxy's region. */
   readonly region: string
-  /** @param tenant undefined: the session has none @param owner a region */
+  /** Adds waits to the sums of a tenant (undefined if the session has none) and of the region that owns it. */
   count(tenant: Key | undefined, owner: string, waits: Readonly<Waits>): void
 }
 
@@ -51,20 +56,20 @@ export interface Login {
 export class SessionMeter {
   readonly #meter: ProxyMeter
   #link: Link
-  /** Counted with the first transaction: then its distance is known, and whether its tenant needed it. */
+  /** The login is counted with the first transaction: then its distance is known, and whether its tenant needed it. */
   #login: (Login & { readonly link: Link }) | undefined
   #waiting: Waiting = 'nobody'
   #sinceMs = 0
   #waits = new Waits()
   #hasWritten = false
   #isUndone = false
-  /** A commit is among the answers of the present round trip. */
+  /** A commit is among the responses of the present round trip. */
   #hasCommitted = false
-  /** `last`: the present round trip has reached what the client has not got. */
+  /** The progress of a replay. `last` means that the present round trip has reached responses that are new to the client. */
   #replay: 'running' | 'last' | undefined
   /** Where the transaction was at its first global write. */
   #globalAt: Link | undefined
-  /** Of the transaction before. */
+  /** The tenant of the previous transaction. */
   #lastTenant: Key | undefined
   #lastOwner: string | undefined
   #wasLedHome = false
@@ -86,7 +91,7 @@ export class SessionMeter {
     this.#waiting = waiting
   }
 
-  /** An answer of the database that the client gets. @param detail see `detailOf` */
+  /** Notes a response that the client gets. @param detail the response's command tag, SQLSTATE or transaction status */
   heard(type: number, detail: string): void {
     if (this.#replay === 'running') this.#replay = 'last'
     if (type === SERVER.commandComplete) {
@@ -100,19 +105,19 @@ export class SessionMeter {
     }
   }
 
-  /** The database has taken or refused a global write. */
+  /** Notes that the database has accepted or refused a global write. */
   writesGlobalRows(): void {
     if (this.#globalAt !== undefined) return
     this.#globalAt = this.#link
     this.#waits.globalEarlyRoundTrips = this.#waits.roundTrips - this.#waits.switchRoundTrips + 1
   }
 
-  /** While the client waited, the proxy has asked the database for the receipt of a commit. That is a round trip of the tenant. */
+  /** Counts the proxy's query for the LSN of a commit as a round trip of the tenant, if the client has waited for it. */
   gotReceipt(): void {
     if (this.#waiting === 'proxy' && this.#globalAt === undefined) this.#roundTrip(this.#lap())
   }
 
-  /** The transaction is rolled back, and will be played again. */
+  /** Notes that the transaction is rolled back, to be replayed in another database. */
   replays(): void {
     this.wait('proxy')
     this.#replay = 'running'
@@ -120,8 +125,9 @@ export class SessionMeter {
   }
 
   /**
-   * The session goes on in another database. That took a round trip to read its state, and one more if the other had a different
-   * one. If its tenant has moved, they are part of a hold. Otherwise each is the tax of the tenant that is there.
+   * Notes that the session goes on in another database. That took a round trip to read its state, and one more if the other
+   * had a different one. If its tenant has moved, they are part of a hold. Otherwise each is the tax of the tenant that is
+   * there.
    */
   moved(to: Link, tenant: Key | undefined): void {
     const from = this.#link
@@ -143,13 +149,13 @@ export class SessionMeter {
     this.#wasLedHome = false
   }
 
-  /** No transaction runs. A hold before the next one counts with that. */
+  /** Reports the transaction that has ended. A hold before the next transaction counts with that one. */
   finish(tenant: Key | undefined): void {
     const waits = this.#waits
     if (waits.transactions > 0 || waits.roundTrips > waits.switchRoundTrips) this.#count(tenant, 1)
   }
 
-  /** The session ends. */
+  /** Reports what is left when the session ends. */
   close(tenant: Key | undefined): void {
     this.wait('nobody')
     this.finish(tenant)
@@ -203,7 +209,7 @@ export class SessionMeter {
     waits.roundTrips++
     waits.waitedMs += ms
     waits.distanceMs += distanceMs
-    // An upper bound. The region server knows how far the standby is.
+    // This is an upper bound. The region server knows how far the standby is.
     if (this.#hasCommitted && link.isSynchronous) waits.standbyMs += ms - distanceMs
     this.#hasCommitted = false
     if (this.#replay !== undefined) waits.switchRoundTrips++

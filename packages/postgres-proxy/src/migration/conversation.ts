@@ -7,20 +7,20 @@ import { asBytes, asText, CLIENT, Fields, int16, message, ready, SERVER } from '
 import type { Peer } from '../wire/peer.ts'
 import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
 
-/** Of one message, and of the data of one `COPY`. */
+/** The size limit for one message, and for the data of one `COPY`. */
 const BYTES_MAX = 64 * 2 ** 20
 /** Types from this OID on have other numbers in other databases. */
 const FIRST_OWN_OID = 16_384
 const SQLSTATE_OF = { syntax: '42601', noStatement: '26000', noPortal: '34000' } as const
 
 interface Prepared {
-  /** Undefined if it is empty. */
+  /** The parsed statement, or undefined if the text is empty. */
   readonly parsed: Parsed | undefined
   readonly types: readonly number[]
 }
 
 interface Portal extends Prepared {
-  /** Of its Bind, after the names. */
+  /** The bytes of the portal's Bind after the two names: formats and parameters. */
   readonly values: Buffer
   /** What the tool has not fetched yet. */
   rest?: Buffer[]
@@ -36,8 +36,9 @@ const without = (answer: readonly Buffer[], ...types: readonly number[]): Buffer
   answer.filter(([type = 0]) => !types.includes(type))
 
 /**
- * Speaks PostgreSQL's protocol with a tool. Prepared statements and portals stay here. Each statement goes to the
- * databases with all that it needs, so any of them can run it, also later from a journal.
+ * Acts as a PostgreSQL server for one connection of a schema migration tool. It hands each statement to a `ToolSession`,
+ * which applies the migration to the databases of all regions. Prepared statements and portals stay here. Each statement
+ * goes to the databases with all that it needs, so any of them can run it, also later from a journal.
  */
 export class Conversation {
   readonly #client: Peer
@@ -56,7 +57,7 @@ export class Conversation {
     this.#session = session
   }
 
-  /** Until the tool says goodbye. @throws if it cannot go on */
+  /** Serves the tool until it sends Terminate. @throws if the connection cannot go on */
   async run(signal: AbortSignal): Promise<void> {
     await this.#sync()
     for (;;) {
@@ -193,7 +194,10 @@ export class Conversation {
     this.#add(without(answer, SERVER.parseComplete, SERVER.bindComplete))
   }
 
-  /** Some drivers close their statements with SQL. @returns the answer, if that was all */
+  /**
+   * Handles DEALLOCATE, with which some drivers close their statements. Returns the response, unless a database has to run
+   * it too.
+   */
   #deallocate({ node }: Parsed): Buffer[] | undefined {
     if (!('DeallocateStmt' in node)) return undefined
     const { name } = node.DeallocateStmt

@@ -1,3 +1,6 @@
+// A temporary PostgreSQL endpoint for an ordinary schema migration tool. The tool sees one database, while `MigrationLogin`
+// applies its statements to the databases of all regions.
+
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
@@ -26,7 +29,7 @@ export class MigrationListener implements AsyncDisposable {
   readonly #server: Server
   readonly #users = new Users(`"tool" "${this.password}"`, 'the migration login')
   readonly #over = new AbortController()
-  /** By the key of their cancel requests. */
+  /** The open sessions, by their cancel key. */
   readonly #sessions = new Map<string, ToolSession>()
   readonly #running = new Set<Promise<void>>()
 
@@ -86,7 +89,7 @@ export class MigrationListener implements AsyncDisposable {
   }
 }
 
-/** The login speaks UTF-8 only, and tells the tool so. */
+/** Returns the settings of a startup message. `client_encoding` is left out: the endpoint speaks only UTF-8, and reports that. */
 function settingsOf(parameters: ReadonlyMap<string, string>): Map<string, string> {
   const options = [...(parameters.get('options') ?? '').matchAll(OPTION)].map(
     ([, name = '', text = '']) => [name.replaceAll('-', '_'), text.replaceAll(/\\(.)/gs, '$1')] as const,

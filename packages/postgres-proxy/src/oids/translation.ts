@@ -1,3 +1,7 @@
+// A user-defined type has another OID in each region's database, but drivers cache the OIDs that they have seen. After a
+// session has moved, a driver would take an enum for another type. So the proxy rewrites OIDs in both directions: in
+// descriptions, in binary values, and in queries about types (such as a driver's query of `pg_type`).
+
 import type { TypeQuery } from '@meridian/postgres/type-query'
 import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
 import { textOfParse, UNKNOWN } from '../sql/statements.ts'
@@ -12,9 +16,9 @@ import { MAY_BE_ABOUT_TYPES, SQL_BYTES_MAX, typeQueryOf, untranslatable } from '
 import { bindFor, parseFor, textFor } from './type-requests.ts'
 import { BUILT_IN } from './type-values.ts'
 
-/** A row that has to be translated is read as a whole, bytes. */
+/** The size limit for a row that has to be translated, and so is read as a whole. */
 const ROW_BYTES_MAX = 256 * 1024 * 1024
-/** Of queries about types. The oldest is forgotten: it has most likely ended. */
+/** How many portals of queries about types are remembered. The oldest is forgotten: it has most likely ended. */
 const PORTALS_MAX = 64
 
 /**
@@ -24,13 +28,13 @@ const PORTALS_MAX = 64
  */
 export class Translation {
   readonly oids: TypeOids
-  /** Those that run a query about types, by name. */
+  /** The portals that run a query about types, by name. */
   readonly #portals = new Map<string, TypeQuery>()
   /** The portal that needs no Describe, if the next message executes it. */
   #described: string | undefined
   /** The text of the unnamed statement, if it was prepared here. */
   #unnamed: string | undefined
-  /** What is being answered, if it is about types. */
+  /** The query whose responses are arriving, if it is about types. */
   #running: TypeQuery | undefined
   #changes = NO_CHANGES
 
@@ -48,7 +52,7 @@ export class Translation {
   }
 
   /**
-   * Of the current message of the client.
+   * Translates the current message of the client.
    *
    * @param statement what a Query or a Bind runs
    * @param isAnswered a query about types waits for that: the next rows are then its own
@@ -73,7 +77,7 @@ export class Translation {
     return undefined
   }
 
-  /** Of a whole Parse. A named statement keeps its text: it outlives the stay in this database. */
+  /** Translates a whole Parse. A named statement keeps its text: it outlives the stay in this database. */
   parse(whole: Buffer): Buffer | undefined {
     if (whole[HEADER_BYTES] !== 0) return parseFor(whole, undefined, this.oids)
     const sql = (this.#unnamed = textOfParse(whole))
@@ -84,7 +88,7 @@ export class Translation {
   }
 
   /**
-   * Of the current message of the database.
+   * Translates the current message of the database.
    *
    * @param asked the type of the oldest message of the client that is not answered
    * @returns `own` if it answers a Describe of the proxy

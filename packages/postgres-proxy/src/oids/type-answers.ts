@@ -4,9 +4,11 @@ import type { TypeOids } from './type-oids.ts'
 import { untranslatable } from './type-query.ts'
 import { BUILT_IN, carriesOids, mapBinary, mapDigits, swap, translateInside } from './type-values.ts'
 
-// What a database answers, with the OIDs that the client knows. The description of a column decides, never its value.
+// Rewrites a database's responses for a session that has moved there from another database. User-defined types have other
+// OIDs here, and the client must keep seeing those that its driver has cached. A column's description decides whether it is
+// translated, never its value.
 
-/** By the OID of a table of the catalog: the numbers of its columns that have the OIDs of types. */
+/** For each system catalog, by its OID: the numbers of the columns that hold OIDs of types. */
 const TYPE_COLUMNS: ReadonlyMap<number, readonly number[]> = new Map([
   [1247, [1, 14, 15, 26]], // pg_type: oid, typelem, typarray, typbasetype
   [1249, [3]], // pg_attribute: atttypid
@@ -14,25 +16,32 @@ const TYPE_COLUMNS: ReadonlyMap<number, readonly number[]> = new Map([
   [3501, [2]], // pg_enum: enumtypid
   [3541, [1, 2, 3]], // pg_range: rngtypid, rngsubtype, rngmultitypid
 ])
-/** After the name of a column: its table, its number there, its type, size and modifier, and its format. */
+/**
+ * Byte offsets after a column's name in a RowDescription: its table, its number there, its type, size and modifier, and its
+ * format.
+ */
 const AT = { table: 0, number: 4, type: 6, format: 16, end: 18 } as const
 
 /** Translates a value of one column. It may change its argument. */
 type Change = (value: Buffer) => Buffer | undefined
 
-/** By the number of the column. Empty: the rows pass as they are. */
+/** The translations of a row's values, by column index. If there is none, rows pass as they are. */
 export type RowChanges = ReadonlyMap<number, Change>
 
 export const NO_CHANGES: RowChanges = new Map()
 
-/** Of a whole ParameterDescription. */
+/** Translates a whole ParameterDescription. */
 export function parametersFor(whole: Buffer, oids: TypeOids): Buffer {
   const copy = Buffer.from(whole)
   for (let at = HEADER_BYTES + 2; at < copy.length; at += 4) swap(copy, at, oids.toClient)
   return copy
 }
 
-/** Of a whole RowDescription. @param query of its statement, if that is about types */
+/**
+ * Translates a whole RowDescription, and returns the changes that its rows need.
+ *
+ * @param query the statement, if it is about types
+ */
 export function descriptionFor(
   whole: Buffer,
   query: TypeQuery | undefined,
@@ -69,7 +78,7 @@ export function descriptionFor(
   return { description, changes }
 }
 
-/** Of a whole DataRow. */
+/** Translates a whole DataRow. */
 export function rowFor(whole: Buffer, changes: RowChanges): Buffer {
   const fields = new Fields(Buffer.from(whole))
   const count = fields.int16()

@@ -5,9 +5,9 @@ import type { Row } from '../server-connection.ts'
 export const FIRST_USER_OID = 16_384
 
 export interface UserType {
-  /** A hash of its schema and name. */
+  /** A hash of the type's schema and name. */
   readonly name: string
-  /** Its `typtype`, or `a` for an array. */
+  /** The type's `typtype`, or `a` for an array. */
   readonly kind: string
   /** The type that a domain, an array or a range is made of; the range of a multirange. */
   readonly inner: number
@@ -22,12 +22,15 @@ const ENTRY = `pg_catalog.concat_ws(' ', t.oid, pg_catalog.md5(typnamespace::pg_
   case typtype when 'd' then typbasetype
     when 'r' then (select rngsubtype from pg_catalog.pg_range where rngtypid = t.oid)
     when 'm' then (select rngtypid from pg_catalog.pg_range where rngmultitypid = t.oid) else typelem end)`
-/** No row while nothing has changed. */
+/** Lists the user-defined types. It returns no row if their checksum (`stamp`) still equals $1. */
 const READ = `select 'types', stamp, (select pg_catalog.string_agg(${ENTRY}, ',') from ${OF_USERS})
   from (select pg_catalog.concat(pg_catalog.sum(t.oid::pg_catalog.int8), ' ', pg_catalog.sum(t.xmin::text::pg_catalog.int8)) from ${OF_USERS}) now (stamp)
   where stamp <> $1`
 
-/** The types of each database, by its address. Sessions read them when they come and go. */
+/**
+ * Caches the user-defined types of each database, by address. A session refreshes the lists when it leaves or enters a
+ * database, and matches them by name to translate the OIDs that its client has cached.
+ */
 export class TypeLists {
   readonly #known = new Map<string, { readonly stamp: string; readonly list: TypeList }>()
   /** The databases that were asked since a list last changed. */
@@ -42,7 +45,7 @@ export class TypeLists {
     return this.#current.has(address)
   }
 
-  /** For `ask`. Give its rows to {@link note}. */
+  /** Builds the query that refreshes a database's list. Give its rows to {@link note}. */
   question(address: string): Buffer {
     return statement(READ, [this.#known.get(address)?.stamp ?? ''])
   }

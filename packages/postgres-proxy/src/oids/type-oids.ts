@@ -1,6 +1,6 @@
 import type { TypeList } from './type-lists.ts'
 
-/** From here downwards: for a type whose own OID means another type on the other side. */
+/** Substitute OIDs count down from here. A type gets one if its own OID means another type on the other side. */
 const SPARE_OIDS = 2 ** 31 - 1
 
 /** The OID under which a session knows each type, by the name of the type. */
@@ -11,14 +11,15 @@ const NO_TYPES: TypeList = new Map()
 const made = new WeakMap<Told, WeakMap<TypeList, TypeOids>>()
 
 /**
+ * Maps the OIDs of user-defined types between a client and the database to which its session has moved, by the types' names.
  * Drivers learn the OID of a type once, and keep it. So a session gets in each database the OIDs that it has seen in the one
  * before. Sessions with the same past share an instance.
  */
 export class TypeOids {
-  /** For the database of a login. */
+  /** The mapping for the database of the login, which changes nothing. */
   static readonly NONE: TypeOids = new TypeOids(NOTHING_TOLD, NO_TYPES)
 
-  /** Of the present database. */
+  /** The user-defined types of the present database. */
   readonly types: TypeList
   readonly #told: Told
   readonly #toClient = new Map<number, number>()
@@ -43,13 +44,13 @@ export class TypeOids {
       if (types.get(oid)?.name === name) for (const map of [this.#toClient, this.#toServer]) map.delete(oid)
   }
 
-  /** The database has the OIDs that the session knows. */
+  /** Whether the database has the OIDs that the session knows. */
   get changesNothing(): boolean {
     return this.#toClient.size === 0
   }
 
   /**
-   * For the next database of the session.
+   * Returns the mapping for the next database of the session.
    *
    * @param left the types of the present one, as they are now
    */
@@ -62,10 +63,10 @@ export class TypeOids {
     return oids
   }
 
-  /** @param oid of a type, for certain */
+  /** Returns the client's OID for a type of the database. The argument must be known to be a type's OID. */
   readonly toClient = (oid: number): number => this.#toClient.get(oid) ?? oid
 
-  /** @param oid of a type, for certain */
+  /** Returns the database's OID for a type of the client. The argument must be known to be a type's OID. */
   readonly toServer = (oid: number): number => this.#toServer.get(oid) ?? oid
 
   #seen(types: TypeList): Told {

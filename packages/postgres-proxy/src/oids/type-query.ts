@@ -1,3 +1,7 @@
+// Recognizes queries about types, such as a driver's `SELECT ... FROM pg_type WHERE oid = $1`. After a session has moved to
+// another database, where user-defined types have other OIDs, the proxy must translate the OIDs in such a query, or refuse
+// it.
+
 import { readTypeQuery } from '@meridian/postgres/type-query'
 import type { TypeQuery } from '@meridian/postgres/type-query'
 import type { Scan } from '../scan/scan.ts'
@@ -7,7 +11,10 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 /** Nearly all statements fail this test, and are not read further. */
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
 const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?regtype|format_type)$/
-/** The questions of drivers have a third of that, bytes. The parser needs a stack as deep as a statement. */
+/**
+ * The longest query about types that is parsed. Those of drivers have a third of this size. The parser needs a stack as deep
+ * as a statement.
+ */
 export const SQL_BYTES_MAX: number = 16 * 1024
 
 export const untranslatable = (why: string): SqlError =>
@@ -31,7 +38,7 @@ export function typeQueryOf(sql: string | undefined, scan?: Scan): TypeQuery | S
     const query = readTypeQuery(sql)
     return query.losesOids ? untranslatable('this statement computes with such an OID') : query
   } catch {
-    // The database tells what is wrong with it.
+    // The statement cannot be parsed. The database will report what is wrong with it.
     return undefined
   }
 }

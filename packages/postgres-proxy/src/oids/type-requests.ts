@@ -6,7 +6,9 @@ import type { TypeOids } from './type-oids.ts'
 import { untranslatable } from './type-query.ts'
 import { mapBinary, mapDigits } from './type-values.ts'
 
-// What a client sends, with the OIDs of the present database. A value that may be no OID is never changed.
+// Rewrites a client's messages after its session has moved to another database, where user-defined types have other OIDs
+// than the client has cached. A `TypeQuery` says which literals and parameters of a catalog query hold such OIDs. A value
+// that may be something else is never changed: the statement is refused instead.
 
 /** `name`, `text`, `unknown`, `bpchar` and `varchar`: their binary form is their text. */
 const TEXT_TYPES: ReadonlySet<number> = new Set([19, 25, 705, 1042, 1043])
@@ -16,7 +18,7 @@ const OID_BYTES_MAX = 512 * 1024
 const unsure = (value: string): SqlError =>
   untranslatable(`the proxy cannot tell whether ${value} stands only for a type in this statement`)
 
-/** The text, with its literals translated. */
+/** Returns the SQL text with the OIDs in its literals translated. */
 export function textFor(sql: string, { values }: TypeQuery, oids: TypeOids): string | SqlError {
   let translated = sql
   for (const value of values.toReversed()) {
@@ -29,7 +31,7 @@ export function textFor(sql: string, { values }: TypeQuery, oids: TypeOids): str
   return translated
 }
 
-/** Of a whole Parse. Undefined if it stays as it is. @param sql in place of its text */
+/** Translates a whole Parse. Returns undefined if nothing changes. @param sql a text that replaces the message's own */
 export function parseFor(whole: Buffer, sql: string | undefined, oids: TypeOids): Buffer | undefined {
   const start = whole.indexOf(0, HEADER_BYTES) + 1
   const end = whole.indexOf(0, start)
@@ -41,7 +43,7 @@ export function parseFor(whole: Buffer, sql: string | undefined, oids: TypeOids)
   return message(CLIENT.parse, whole.subarray(HEADER_BYTES, start), text, int16(types.length), ...types)
 }
 
-/** Of a whole Bind. @param types as its statement has declared them */
+/** Translates the parameters of a whole Bind. @param types the parameter types that its Parse has declared */
 export function bindFor(whole: Buffer, query: TypeQuery, types: readonly number[], oids: TypeOids): Buffer | SqlError {
   const { head, parameters, tail } = parseBind(whole)
   const translated = parameters.map(({ value }) => value)

@@ -1,6 +1,8 @@
 import type { TypeOids } from './type-oids.ts'
 
-// OIDs inside values. The formats are those of PostgreSQL's functions `array_send`, `record_send`, `range_send` and `multirange_send`.
+// Translates the OIDs of types inside values, for a session that has moved to a database where user-defined types have other
+// OIDs. A binary array or record contains the OIDs of its elements' types. A type's `kind` is its `typtype`, or `a` for an
+// array. The formats are those of PostgreSQL's functions `array_send`, `record_send`, `range_send` and `multirange_send`.
 
 export const BUILT_IN = {
   text: 25,
@@ -41,13 +43,13 @@ export function translateInside(value: Buffer, type: number, oids: TypeOids): vo
   }
 }
 
-/** Of a number, or of an array or list of numbers. */
+/** Translates the text of a number, or of an array or list of numbers. Any other text stays as it is. */
 export const mapDigits = (text: string, map: OidMap): string =>
   /^[\d\s{},"]*$/.test(text.replaceAll(/null/gi, ''))
     ? text.replaceAll(/\d+/g, (oid) => String(map(Number(oid))))
     : text
 
-/** Of a binary OID or integer, or of an array of them. Undefined if a number does not fit its type any more. */
+/** Translates a binary OID or integer, or an array of them. Undefined if a number does not fit its type any more. */
 export function mapBinary(value: Buffer, map: OidMap): Buffer | undefined {
   const copy = Buffer.from(value)
   let fits = true
@@ -62,17 +64,20 @@ export function mapBinary(value: Buffer, map: OidMap): Buffer | undefined {
   return fits ? copy : undefined
 }
 
-/** @returns the OID that was there */
+/** Translates the OID at an offset in place, and returns the OID that was there. */
 export function swap(bytes: Buffer, at: number, map: OidMap): number {
   const oid = bytes.readUInt32BE(at)
   bytes.writeUInt32BE(map(oid), at)
   return oid
 }
 
-/** After the number of dimensions, a flag, the type of the elements, and two numbers for each dimension. */
+/**
+ * Returns the offset of a binary array's first element: after the number of dimensions, a flag, the type of the elements,
+ * and two numbers for each dimension.
+ */
 const firstElement = (array: Buffer): number => 12 + 8 * array.readUInt32BE()
 
-/** Of a value with its length before it, unless it is NULL. @returns where it ends */
+/** Calls `use` with the length-prefixed value at an offset, unless it is NULL. Returns the offset behind the value. */
 function withValue(bytes: Buffer, at: number, use: (value: Buffer) => void): number {
   const length = bytes.readInt32BE(at)
   if (length >= 0) use(bytes.subarray(at + 4, at + 4 + length))

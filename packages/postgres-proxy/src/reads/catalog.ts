@@ -1,3 +1,6 @@
+// To know which tenants a statement touches, the proxy needs the schema: tables, views and functions. This file loads that
+// catalog from the reading database, where sessions without a tenant run, and loads it again when its fingerprint changes.
+
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
 import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
@@ -18,20 +21,23 @@ import { COPY_EVERY_MS } from './copy-watch.ts'
 import type { CatalogFingerprint } from './copy-watch.ts'
 
 const LOAD_MS = 30_000
-/** Between two loads, ms. */
+/** The pause between two loads, ms. */
 const AGAIN_MS = 1_000
 /** A login waits for a catalog of this age, but not for longer than `waitMs`. */
 const LOGIN = { ageMs: 1_000, waitMs: 2_000 }
-/** While one database owns everything, so many statements of a second are analyzed, only to be counted. */
+/** While one database owns all tenants, this many statements per second are analyzed, only for statistics. */
 const SAMPLES_MAX = 200
-/** Of the samples that wait for the first catalog, characters. */
+/** The limit for the sampled texts that wait for the first catalog, characters. */
 const WAITING_MAX = 64 * 1024
-/** The analyzer calls it open. */
+/** Stands for an unknown text. The analyzer assumes that it may touch any tenant. */
 const UNREADABLE = '\0'
 
 const decoded = (bytes: string): string => Buffer.from(bytes, 'latin1').toString()
 
-/** The catalog of the reading database, and its analyzer. All databases of a keyspace have the same schema, so all sessions share it. */
+/**
+ * The catalog of the reading database, and its analyzer. All databases of a keyspace have the same schema, so all sessions
+ * share it.
+ */
 export class SharedCatalog {
   /** Why the last load has failed. */
   failure: string | undefined
@@ -44,7 +50,7 @@ export class SharedCatalog {
   doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
   #fingerprint: CatalogFingerprint | undefined
-  /** Of prepared statements. */
+  /** The cached analyses of prepared statements. */
   #known = new WeakMap<Statement, Analysis>()
   #nextLoadMs = -Infinity
   #second = 0
@@ -58,10 +64,10 @@ export class SharedCatalog {
   }
 
   /**
-   * Whether it is that of the database. If not, it is loaded.
+   * Whether the loaded catalog is known to match the database. If it differs or is missing, a load starts.
    *
-   * @param fingerprint undefined if it is not known
-   * @param login of any session
+   * @param fingerprint the database's fingerprint, or undefined if that is not known
+   * @param login the credentials of any session
    */
   isFresh(fingerprint: CatalogFingerprint | undefined, address: string, login: ServerLogin): boolean {
     const own = this.#fingerprint
@@ -74,7 +80,7 @@ export class SharedCatalog {
     return false
   }
 
-  /** Unless a load runs, or has just ended. */
+  /** Starts a load, unless one runs or has just ended. */
   loadSoon(address: string, login: ServerLogin): void {
     if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
   }
@@ -83,7 +89,11 @@ export class SharedCatalog {
     this.doubtedAtMs = systemClock.nowMs()
   }
 
-  /** Undefined until a catalog is loaded. @param server whose settings tell how to read the text */
+  /**
+   * Analyzes a statement. Returns undefined until a catalog is loaded.
+   *
+   * @param server the connection whose settings tell how to read the text
+   */
   analyze(prepared: Statement, { parameters }: ServerConnection): Analysis | undefined {
     const { scanned } = prepared
     if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analysis
@@ -125,7 +135,10 @@ export class SharedCatalog {
     this.scanPool.close()
   }
 
-  /** In a connection of its own: the text of a view waits for the locks of its tables, and the fence's watch must not. */
+  /**
+   * Loads the catalog on a connection of its own: reading a view's text waits for table locks, which must not delay lease
+   * renewals.
+   */
   async #load(address: string, login: ServerLogin): Promise<void> {
     this.#nextLoadMs = Infinity
     const atMs = systemClock.nowMs()
@@ -134,7 +147,7 @@ export class SharedCatalog {
       try {
         const ask = async (sql: string): Promise<string> =>
           (await server.ask([statement(asBytes(sql), [])], signal))[0]?.[0] ?? ''
-        // Without the fence there is no fingerprint. The first statement of a session tells that.
+        // A database without Meridian's schema has no fingerprint. A session's first statement reports that problem.
         const text = (await ask(CATALOG_STAMP_SQL).catch(unlessRefused)) ?? ''
         await this.forSessions.read(server, signal)
         const json = decoded(await ask(CATALOG_SQL))
@@ -152,7 +165,7 @@ export class SharedCatalog {
   }
 }
 
-/** Whether the shared catalog is that of the reading database. @param sinceMs it must be known to be that of this time, or later */
+/** Whether the shared catalog matches the reading database. @param sinceMs the match must have been seen at this time or later */
 export function isCatalogFresh({ destinations, upstream, server }: CheckedSession, sinceMs?: number): boolean {
   const { address = server.address } = destinations.reading
   const { login } = upstream.options
@@ -161,9 +174,10 @@ export function isCatalogFresh({ destinations, upstream, server }: CheckedSessio
 }
 
 /**
- * Lets a session begin with the functions that its database has. An older catalog does if the reading database is silent.
+ * Delays a login until the catalog has the database's present functions. An older catalog is enough if the reading database
+ * is silent.
  *
- * @param address at which the session has just logged in
+ * @param address the database at which the session has just logged in
  * @throws Error if there is no catalog at all; the reason of `signal`
  */
 export async function awaitCatalog(
@@ -194,5 +208,5 @@ export async function awaitCatalog(
   }
 }
 
-/** Whether the bytes of a session are those of UTF-8. */
+/** Whether a session's `client_encoding` is UTF-8. */
 export const isUtf8 = (parameters: ReadonlyMap<string, string>): boolean => parameters.get('client_encoding') === 'UTF8'

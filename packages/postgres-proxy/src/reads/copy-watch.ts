@@ -1,3 +1,7 @@
+// A database holds the tenants that it owns, and logically replicated copies of others. A query over all tenants would
+// silently miss rows if a copy were incomplete or far behind. So the proxy polls each database for the state of its copy. A
+// recent poll that found the copy complete and recent enough is a copy lease, under which such queries may run.
+
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { CopyLook } from '@meridian/postgres'
@@ -6,32 +10,32 @@ import type { Row } from '../server-connection.ts'
 
 /** The clocks of the proxy and of the database may each be wrong by 1 %. */
 export const SAFE_SHARE = 0.98
-/** For how long a look counts, ms. */
+/** How long the result of a poll stays valid, ms. */
 const POLL_VALID_MS = COPY_LEASE.ageMs * SAFE_SHARE
-/** Between two looks for those who wait, ms. */
+/** The interval between polls while a statement or a commit waits, ms. */
 export const COPY_EVERY_MS = 20
 /** While there are sessions, the fingerprint of the catalog is read so often. A migration makes it due at once. */
 const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
-/** What the looks at one database have shown. Its times are by `systemClock`. */
+/** What the polls of one database have shown. Its times are by `systemClock`. */
 export interface CopyView extends Pick<CopyLook, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
-  /** When the last look was sent. */
+  /** When the last poll was sent. */
   readonly polledAtMs: number
-  /** The same of the last that found the copy complete. A move interrupts that for a moment. */
+  /** When the proxy sent the last poll that found the copy complete. A move interrupts completeness for a moment. */
   readonly completeAtMs: number
-  /** It had all commits before this time. */
+  /** The copy had all commits from before this time. */
   readonly currentAtMs: number
-  /** The same, as far as writers know that it is read. */
+  /** Like `currentAtMs`, but only from polls at which writers knew that the copy is being read, and so waited for it. */
   readonly leasedAtMs: number
 }
 
-/** A time in which no rows are purged. */
+/** A period in which the database purges no copied rows. */
 export interface Era {
   untilMs: number
   isOver: boolean
 }
 
-/** It changes with the catalog. */
+/** A value that changes whenever the database's schema does, and when it was read. */
 export interface CatalogFingerprint {
   readonly text: string
   readonly atMs: number
@@ -39,15 +43,15 @@ export interface CatalogFingerprint {
 
 /** What a statement asks of a copy. */
 export interface Demand {
-  /** When it arrived. */
+  /** When the statement arrived. */
   readonly sinceMs: number
   readonly maxAgeMs: number
-  /** It must see all commits before this time, whatever age it allows. */
+  /** The statement must see all commits before this time, whatever age it allows. */
   readonly floorMs: number
 }
 
 const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
-/** Of a database whose schema has no checks. */
+/** The view of a database whose Meridian schema is too old to report on its copy. */
 const UNCHECKED: CopyView = {
   ...NEVER,
   isOn: false,
@@ -58,7 +62,7 @@ const UNCHECKED: CopyView = {
   completeAtMs: Infinity,
 }
 
-/** Whether a statement has a copy lease at that time. See `COPY_LEASE`. */
+/** Whether the copy is complete and recent enough for a statement at `nowMs`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
   const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
@@ -85,12 +89,12 @@ export function viewAfter(before: typeof NEVER, status: CopyLook, sentAtMs: numb
   }
 }
 
-/** Sends a query on the connection of the fence's watch. */
+/** Sends a query on the proxy's own monitoring connection to the database. */
 export type Ask = (sql: string, onRow: (row: Row, sentAtMs: number) => void) => void
 
 /** Keeps the copy lease of one database. */
 export class CopyWatch {
-  /** Undefined before the first look. */
+  /** What the polls have shown. Undefined before the first result. */
   view: CopyView | undefined
   era: Era = { untilMs: -Infinity, isOver: false }
   readonly #ask: Ask
@@ -109,13 +113,13 @@ export class CopyWatch {
     this.#ask = ask
   }
 
-  /** It owns every range, and no freeze has recalled a read lease since. */
+  /** Whether the database owns every tenant, and no move has begun to take one away since the last poll. */
   get ownsAll(): boolean {
     const { view } = this
     return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#doubtedAtMs
   }
 
-  /** That of the catalog, if a look has read it after `sinceMs`. From now on, looks do. */
+  /** Returns the catalog's fingerprint, if a poll has read it since `sinceMs`. Later polls keep reading it. */
   fingerprint(nowMs: number, sinceMs = nowMs - FINGERPRINT.countsMs): CatalogFingerprint | undefined {
     this.#fingerprintWantedAtMs = nowMs
     const isKnown = this.#fingerprint !== undefined && this.#fingerprint.atMs >= sinceMs
@@ -134,22 +138,22 @@ export class CopyWatch {
     })
   }
 
-  /** A statement ran only because the checks are off. The next look tells the database. */
+  /** Counts a statement that ran only because the read checks are off. The next poll reports the count to the database. */
   countUnchecked(): void {
     this.#unchecked++
   }
 
-  /** The schema may be changing. */
+  /** Forgets the fingerprint, because the schema may be changing. */
   forgetFingerprint(): void {
     this.#fingerprint = undefined
   }
 
-  /** A range is about to leave. */
+  /** Notes that some tenants are about to leave the database, so `ownsAll` needs a new poll. */
   doubt(): void {
     this.#doubtedAtMs = systemClock.nowMs()
   }
 
-  /** Nothing renews its leases any more. */
+  /** Invalidates the view, because the monitoring connection has ended. */
   end(): void {
     this.era.isOver = true
     this.#isInstalled = false
@@ -157,9 +161,9 @@ export class CopyWatch {
   }
 
   /**
-   * Looks, unless a look has begun just now, and after `sinceMs`. Resolves at the next answer, or after `ms`.
+   * Polls, unless a poll was sent just now and after `sinceMs`. Resolves at the next result, or after `ms`.
    *
-   * @param who waits for it
+   * @param who whether a statement or a commit is waiting
    */
   next(who: 'reader' | 'writer', sinceMs: number, ms: number, signal: AbortSignal): Promise<void> {
     const isDue = this.#askedAtMs < sinceMs || systemClock.nowMs() - this.#askedAtMs >= COPY_EVERY_MS

@@ -1,3 +1,11 @@
+// The rule for where a statement may run. Each tenant has one owner database, and others may have a replicated copy that
+// lags. A copy can give wrong results: `SELECT ... FOR UPDATE` there keeps no writer out. `ReadCheck` gathers the facts for
+// each statement, and carries the decision out.
+//
+// The fence is a database's check that refuses writes to tenants that it does not own. The home is the database that owns
+// the global tables. A statement's `pins` are the conditions that confine it to tenants, and its `reach` is `none` if it
+// uses no tenant table. A look-up finds the tenant of a row that the statement names only by a key.
+
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Verdict } from '@meridian/postgres/statements'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
@@ -17,31 +25,31 @@ export type Owner = 'here' | 'frozen' | 'elsewhere' | 'unasked' | 'missing' | 'u
 /** The situation of a statement in a database that does not own every range. */
 export interface Situation {
   readonly owner: Owner
-  /** `absent`: no complete copy is planned here. */
+  /** The state of this database's copy of other owners' tenants. `absent`: no complete copy is planned here. */
   readonly copy: 'current' | 'late' | 'absent'
   /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
   readonly hasLatest: boolean
-  /** No copy lease shows that the database follows the home. */
+  /** No recent poll shows that the database is up to date with the home. */
   readonly mayLackGlobalRows: boolean
   /** The session or its transaction has named a tenant. */
   readonly hasTenant: boolean
-  /** It is the reading database, for which the writers of the proxy's region wait. */
+  /** This is the reading database, where sessions without a tenant run, and for which the writers of the proxy's region wait. */
   readonly isReading: boolean
-  /** The copy was looked at after the statement had arrived. */
+  /** The copy's state was polled after the statement had arrived. */
   readonly hasPolled: boolean
-  /** Its fence has every range, but one is frozen or has no lease. */
+  /** The database's fence has every range of tenants, but one is frozen for a move or has no lease. */
   readonly mayOwnAll: boolean
-  /** The statement has waited for the hold time. */
+  /** The statement has waited as long as it may. */
   readonly isOverdue: boolean
   readonly isAtHome: boolean
   /** The transaction has left the database of its session or tenant. */
   readonly isAway: boolean
-  /** It has neither written nor locked here, and was not led here for that. */
+  /** The transaction has neither written nor locked here, and was not led here for that. */
   readonly mayLeave: boolean
-  /** What binds it to its region, by this statement or an earlier one. It continues "this transaction". */
+  /** What binds the transaction to its region, by this statement or an earlier one. The text continues "this transaction". */
   readonly regional: string | undefined
   readonly isSerializable: boolean
-  /** It keeps a snapshot that was taken while the copy was not current. */
+  /** The transaction keeps a snapshot that was taken while the copy was not current. */
   readonly hasOldSnapshot: boolean
   /** `meridian.rows` is `owned`: the session deals with the rows of this database only. */
   readonly keepsToOwned: boolean
@@ -173,7 +181,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
     const staysHome = statement.locks.has('global') || statement.homeOnly !== undefined
     return at.mayLeave && !staysHome ? { kind: 'go-to-owner' } : twoOwners(reason)
   }
-  // Its key has no row, so there is nothing to lock.
+  // The statement's key has no row, so there is nothing to lock.
   if (at.owner === 'missing') return onCopy(statement, at)
   if (!at.isOverdue && (!at.hasPolled || at.mayOwnAll)) return WAIT
   if (reason === RUNS_UNPROVEN)

@@ -1,3 +1,6 @@
+// Looks ahead in a client's unread messages, so that the proxy can decide at a Parse whether the whole batch may be sent
+// early to a tenant's new owner.
+
 import type { StatementWatch } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
 import type { MessageReader } from '../wire/message-reader.ts'

@@ -1,3 +1,7 @@
+// Finds which database owns the tenants that a statement names, for the decision where it runs. A statement names a tenant
+// directly (`WHERE tenant = $1`), or by a row's key (`WHERE id = $1`). The latter needs a look-up, a query that returns that
+// row's tenant.
+
 import { isAscii } from 'node:buffer'
 import type { Bound, Named } from '@meridian/postgres/statements'
 import type { Key } from '@meridian/topology'
@@ -6,13 +10,13 @@ import type { Row } from '../server-connection.ts'
 import { leadingParameters } from '../wire/bind.ts'
 import type { Owner } from './decide.ts'
 
-/** A statement with more keys counts as open. */
+/** A statement that needs more look-ups is treated as if it could touch any tenant. */
 const LOOK_UPS_MAX = 1_000
 
 /** The tenant that each look-up has found. Undefined: it has found no row. */
 export type Found = ReadonlyMap<string, string | undefined>
 
-/** Where the tenants of a statement are. `key` is that of one of them. */
+/** Returns where a statement's tenants are owned, seen from the database at `address`. `key` is the key of one of them. */
 export function ownerOf(
   named: Named | undefined,
   found: Found,
@@ -43,7 +47,7 @@ export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean
   return leadingParameters(start).map(({ value, isBinary }, at) => ({
     value,
     isBinary,
-    // No type has the OID -1.
+    // No type has the OID -1, so the analyzer does not read such a value.
     type: isUtf8 || value === null || isAscii(value) ? (types[at] ?? 0) : -1,
   }))
 }
@@ -52,9 +56,9 @@ export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean
 export const namesOnly = (named: Named | undefined, key: Key, destinations: Destinations): boolean =>
   named?.lookUps.length === 0 && named.tenants.every((tenant) => destinations.keyOf(tenant) === key)
 
-/** The parameter of `COPY_LEASE.lookUpSql`. */
+/** Encodes look-up queries as an array of hex strings, the parameter of `COPY_LEASE.lookUpSql`. */
 export const lookUpList = (lookUps: readonly string[]): string =>
   `{${lookUps.map((sql) => Buffer.from(sql).toString('hex')).join(',')}}`
 
-/** Of a row of the answer to `COPY_LEASE.lookUpSql`. */
+/** Decodes the tenant in a result row of `COPY_LEASE.lookUpSql`. */
 export const tenantIn = ([hex]: Row = []): string | undefined => hex && Buffer.from(hex, 'hex').toString()

@@ -3,22 +3,23 @@ import type { PerDatabase } from '@meridian/postgres/statements'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { REGIONAL_SETTING } from './settings.ts'
 
-// Each database has its own advisory locks, notifications and sequences. So that all sessions share them, locks and notifications
-// work only at the home, and ids are drawn only at the owner of their rows.
+// Each region's database has its own advisory locks, notifications, sequences and local tables. Two sessions in different
+// regions could both get `pg_advisory_lock(1)`. So locks and notifications are allowed only in one database, the home, and
+// ids are generated only at the owner of their rows. A session can opt out with `SET meridian.regional`.
 
-/** Of the database in which a statement is about to run. */
+/** The facts about the database in which a statement is about to run. */
 export interface Place {
-  /** Undefined while the map names no home. */
+  /** Whether the database is the home. Undefined while no home is known. */
   readonly isHome: boolean | undefined
-  /** The session has named a tenant, or the database owns all. Undefined until a look has shown whether it does. */
+  /** The session has named a tenant, or the database owns all. Undefined until a poll has shown whether it does. */
   readonly ownsRows: boolean | undefined
-  /** See `REGIONAL_SETTING`. */
+  /** The features that the session is content to share only within its database. */
   readonly regional: readonly PerDatabase[]
-  /** The statement has waited for the hold time. */
+  /** The statement has waited as long as it may. */
   readonly isOverdue: boolean
 }
 
-/** Pure. */
+/** Decides whether a statement that uses these features runs here, waits for missing facts, or fails. The function is pure. */
 export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wait' | SqlError {
   const isMet = (use: PerDatabase): boolean | undefined =>
     at.regional.includes(use) || (use === 'ids' ? at.ownsRows : use !== 'tables' && at.isHome)

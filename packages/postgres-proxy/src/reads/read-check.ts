@@ -1,3 +1,11 @@
+// Keeps a session from getting wrong results from a replicated copy, such as `DELETE 0` for a row that has not arrived yet.
+// Before each statement, `judge` analyzes it, finds the owners of its tenants and the age of the local copy, and has it run,
+// wait, go to another database, or fail.
+//
+// The reading database is where this proxy's sessions without a tenant run. The home owns the global tables. The fence is a
+// database's check that refuses writes to tenants that it does not own. A copy lease is a recent poll that found the copy
+// complete and current. A look-up is a query for the tenant of a row that a statement names by its key.
+
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import { namedBy, partsOf, usesOf } from '@meridian/postgres/statements'
@@ -32,7 +40,7 @@ import { SqlPrepared } from './sql-prepared.ts'
 const HOPS_MAX = 3
 const AGAIN: Admission = { kind: 'wait', until: () => Promise.resolve() }
 const NONE: Found = new Map()
-/** Look-ups that a transaction remembers. */
+/** How many look-ups a transaction remembers. */
 const FOUND_MAX = 1_000
 
 const cannotGo = (): SqlError =>
@@ -45,7 +53,7 @@ const cannotGo = (): SqlError =>
 const noCatalog = (why = 'it has no answer yet'): SqlError =>
   new SqlError(SQLSTATE.notNow, `meridian: the proxy cannot read the catalog: ${why}`, 'See: meridian status')
 
-/** Its connection is closed, and the session ends with this. */
+/** Ends the session after a query of the proxy has failed inside the client's transaction, which closes the connection. */
 function unanswered(error: unknown): never {
   throw new SqlError(SQLSTATE.connectionFailure, `the database did not answer the proxy: ${messageOf(error)}`)
 }
@@ -68,24 +76,24 @@ function hasCopyLease(view: CopyView | undefined): boolean {
 
 /** What the checks know of a transaction. */
 class CheckedTransaction {
-  /** Of its database. */
+  /** The address of the transaction's database. */
   address: string | undefined
   hops = 0
   regional: string | undefined
   hasLocked = false
-  /** How the copy was when its first statement may have taken a snapshot. */
+  /** The state of the copy when the transaction's first statement may have taken a snapshot. */
   snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
-  /** Look-ups in a current copy. They spare the owner the same. */
+  /** The results of look-ups in a current copy, which need not be repeated at the owner. */
   found: Map<string, string | undefined> | undefined
   /** For each write that is not answered: its only look-up, if that alone names its tenant. */
   writing: (string | undefined)[] = []
-  /** When it began to use its database. */
+  /** When the transaction began to use its database. */
   sinceMs = -Infinity
   /** When the client's last statement arrived. A replay keeps this time. */
   arrivedAtMs: number | undefined
   /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
   isSnapshotFinal = false
-  /** The proxy has replayed it at the home for a global write, before the fence could ask for that. */
+  /** The proxy has replayed the transaction at the home for a global write, before the fence could ask for that. */
   wasSentHome = false
 }
 
@@ -101,7 +109,7 @@ interface Pending {
   isOwn?: boolean
   analysis?: Analysis | undefined
   named?: Named | undefined
-  /** Set if it uses what each database has for itself. */
+  /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
   perDatabase?: Analysis | undefined
   /** What keeps the session in its database. */
   obstacles?: readonly string[]
@@ -147,7 +155,7 @@ export class ReadCheck {
     return namesOnly(namedBy(analysis, bound), tenancy.current, destinations)
   }
 
-  /** See `admissionOf`. */
+  /** Decides what becomes of the client's current statement. The session calls this again after each wait. */
   judge(given: Statement): Admission {
     const statement = this.#prepared.expand(given)
     if (!this.#session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
@@ -158,7 +166,10 @@ export class ReadCheck {
     return admission.kind === 'run' && isPlaced ? this.#judgeUses(statement) : admission
   }
 
-  /** See `decideUses`. */
+  /**
+   * Checks the statement's use of what each database has for itself: advisory locks, notifications, sequences and local
+   * tables.
+   */
   #judgeUses(statement: Statement): Admission {
     const session = this.#session
     const { tenancy, destinations, upstream, server, exchange } = session
@@ -216,7 +227,7 @@ export class ReadCheck {
     return this.#prepare(statement, copy ?? destinations.watch(server.address, upstream.options.login).copy)
   }
 
-  /** The statement goes to the database, or its refusal does. */
+  /** Notes that a statement goes to the database, or that a failing stand-in does if it is refused. */
   sent(statement: Statement, isRefused: boolean): void {
     const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
@@ -249,7 +260,7 @@ export class ReadCheck {
       session.transaction.permit?.reads(copy.era)
   }
 
-  /** Of each answer of the database. @param detail see `detailOf` */
+  /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
   heard(type: number, detail: string): void {
     this.#write.heard(type, detail)
     this.#prepared.heard(type, this.#session.exchange.isAnswered)
@@ -258,23 +269,23 @@ export class ReadCheck {
     this.#session.transaction.permit?.reads(undefined)
   }
 
-  /** The fence has refused a row of this tenant. That answers the look-up of its statement. */
+  /** Notes that the fence has refused a row of this tenant. That answers the look-up of its statement. */
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#transaction.writing
     if (lookUp !== undefined && others.length === 0) this.#remember(lookUp, tenant)
   }
 
-  /** See `RemoteWrite.mayWait`. */
+  /** Whether the response to the transaction's commit may have to wait for the reading database. */
   get mayCommitWait(): boolean {
     return this.#write.mayWait(this.#session)
   }
 
-  /** The transaction has ended. @returns what its last answers wait for, if it has written elsewhere */
+  /** Returns what the last responses of an ended transaction wait for, if it has written outside the reading database. */
   commitWait(): (() => Promise<void>) | undefined {
     return this.#write.waitFor(this.#session, this.#settings.allowsOld)
   }
 
-  /** Its client knows that the transaction has ended. */
+  /** Resets the transaction's state, once the client knows that it has ended. */
   finish(): void {
     this.#transaction = new CheckedTransaction()
     this.#pending = undefined
@@ -294,7 +305,7 @@ export class ReadCheck {
     destinations.catalog.count(statement, server)
   }
 
-  /** Waits until there is a look at the copy, and a catalog to judge the statement by. */
+  /** Waits until the copy has been polled and a catalog is loaded, and then checks the statement. */
   #prepare(statement: Statement, copy: CopyWatch): Admission {
     const session = this.#session
     const { destinations, server, upstream } = session
@@ -343,7 +354,10 @@ export class ReadCheck {
     )
   }
 
-  /** Lets a statement run without further checks if it uses only the tenant that its session has named. Otherwise returns undefined. */
+  /**
+   * Lets a statement run without further checks if it uses only the tenant that its session has named. Otherwise returns
+   * undefined.
+   */
   #runIfOwn(
     statement: Statement,
     analysis: Analysis,
@@ -369,7 +383,7 @@ export class ReadCheck {
   /** Narrows the statement by the session's settings, and checks each of its parts. See `partsOf`. */
   #checkParts(given: Analysis, facts: Facts): Admission {
     const [session, { statement, copy, view, pending }] = [this.#session, facts]
-    // Its Parse may have taken the snapshot.
+    // The statement's Parse may have taken the snapshot.
     if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
     const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
     const analysis = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
@@ -429,7 +443,7 @@ export class ReadCheck {
       const isOnCopy = owner !== 'here' && owner !== 'frozen' && situation.hasLatest && !situation.keepsToOwned
       return isOnCopy && needsLatest(verdict, situation) ? this.#renewSnapshot(pending) : RUN
     }
-    // Earlier answers may end the transaction, or show that it has written.
+    // Earlier responses may end the transaction, or show that it has written.
     if (!exchange.isAnswered) return AGAIN
     const hasLease = situation.copy === 'current'
     const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
@@ -439,7 +453,7 @@ export class ReadCheck {
     if (obstacles === undefined)
       return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, session.watch)))
     if (obstacles.length === 0) return this.#carryOut(decision, facts, key, hasLease)
-    // Its table may be a temporary one of the same name. If not, the fence refuses the write.
+    // The statement's table may be a temporary one of the same name. If not, the fence refuses the write.
     const staying = decide(verdict, { ...situation, mayLeave: false })
     if (staying.kind === 'refuse') return { kind: 'refuse', error: cannotLeave(obstacles) }
     return this.#carryOut(staying, facts, key, hasLease)
@@ -476,7 +490,7 @@ export class ReadCheck {
     return { kind: 'wait', until }
   }
 
-  /** @param key of a tenant that the statement names */
+  /** Turns a decision into an admission for the session. @param key the key of a tenant that the statement names */
   #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Admission {
     const { destinations, tenancy } = this.#session
     switch (decision.kind) {
@@ -564,7 +578,10 @@ export class ReadCheck {
     }
   }
 
-  /** Writers wait only for the reading database. So any other must be newer than the transaction, unless a named session allows old rows. */
+  /**
+   * Whether the copy is recent enough for this session. Writers wait only for the reading database. So any other must be
+   * newer than the transaction, unless a named session allows old rows.
+   */
   #isCurrent(view: CopyView, nowMs: number, sinceMs: number): boolean {
     const { destinations, server, tenancy } = this.#session
     const { reading } = destinations
@@ -594,7 +611,10 @@ export class ReadCheck {
       : namedBy(analysis, boundOf(start, types, isUtf8(server.parameters)), this.#values.answers)
   }
 
-  /** In the client's own session and transaction: it needs the rights and the rows of that. */
+  /**
+   * Makes the statement wait for a query of the proxy. That runs in the client's session and transaction, whose privileges
+   * and rows it needs.
+   */
   #ask(view: CopyView, sql: string, values: readonly string[], onRows: (rows: Row[]) => void): Admission {
     const session = this.#session
     const until = async (): Promise<void> => {

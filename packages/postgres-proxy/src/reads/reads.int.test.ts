@@ -268,7 +268,7 @@ describe('without a complete copy, a session without a tenant', () => {
   })
 })
 
-// Last: the west keeps a closed range.
+// This test must come last, because it leaves a closed range in the west.
 it('ends a session that has an advisory lock at a former home', async () => {
   await regions.moveTo('west')
   const [holder, other] = [await away(), await away()]

@@ -1,3 +1,7 @@
+// Lets clients read their own writes. Sessions without a tenant read one nearby database, the reading database, which has
+// replicated copies of other regions' tenants. After an INSERT that was routed to another region, a SELECT there could miss
+// the row. So the response to the commit waits until the copy has it, or until readers no longer trust so old a copy.
+
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Verdict } from '@meridian/postgres/statements'
@@ -9,13 +13,19 @@ import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS, SAFE_SHARE } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 
-/** Whether a look has found a commit in the copy. @param receipt the answer to `COPY_LEASE.receiptSql` after it */
+/**
+ * Whether a poll has found the commit of time `atMs` in the copy. The last argument is its receipt: the writer's node name
+ * and LSN.
+ */
 const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean =>
   view.currentAtMs >= atMs || (view.completeAtMs >= view.polledAtMs && (view.receipts[node] ?? 0) >= Number(lsn))
 
-/** Whether a transaction has written tenant rows in another database than the reading one, so that its commit has to wait. */
+/**
+ * Tracks whether a transaction has written tenant rows in another database than the reading one, so that its commit has to
+ * wait.
+ */
 export class RemoteWrite {
-  /** Of the session's last commit that the reading database may lack. */
+  /** The time of the session's last commit that the reading database may lack. */
   floorMs = -Infinity
   /** When the session last committed a write in each database. */
   readonly #committedAtMs = new Map<string, number>()
@@ -25,7 +35,10 @@ export class RemoteWrite {
   /** The last statement has failed or rolled back. */
   #isUndone = false
 
-  /** Of a statement of the transaction. Undefined: it has none. @returns whether that may write tenant rows */
+  /**
+   * Notes a statement by its analysis, which is undefined if there is none. Returns whether the statement may write tenant
+   * rows.
+   */
   note(verdict: Verdict | undefined): boolean {
     const mayWrite = verdict === undefined || verdict.isOpaque || verdict.writes.has('tenant')
     this.#mayHaveWritten ||= mayWrite
@@ -33,7 +46,7 @@ export class RemoteWrite {
     return mayWrite
   }
 
-  /** Of a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
+  /** Notes a statement of a session that has named its tenant. It may be sent ahead, without being checked. */
   noteNamed(session: CheckedSession, prepared: Statement): void {
     const { destinations, server, upstream } = session
     const isOn = destinations.copyAt(server.address)?.view?.isOn
@@ -42,7 +55,7 @@ export class RemoteWrite {
     this.note(destinations.catalog.analyze(prepared, server)?.verdict)
   }
 
-  /** Of each answer of the database. @param detail see `detailOf` */
+  /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
   heard(type: number, detail: string): void {
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) {
@@ -51,13 +64,13 @@ export class RemoteWrite {
     } else if (type === SERVER.ready) this.#hasCommitted ||= detail.charCodeAt(0) === IDLE && !this.#isUndone
   }
 
-  /** Whether the answer to its commit may have to wait for the reading database. */
+  /** Whether the response to the transaction's commit may have to wait for the reading database. */
   mayWait({ destinations, server }: CheckedSession): boolean {
     if (!(this.#mayHaveWritten || this.#writesGlobal) || server.address === destinations.reading.address) return false
     return destinations.copyAt(server.address)?.view?.isOn !== false
   }
 
-  /** The transaction has ended. @param allowsOld see `awaitCopy` @returns what its last answers wait for */
+  /** Returns what the last responses of an ended transaction wait for. @param allowsOld see `awaitCopy` */
   waitFor(session: CheckedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(session)) return undefined
     return async () => {
@@ -71,7 +84,7 @@ export class RemoteWrite {
     return Math.max(...this.#committedAtMs.entries().map(([other, atMs]) => (other === address ? -Infinity : atMs)))
   }
 
-  /** @param address the database in which the transaction has ended */
+  /** Resets the state for the next transaction. @param address the database in which the transaction has ended */
   clear(address: string): void {
     if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
     this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
@@ -79,10 +92,10 @@ export class RemoteWrite {
 }
 
 /**
- * After a commit of tenant rows in another database than the reading one. When it returns, no session of this region reads
- * under a copy lease without that commit, unless its role allows older rows. See `COPY_LEASE`.
+ * Waits after a commit of tenant rows outside the reading database. Afterwards, no session of this region reads the copy
+ * without that commit, unless its role allows older rows. See `COPY_LEASE`.
  *
- * @param allowsOld this session does, so it needs the commit there even if nobody else reads
+ * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
  * @returns whether the reading database is known to have the commit
  */
 async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<boolean> {

@@ -5,11 +5,12 @@ import type { Statement } from '../sql/statements.ts'
 const VALUES_MAX = 1_000
 
 /**
- * The values of the settings that confine a session's statements to a tenant, as under row-level security. Only the database knows
- * them, and whether a policy applies to the current role. Its answers are kept until a statement may have changed them.
+ * The values of the settings that confine a session's statements to a tenant, as under row-level security. Only the database
+ * knows them, and whether a policy applies to the current role. Its responses are kept until a statement may have changed
+ * them.
  */
 export class SettingValues {
-  /** The answer to each query of `settingQueries`. It is undefined if the policy does not apply. */
+  /** The response to each query of `settingQueries`. It is undefined if the policy does not apply. */
   readonly answers = new Map<string, string | undefined>()
   /** The transaction has changed a setting, so its end or a rollback may change that again. */
   #hasChanged = false

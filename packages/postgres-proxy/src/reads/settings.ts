@@ -1,10 +1,17 @@
+// Tracks the settings that decide whether a session may read a replicated copy of other regions' tenants: the isolation
+// level, `meridian.max_age` (how old the copy may be), `meridian.rows` (`owned`: only this database's tenants matter) and
+// `meridian.regional`.
+
 import { COPY_LEASE } from '@meridian/postgres'
 import type { PerDatabase } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 import type { Statement } from '../sql/statements.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
-/** A list of what a session is content to share only with the sessions in its own database. */
+/**
+ * The setting that lists the features, such as advisory locks, that a session is content to share only with the sessions in
+ * its own database.
+ */
 export const REGIONAL_SETTING = 'meridian.regional'
 const PER_DATABASE: readonly PerDatabase[] = ['locks', 'row-locks', 'notify', 'ids', 'tables']
 
@@ -24,7 +31,10 @@ const [LEVEL_CHARS_MAX, SEARCHED_CHARS_MAX] = [256, 16 * 1024]
 const LEVEL =
   /^\s*(?:begin|start|set\s+transaction)\b[\w\s,]*?\bisolation\s+level\s+(serializable|repeatable\s+read|read)\b[\w\s,]*;?\s*$/i
 
-/** In the units of PostgreSQL's timeouts. An error if it is no such time. */
+/**
+ * Parses `meridian.max_age`, which has the units of PostgreSQL's timeouts. Returns milliseconds, or an error for an invalid
+ * value.
+ */
 export function maxAgeOf(text: string): number | SqlError {
   if (text === '') return COPY_LEASE.ageMs
   const [, amount, unit = '?'] = /^\s*(\d{1,12}(?:\.\d+)?)\s*(ms|s|min|h|d|)\s*$/.exec(text) ?? []
@@ -59,9 +69,9 @@ export class ReadSettings {
   keepsToOwned = false
   regional: readonly PerDatabase[] = []
   #isolation = 'read committed'
-  /** That the transaction has chosen in so many words. */
+  /** The isolation level that the transaction has chosen explicitly. */
   #level: string | undefined
-  /** The end of the transaction may change them again. */
+  /** The end of the transaction may change the settings again. */
   #isPassing = false
 
   get allowsOld(): boolean {
@@ -77,7 +87,7 @@ export class ReadSettings {
     return !(this.#level ?? this.#isolation).startsWith('read')
   }
 
-  /** Of the answer to {@link SETTINGS_SQL}. */
+  /** Stores the result of {@link SETTINGS_SQL}. */
   note([maxAge = '', rows, isolation = '', regional = '']: Row): void {
     this.isKnown = true
     this.maxAgeMs = maxAgeOf(maxAge)
@@ -90,7 +100,10 @@ export class ReadSettings {
     this.#level = undefined
   }
 
-  /** Returns the strictest settings under which a part of this text may run, as in `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`. */
+  /**
+   * Returns the strictest settings under which a part of this text may run, as in
+   * `BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT ...`.
+   */
   during({ sql = '', shape, scanned }: Statement): { isSerializable: boolean; keepsToOwned: boolean } {
     const changes = shape.isAtomic ? undefined : (scanned?.settingChanges ?? settingChangesIn(sql))
     return {
@@ -100,7 +113,11 @@ export class ReadSettings {
     }
   }
 
-  /** The statement goes to the database. @param changesSettings the analyzer has found that it may change some setting */
+  /**
+   * Notes a statement that goes to the database.
+   *
+   * @param changesSettings the analyzer has found that it may change some setting
+   */
   sent({ sql, shape }: Statement, changesSettings = false): void {
     if (sql === undefined) return
     const isUndone = this.#isPassing && (shape.rewinds || shape.afterEnd !== undefined)

@@ -9,9 +9,15 @@ const NAMES_MAX = 1_000
 /** The limit for all texts of one name, which are analyzed again at each EXECUTE. */
 const CHARS_MAX = 16 * 1024
 
-/** The texts in which a session has run PREPARE. An EXECUTE does not show what it reads, writes or locks. */
+/**
+ * Remembers the texts in which a session has run SQL's PREPARE. The proxy routes a statement by what it reads, writes or
+ * locks, and an EXECUTE does not show that. So an EXECUTE is analyzed together with the text that prepared it.
+ */
 export class SqlPrepared {
-  /** A second PREPARE of a name fails unless the first has, so a name keeps all its texts. Undefined stands for a text without room. */
+  /**
+   * A second PREPARE of a name fails unless the first has, so a name keeps all its texts. Undefined stands for a text
+   * without room.
+   */
   readonly #texts = new Map<string, (string | undefined)[]>()
   /** For each name that the session is deallocating, how many of its texts that concerns. It may fail. */
   readonly #dropping = new Map<string, number>()
@@ -21,7 +27,7 @@ export class SqlPrepared {
   /** The last result of `expand`, which keeps the scan of a long expansion. */
   #expanded: Statement | undefined
 
-  /** The statement goes to the database. */
+  /** Notes the PREPARE and DEALLOCATE commands in a statement that goes to the database. */
   sent({ sql = '', scanned, shape: { isAtomic, deallocates } }: Statement): void {
     if (isAtomic) return
     this.#isDroppingSurplus ||= deallocates === true
@@ -32,7 +38,7 @@ export class SqlPrepared {
     for (const name of names) this.#add(name, sql, mayNeedHome)
   }
 
-  /** A message of the database. @param isAnswered it was the last one that is due */
+  /** Notes a response, and forgets deallocated texts once all has succeeded. @param isAnswered no other response is due */
   heard(type: number, isAnswered: boolean): void {
     if (this.#dropping.size === 0 && !this.#isDroppingSurplus) return
     if (type === SERVER.ready && isAnswered) {
@@ -47,7 +53,7 @@ export class SqlPrepared {
     this.#isDroppingSurplus = false
   }
 
-  /** The statement as it is to be judged: behind the texts that have prepared what it executes. */
+  /** Returns the statement to analyze: the given one, preceded by the texts that have prepared what it executes. */
   expand(statement: Statement): Statement {
     const { sql, shape, scanned } = statement
     if (this.#texts.size === 0 || shape.isAtomic || sql === undefined) return statement

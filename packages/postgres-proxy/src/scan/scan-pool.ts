@@ -1,3 +1,6 @@
+// Parsing megabytes of SQL on the proxy's main thread would stall every session. The sessions share this pool instead, and
+// each waits only for the scan of its own statement, which finds what the proxy needs to route it.
+
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'

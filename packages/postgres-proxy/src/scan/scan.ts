@@ -1,3 +1,6 @@
+// The messages between the proxy and its worker threads. A worker scans a long SQL text once, and returns everything that
+// routing needs, so that the main thread, which all sessions share, does not have to parse it.
+
 import type { Analysis } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
 import type { SettingChanges } from '../reads/settings.ts'
@@ -27,12 +30,12 @@ export interface Scan {
   readonly isAboutTypes: boolean
   readonly makesObstacle: boolean
   readonly hasWordOfHome: boolean
-  /** The names in its PREPARE statements. */
+  /** The names in the text's PREPARE statements. */
   readonly prepares: readonly string[]
-  /** The names in its EXECUTE statements. */
+  /** The names in the text's EXECUTE statements. */
   readonly executes: readonly string[]
   readonly settingChanges: SettingChanges
-  /** Undefined while no catalog is loaded. */
+  /** Which tables and tenants the text reads and writes. Undefined while no catalog is loaded. */
   readonly analysis: Analysis | undefined
 }
 
@@ -44,7 +47,7 @@ export interface ScannedText extends Scan {
 
 /** The message to a worker. Its `catalogJson` is undefined if the worker has that catalog already. */
 export interface ScanRequest extends ScanContext {
-  /** One character for each byte. */
+  /** The SQL text, with one character for each byte. */
   readonly sql: string
   /** False if the text is to be judged only by its words. */
   readonly mayParse: boolean

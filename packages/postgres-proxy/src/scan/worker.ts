@@ -1,4 +1,5 @@
-// The program of a worker thread. It answers each `ScanRequest` with a `Scan`, using the same functions that read short texts.
+// The program of a worker thread that reads long SQL texts for the proxy's routing, so that they do not stall other
+// sessions. It answers each `ScanRequest` with a `Scan`, using the same functions that read short texts.
 
 import { parentPort } from 'node:worker_threads'
 import { Analyzer, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'

@@ -1,3 +1,7 @@
+// Rolls back a client's transaction that may no longer use its database, for example because its tenant has moved to another
+// region and further reads would be stale. The proxy then answers the client itself, with errors, until the client ends the
+// transaction. The session survives.
+
 import { CLIENT, FAILED, message, SERVER } from '../wire/messages.ts'
 import { unlessRefused } from '../wire/sql-error.ts'
 import type { SqlError } from '../wire/sql-error.ts'
@@ -7,7 +11,10 @@ import { isBusy, PASSING } from './phase.ts'
 import type { Resumed } from './phase.ts'
 import { failedReplay } from './replay/replay.ts'
 
-/** The transaction has lost its permit. It is rolled back, as soon as the proxy does nothing else with its database. */
+/**
+ * Rolls back a transaction that has lost its permit (its right to use the database), as soon as the proxy is not using the
+ * connection itself.
+ */
 export function abort(session: SessionContext, why: string | SqlError): void {
   const { phase, server, tenancy } = session
   if (isBusy(phase)) return session.deferLoss(why)
@@ -31,12 +38,12 @@ export function abort(session: SessionContext, why: string | SqlError): void {
   })
 }
 
-/** Whether the current message is a plain ROLLBACK, which needs no owner. */
+/** Whether the client's current message is a plain ROLLBACK, which may run even in a database that has lost the tenant. */
 export function isRollback({ client: { reader }, watch }: SessionContext): boolean {
   return reader.type === CLIENT.query && watch.ending() === 'rollback'
 }
 
-/** Takes the current message of a client that has not yet ended a transaction that the proxy has rolled back. */
+/** Answers the client's current message while its transaction is aborted. Returns false if the message has to wait. */
 export function answerAborted(session: SessionContext, aborted: AbortedTransaction): boolean {
   const { client, toClient, watch } = session
   const { reader } = client
@@ -61,7 +68,10 @@ export function answerAborted(session: SessionContext, aborted: AbortedTransacti
   return true
 }
 
-/** Lets the owner end the aborted transaction: what comes with this ROLLBACK needs a database. */
+/**
+ * Recreates the aborted transaction at the tenant's owner, because what comes with the client's ROLLBACK needs a real
+ * database.
+ */
 async function abortAtOwner(session: SessionContext): Promise<Resumed> {
   await session.settle()
   await session.step((signal) => session.server.ask(BEGIN_AND_FAIL, signal)).catch(unlessRefused)

@@ -11,10 +11,10 @@ import { ROLLBACK } from './own-queries.ts'
 const CANCEL_EVERY_MS = 200
 const POLL_EVERY_MS = 5
 const FAIL = statement(`select meridian.refuse('NOT_LEADER', 'The proxy aborts this transaction.')`, [])
-/** Leaves a database in an aborted transaction. */
+/** Messages that leave a database session in an aborted transaction. */
 export const BEGIN_AND_FAIL: readonly Buffer[] = [statement('begin', []), FAIL]
 
-/** Answers that tell nothing about rows. */
+/** The response types and command tags that reveal nothing about rows. */
 export const HARMLESS = new Set<number | string | undefined>([
   SERVER.parseComplete,
   SERVER.bindComplete,
@@ -30,20 +30,24 @@ export const HARMLESS = new Set<number | string | undefined>([
 ])
 
 /**
- * A transaction that has lost its permit. It is rolled back in the database, so its session can move. To the client it
- * looks as if a statement had failed with 40001: the proxy answers in place of the database, until the client ends it.
+ * A transaction that the proxy aborts, usually because its tenant has left the database. The proxy rolls it back there, so
+ * that the session can move. To the client it looks as if a statement had failed with 40001: the proxy answers in place of
+ * the database until the client ends the transaction. A batch is what the client sends up to a Sync, or one Query.
  */
 export class AbortedTransaction {
-  /** As the client is told. Undefined until it is rolled back. */
+  /** The transaction status that the client sees. Undefined until the rollback is complete. */
   #status: number | undefined
   readonly #error: SqlError
   readonly #refusal: Buffer
-  /** In place of the answers that were dropped. Undefined: none was. */
+  /** The messages that the client gets in place of dropped responses. Undefined if none was dropped. */
   #owed: Buffer[] | undefined
-  /** What the dropped answers of the current batch have shown. */
+  /** What the dropped responses of the current batch have shown. */
   #dropped: 'nothing' | 'work' | 'rollback' = 'nothing'
   #mayHaveCommitted = false
-  /** Of the client: `open` has begun and is owed an error; `failed` has got one, and is skipped up to its Sync. */
+  /**
+   * The state of the client's batch: `open` has begun and is owed an error; `failed` has got one, and is skipped up to its
+   * Sync.
+   */
   #batch: 'open' | 'failed' | undefined
 
   /** @param why an error, or the reason for a 40001 */
@@ -53,7 +57,10 @@ export class AbortedTransaction {
     this.#refusal = errorResponse('ERROR', this.#error)
   }
 
-  /** One that is rolled back already, and whose client has got the error. @param status, isSkipping as the client was left */
+  /**
+   * Creates a transaction that is rolled back already. `status` and `isSkipping` describe the state in which the client was
+   * left.
+   */
   static after(error: SqlError, status: number, isSkipping: boolean): AbortedTransaction {
     const aborted = new AbortedTransaction(error)
     aborted.#status = status === IDLE ? IDLE : FAILED
@@ -65,17 +72,17 @@ export class AbortedTransaction {
     return this.#status !== undefined
   }
 
-  /** The client has ended it too. */
+  /** Whether the client has ended the transaction too. */
   get isOver(): boolean {
     return this.#status === IDLE && this.#batch === undefined
   }
 
-  /** The next message of the client is not skipped. */
+  /** Whether the client is in the failed transaction block, and its next message is not skipped. */
   get isListening(): boolean {
     return this.#status === FAILED && this.#batch !== 'failed'
   }
 
-  /** For a session that cannot go on. 40001 promises that nothing was committed. */
+  /** Returns the error for a session that cannot go on. 40001 promises that nothing was committed, so any doubt gives 08007. */
   lastError(exchange: Exchange): SqlError {
     if (exchange.isAnswered && !exchange.isLost && !this.#mayHaveCommitted) return this.#error
     const hint = 'Connect again, and find out before you repeat it.'
@@ -83,10 +90,10 @@ export class AbortedTransaction {
   }
 
   /**
-   * Whether an answer of the database reaches the client. After the first that does not, none does.
+   * Whether a response of the database reaches the client. After the first that does not, none does.
    *
-   * @param detail see `detailOf`
-   * @param isCovered by a read lease
+   * @param detail the response's command tag, SQLSTATE or transaction status
+   * @param isCovered a read lease shows that the database still owned the tenant when the response arrived
    */
   passes(type: number, detail: string, isCovered: boolean): boolean {
     if (type === SERVER.parameter) return true
@@ -101,7 +108,7 @@ export class AbortedTransaction {
       this.#owed.push(ready(isIdle ? IDLE : FAILED))
       this.#dropped = 'nothing'
     } else {
-      // A COPY swallows the Sync for whose answer the client waits, so that session ends too.
+      // A COPY swallows the Sync for whose response the client waits, so that session ends too.
       this.#mayHaveCommitted ||= detail === 'COMMIT' || detail === 'PREPARE TRANSACTION' || type === SERVER.copyIn
       this.#dropped = type === SERVER.error || detail === 'ROLLBACK' ? 'rollback' : 'work'
     }
@@ -109,7 +116,7 @@ export class AbortedTransaction {
   }
 
   /**
-   * Stops what runs in `server`, and rolls it back. Meanwhile, show every answer to `passes`.
+   * Stops what runs in `server`, and rolls it back. Meanwhile, the caller must show every response to `passes`.
    *
    * @param isWriting whether the client is in the middle of a message
    * @returns what the client is owed
@@ -131,7 +138,7 @@ export class AbortedTransaction {
     let status = exchange.status
     if (!exchange.isIdle) {
       this.#mayHaveCommitted = exchange.hasJustCommitted
-      // A Sync would commit an open batch. Only its answer tells whether that batch has run BEGIN.
+      // A Sync would commit an open batch. Only its response tells whether that batch has run BEGIN.
       await server.ask(this.#batch === undefined ? [] : [FAIL], signal, ROLLBACK).catch(unlessRefused)
       status = server.askedStatus
     }
@@ -140,7 +147,7 @@ export class AbortedTransaction {
     return owed
   }
 
-  /** The answer to a message of the client, once it is rolled back. */
+  /** Returns the proxy's own response to a message of the client, after the rollback. */
   answer(type: number, ending: Ending | undefined): Buffer[] {
     const batch = this.#batch
     if (type === CLIENT.sync) {
@@ -157,7 +164,10 @@ export class AbortedTransaction {
   }
 }
 
-/** Until the database has answered all. It waits for each cancel request, so that none hits a later statement. */
+/**
+ * Cancels running statements until all messages are answered. Each cancel request is awaited, so that none hits a later
+ * statement.
+ */
 async function interrupt(server: ServerConnection, exchange: Exchange, signal: AbortSignal): Promise<void> {
   server.peer.socket.write(FLUSH)
   let sinceMs = systemClock.nowMs()

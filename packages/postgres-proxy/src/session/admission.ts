@@ -3,8 +3,9 @@ import type { Statement } from '../sql/statements.ts'
 import type { SessionContext } from './context.ts'
 
 /**
- * The one place where a statement is admitted. It is the current message of the client: a Query, or a Bind. A tenant that it names
- * counts already. It is asked again whenever the statement has had to wait, and in a replay.
+ * Decides whether the client's current statement (a Query or a Bind) runs in the present database, goes to another, waits or
+ * fails. A tenant that the statement names counts already. A long text must have been scanned by a worker thread first. The
+ * session calls this for every statement, again after each wait, and when it replays a transaction in another database.
  */
 export function admissionOf(session: SessionContext, statement: Statement): Admission {
   if (!session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }

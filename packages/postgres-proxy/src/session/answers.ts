@@ -1,3 +1,8 @@
+// Handles each message that a database sends to a session: forwards, replaces or drops it, and updates the session's state.
+// Two cases need more. If the fence (the database's check of tenant ownership) refuses a write, the error is held back so
+// that the transaction can be sent to the owner. During such a replay, responses that the client already has are compared
+// and dropped.
+
 import { rejectionError } from '../scan/rejection.ts'
 import { errorResponse, SERVER } from '../wire/messages.ts'
 import type { SessionContext } from './context.ts'
@@ -14,9 +19,9 @@ import type { Replay } from './replay/replay.ts'
 const PARAMETER_BYTES_MAX = 1024 * 1024
 
 /**
- * Takes the current message of the database, as the phase says. False until enough of it is here.
+ * Handles the database's current message according to the session's phase. Returns false until enough of it has arrived.
  *
- * @param isCovered by a read lease
+ * @param isCovered a read lease shows that the database still owned the tenant when the response arrived
  */
 export function takeAnswer(session: SessionContext, isCovered: boolean): boolean {
   const { server, phase, meter } = session
@@ -76,7 +81,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   return true
 }
 
-/** If the client's answers have all come again. */
+/** Ends the replay if every response that the client already has has come again unchanged. */
 function leaveReplay(session: SessionContext, replay: Replay): void {
   if (!replay.isHeard || replay.differs || !session.transaction.hasSent) return
   if (replay.kind !== '') session.replayStatistics.noteReplay(replay.kind, false)
@@ -84,9 +89,10 @@ function leaveReplay(session: SessionContext, replay: Replay): void {
 }
 
 /**
- * A global write goes to the home. A session without a tenant goes to the owner of the tenant that it writes first.
+ * Reacts to a write that the fence has refused. A write to a global table goes to the home, the region that owns those
+ * tables. A session without a tenant goes to the owner of the first tenant that it writes.
  *
- * @returns the error for the client, if the refusal would come again at each repetition
+ * @returns the error for the client, if the refusal would come again at each retry
  */
 function onRefusal(
   session: SessionContext,

@@ -1,3 +1,7 @@
+// Queries with which a session waits for logical replication, so that a client does not miss its own write in another
+// region. For example, a user who was just inserted into a global table (which every region copies) must be visible to the
+// next request, wherever that runs.
+
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
 import { statement } from '../server-connection.ts'
@@ -10,7 +14,7 @@ import { stateQuestion } from './session-state.ts'
 
 const ASK = statement('select meridian.ask_readers()', [])
 
-/** For the client of a commit that not all regions have. */
+/** The warning for a client whose commit has not reached every region in time. */
 export const NOT_EVERYWHERE: Buffer = errorResponse(
   'WARNING',
   new SqlError(
@@ -21,11 +25,11 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
 )
 
 /**
- * Waits until the reachable standbys of this database have all that it has committed.
+ * Waits until the reachable standbys of this database have applied all that it has committed.
  *
- * @param reader the agent of the only one that matters, reachable or not
- * @param more more questions for the same round trip
- * @returns the rows of all; undefined if a standby is too slow
+ * @param reader the node name of the only standby that matters, reachable or not
+ * @param more further queries for the same round trip
+ * @returns the rows of all queries, or undefined if a standby is too slow
  */
 export async function awaitReaders(
   server: ServerConnection,
@@ -39,7 +43,10 @@ export async function awaitReaders(
   return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') ? rows : undefined
 }
 
-/** The transaction may read there what this database has committed. */
+/**
+ * Waits until the home (the owner of the global tables, and of `key`) has applied the present database's commits, which a
+ * transaction that goes there may read. Returns false if the home is unknown or too slow.
+ */
 export async function isHomeCurrent(session: SessionContext, key: Key, interruption?: AbortSignal): Promise<boolean> {
   await session.upstream.awaitRoute(session.ended.signal, interruption)
   const found = session.destinations.find(key)
@@ -50,10 +57,13 @@ export async function isHomeCurrent(session: SessionContext, key: Key, interrupt
 
 const RECEIPT = statement(COPY_LEASE.receiptSql, [])
 
-/** The commit stands, whatever becomes of this question. */
+/**
+ * Asks the database for its node name and an LSN that covers the last commit. A failure gives an empty row; the commit
+ * stands.
+ */
 export async function askReceipt(session: SessionContext): Promise<Row> {
   const { server, tenancy } = session
-  // Its way back then needs no further round trip.
+  // Reading the session's state now saves a round trip when the session returns to its own database.
   const more = tenancy.isVisiting ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
   const messages = [...beginOwn(server), RECEIPT, COMMIT, ...more]
   try {

@@ -1,10 +1,11 @@
-// A database ignores a cancel request unless it is running a statement. So a request must not simply be forwarded: an UPDATE that
-// is on its way to another region runs nowhere at that moment, and would commit although its client has canceled it.
+// A database ignores a cancel request unless it is running a statement. So a request must not simply be forwarded: an UPDATE
+// that is on its way to another region runs nowhere at that moment, and would commit although its client has canceled it.
 //
 // The session therefore remembers the request until the client has got an error, or waits for nothing any more. Meanwhile:
 // - A statement that is running is canceled in its database.
-// - The next statement that the client has no answer to is refused instead of being sent, also in a replay.
-// - A hold that does not end soon is interrupted, and the proxy itself fails the transaction.
+// - The next statement that the client has no response to is refused instead of being sent, also in a replay.
+// - A hold (the wait for the tenant's database) that does not end soon is interrupted, and the proxy itself fails the
+// transaction.
 
 import { systemClock } from '@meridian/loop'
 import { CLIENT, FAILED, IDLE, messagesOf } from '../wire/messages.ts'
@@ -54,7 +55,7 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
     if (phase !== seen) [seen, sinceMs, forwards] = [phase, systemClock.nowMs(), 0]
     const isOverdue = systemClock.nowMs() - sinceMs >= GRACE_MS
     const isSending = phase.name === 'passing' || phase.name === 'replaying'
-    // An error among the statements whose answers a replay compares fails the whole transaction.
+    // An error among the statements whose responses a replay compares fails the whole transaction.
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
     const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.isTelling)
     session.interruptWait()
@@ -75,7 +76,7 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
   }
 }
 
-/** What a cancel request does to the current message of the client: it fails with this error, has to wait, or is not affected. */
+/** Returns what a cancel request does to the client's current message: an error, `waits`, or undefined for nothing. */
 export function cancellationOf(session: SessionContext): SqlError | 'waits' | undefined {
   const { pendingCancel, phase, watch } = session
   const { type } = session.client.reader

@@ -1,3 +1,8 @@
+// Ends a session's transaction. If the client saw COMMIT succeed at once, its next statement could read a copy in another
+// region that lacks the write. So the last responses are held back until replication has caught up. A transaction can also
+// end at a routing boundary, without the database becoming idle: at COMMIT AND CHAIN, or at a COMMIT in the middle of an
+// extended-query batch.
+
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
@@ -12,17 +17,20 @@ import { stateQuestion } from './session-state.ts'
 const SHOW_MODES = ['isolation', 'read_only', 'deferrable'].map((mode) => statement(`show transaction_${mode}`, []))
 const READY = ready(IDLE)
 
-/** Something for which the last answers of a transaction wait. It may ask `session.server`. If it rejects, the session ends with 08007. */
+/**
+ * A wait that delays a transaction's last responses. It may query `session.server`. If it rejects, the session ends with
+ * 08007.
+ */
 type Wait = () => Promise<void>
 
-/** The one place where the answer to a commit is held back. It is asked once, when a transaction has ended and before `finish`. */
+/** Returns everything that the response to a commit waits for. Called once, when a transaction has ended and before `finish`. */
 function waitsOf(session: SessionContext): Wait[] | undefined {
   const ofTenants = session.reads.commitWait()
   if (!session.transaction.globalWrite.end()) return ofTenants && [ofTenants]
   return [() => awaitGlobalRows(session), ...(ofTenants ? [ofTenants] : [])]
 }
 
-/** Keeps the last answers back if a transaction has just ended, and they have to wait. All must be answered. */
+/** Holds the last responses back if a transaction has just ended and they have to wait. No response may be outstanding. */
 export function holdCommit(session: SessionContext): void {
   const { exchange } = session
   const { boundaries } = session.transaction
@@ -44,7 +52,8 @@ function hasEndedAtBoundary(session: SessionContext): boolean {
   const { exchange, isBlocked } = session
   const { boundaries } = session.transaction
   if ((boundaries.due !== 'end' && boundaries.due !== 'chain') || session.hasFailed || exchange.isLost) return false
-  // The database has kept an older text under that name if it has skipped the Close or the Parse.
+  // The statement was no COMMIT after all: a database that has skipped a Close or a Parse keeps the older text under that
+  // name.
   if (exchange.hasGoneOn) return false
   // In a batch, the client's own Sync may be next.
   return exchange.isInBatch ? isBlocked : boundaries.due === 'chain' && exchange.status === IN_TRANSACTION
@@ -67,17 +76,20 @@ async function closeBoundary(session: SessionContext, isChained: boolean): Promi
   return { name: 'begun', begun: begunBy(message(CLIENT.query, sql), 'BEGIN') }
 }
 
-/** The application then reads its own write in every region. */
+/**
+ * Waits until the other regions have this commit's rows of global tables, so that the application reads its own write
+ * everywhere.
+ */
 async function awaitGlobalRows(session: SessionContext): Promise<void> {
   const { server } = session
-  // Its way back then needs no further round trip.
+  // Reading the session's state now saves a round trip when the session returns to its own database.
   const more = session.recorder.reroutes > 0 ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
   const rows = await session.step((signal) => awaitReaders(server, signal, { more }))
   if (rows === undefined) warn(session, NOT_EVERYWHERE)
   else if (more.length > 0) session.upstream.noteState(rows)
 }
 
-/** A driver stops reading at ReadyForQuery. It would show a later warning with the next statement, or never. */
+/** Inserts a warning before the final ReadyForQuery. A driver would show a later warning with the next statement, or never. */
 function warn({ toClient }: SessionContext, warning: Buffer): void {
   const kept = toClient.take()
   const endsReady = kept.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
@@ -85,7 +97,7 @@ function warn({ toClient }: SessionContext, warning: Buffer): void {
   toClient.add(Buffer.concat([kept.subarray(0, at), warning, kept.subarray(at)]))
 }
 
-/** No transaction runs any more, and the client knows. */
+/** Resets the transaction's state. The session calls this whenever the database is idle and the client has all responses. */
 export function finish(session: SessionContext): void {
   const { tenancy } = session
   const { boundaries } = session.transaction

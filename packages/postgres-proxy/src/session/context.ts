@@ -27,17 +27,22 @@ import { Tenancy } from './tenancy.ts'
 import { Transaction } from './transaction.ts'
 import type { Ahead, Upstream } from './upstream.ts'
 
-/** What the functions of the phases ask of their session. */
+/** The callbacks through which the message handlers reach the `Session` that owns the sockets. */
 export interface ContextEvents extends PermitEvents {
   onLoss(why: string | SqlError): void
-  /** `SessionContext.server` is another one. */
+  /** Called when the session has changed its database. `left` is the former connection. */
   onMove(left: ServerConnection): void
   onHeld(ms: number): void
   /** @param error undefined if the client has ended the session */
   onEnd(error?: unknown): void
 }
 
-/** The state of one session, which the functions of its phases share, and the steps that several of them take. */
+/**
+ * The state of one client session in the proxy, shared by the handlers of its messages, and the steps that several of them
+ * take. A session uses one database at a time, and moves when its tenant is owned by another. Its phase says what happens to
+ * the next message: it passes, is replayed, or waits for the proxy. State that lasts for one transaction is in
+ * `transaction`.
+ */
 export class SessionContext implements CheckedSession {
   readonly client: Peer
   readonly destinations: Destinations
@@ -69,7 +74,7 @@ export class SessionContext implements CheckedSession {
   /** Interrupts the hold, which is the wait for the tenant's database. */
   #holding: AbortController | undefined
   #pendingCancel: PendingCancel | undefined
-  /** Why the transaction lost its permit while the proxy was busy. */
+  /** Why the transaction lost its permit (its right to use the database) while the proxy was busy. */
   #loss: string | SqlError | undefined
   #preparing: string | undefined
   #homeUsedAt: string | undefined
@@ -243,24 +248,24 @@ export class SessionContext implements CheckedSession {
     return this.#phase.name === 'ended'
   }
 
-  /** No transaction runs in the database, and nothing is on its way. */
+  /** Whether no transaction runs in the database, and no message is in flight. */
   get isIdle(): boolean {
     return this.exchange.isIdle && this.isQuiet
   }
 
-  /** Nothing is on its way. */
+  /** Whether no message is in flight in either direction. */
   get isQuiet(): boolean {
     if (this.#phase.name === 'ahead') return false
     return this.exchange.isAnswered && !this.client.reader.isInMessage && !this.server.peer.reader.isInMessage
   }
 
-  /** Whether the database has answered all. If not, it asks for the answers. */
+  /** Whether the database has answered every message. If not, an open batch gets a Flush, so that the responses come. */
   isAnswered(): boolean {
     if (!this.exchange.isAnswered && this.exchange.isInBatch) this.toServer.add(FLUSH)
     return this.exchange.isAnswered
   }
 
-  /** The current message of the client is taken again when something has changed. */
+  /** Makes the client's current message wait until something has changed. Returns false, for a handler to return. */
   block(): false {
     this.#isBlocked = true
     return false
@@ -275,12 +280,19 @@ export class SessionContext implements CheckedSession {
     return this.#isBlocked
   }
 
-  /** A transaction begins with the prelude, or with the current message of the client. */
+  /**
+   * Starts recording a transaction. It begins with the prelude (messages held until the tenant is known), or the current
+   * message.
+   */
   begin(): void {
     this.recorder.begin(this.watch.unnamed)
   }
 
-  /** Takes the current message of the client. @param out undefined: the database gets it, or another, in some other way */
+  /**
+   * Records and forwards the client's current message.
+   *
+   * @param out undefined if the caller sends it, or a replacement, by itself
+   */
   pass(out: Outbox | undefined): void {
     const { reader } = this.client
     this.recorder.sending(reader)
@@ -301,18 +313,18 @@ export class SessionContext implements CheckedSession {
     }
   }
 
-  /** Tells the client each parameter of the database that differs from `told`. */
+  /** Sends the client a ParameterStatus for each parameter of the database that differs from `told`. */
   reportParameters(told: ReadonlyMap<string, string>): void {
     for (const [name, value] of this.server.parameters)
       if (told.get(name) !== value) this.toClient.add(message(SERVER.parameter, name, value))
   }
 
-  /** One exchange with the database, under its time limit. */
+  /** Runs one round trip to the database under a time limit. */
   step<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
     return this.upstream.steps(this.ended.signal)(call)
   }
 
-  /** See `Upstream.settle`. */
+  /** Waits, and moves the session if necessary, until it is in the database that owns its tenant. */
   settle(ahead?: Ahead): Promise<void> {
     return this.upstream.settle(
       this.watch,
@@ -328,7 +340,7 @@ export class SessionContext implements CheckedSession {
     return this.busy({ name: 'aside', next }, async () => (await work()) ?? next)
   }
 
-  /** Stays in a phase of `isBusy` until `work` returns the next. A failure ends the session. */
+  /** Stays in a phase that takes no client messages until `work` returns the next phase. A failure ends the session. */
   async busy(phase: Phase, work: () => Promise<Resumed>): Promise<void> {
     try {
       this.enter(phase)

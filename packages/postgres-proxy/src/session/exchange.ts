@@ -1,15 +1,15 @@
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorOf, FAILED, Fields, IDLE, IN_TRANSACTION, SERVER } from '../wire/messages.ts'
 
-/** Far more than a server answers before it has to empty its send buffer. */
+/** The limit of unanswered messages. It is far more than a server answers before it has to empty its send buffer. */
 const OPEN_MAX = 16_384
 
 const DETAIL_BYTES_MAX = 64 * 1024
 const ENDING_TAGS = new Set(['COMMIT', 'ROLLBACK', 'PREPARE TRANSACTION'])
 
 /**
- * Of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the code of an error or notice.
- * Undefined until it is here.
+ * Returns the detail of the current message of a database: the status of ReadyForQuery, the tag of CommandComplete, or the
+ * code of an error or notice. Undefined until the message has arrived.
  */
 export function detailOf(reader: MessageReader): string | undefined {
   const { type, size } = reader
@@ -27,19 +27,23 @@ export const endsBatch = (type: number | undefined): boolean =>
   type === CLIENT.sync || type === CLIENT.query || type === CLIENT.functionCall
 
 /**
- * Which messages of a client the server has not answered. A batch is what a client sends up to a Sync, or one Query.
+ * Tracks which messages of a client the server has not answered, so that the proxy knows when it may move the session or
+ * send a query of its own. A batch is what a client sends up to a Sync, or one Query.
  *
  * Counting ReadyForQuery is not enough: after an error in an extended query the server skips all up to the next Sync, a
  * Query too; and it skips Sync while it takes COPY data.
  */
 export class Exchange {
-  /** Of the last ReadyForQuery. A failed transaction counts as running again once a statement has succeeded. */
+  /**
+   * The transaction status of the last ReadyForQuery. A failed transaction counts as running again once a statement has
+   * succeeded.
+   */
   status = IDLE
-  /** The last answer is that of a COMMIT, in a batch that is still open. */
+  /** The last response is that of a COMMIT, in a batch that is still open. */
   hasJustCommitted = false
   /** The last Execute has not ended a transaction, and no Query has run since. */
   hasGoneOn = false
-  /** Types of messages, oldest first. CopyDone stands for CopyFail too. */
+  /** The types of the unanswered messages, oldest first. CopyDone stands for CopyFail too. */
   #open: number[] = []
   #isInBatch = false
   /** The open batch has done more than to prepare, describe and close. */
@@ -50,7 +54,7 @@ export class Exchange {
   #hasResult = false
   #isLost = false
 
-  /** True if the next message belongs to a batch that has begun. For ever true after an answer that fits no message. */
+  /** True if the next message belongs to a batch that has begun. For ever true after a response that fits no message. */
   get isInBatch(): boolean {
     return this.#isInBatch || this.#isLost
   }
@@ -64,17 +68,17 @@ export class Exchange {
     return this.#open.length === 0
   }
 
-  /** How many messages wait for their answers. */
+  /** How many messages wait for their responses. */
   get unanswered(): number {
     return this.#open.length
   }
 
-  /** An open batch that has only prepared does not count: some drivers wait for a description before they bind. */
+  /** Whether an open batch has run something. Preparing does not count: some drivers wait for a description before they bind. */
   get isRunningBatch(): boolean {
     return (this.#isInBatch && (this.#hasRun || this.#isSkipping)) || this.#isLost
   }
 
-  /** No transaction runs, and nothing is on its way. */
+  /** Whether no transaction runs, and no response is outstanding. */
   get isIdle(): boolean {
     return this.isAnswered && !this.isRunningBatch && this.status === IDLE
   }
@@ -91,7 +95,7 @@ export class Exchange {
     return this.#isLost
   }
 
-  /** All is answered, and the proxy has sent a Sync of its own. */
+  /** Resets the batch after the proxy has sent a Sync of its own. No response may be outstanding. */
   restart(status: number): void {
     this.status = status
     this.#isInBatch = this.#isSkipping = this.hasJustCommitted = false
@@ -115,7 +119,7 @@ export class Exchange {
     this.#open.push(type)
   }
 
-  /** @param detail see `detailOf` */
+  /** Notes a response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
   received(type: number, detail: string): void {
     this.hasJustCommitted = detail === 'COMMIT'
     const oldest = this.#open[0]
@@ -151,7 +155,7 @@ export class Exchange {
   #ready(oldest: number | undefined, status: number): void {
     this.status = status
     if (oldest === CLIENT.query ? this.#hasResult : endsBatch(oldest)) this.#answer(true)
-    // Otherwise it answers a Sync that counted as skipped: a COPY failed before the server read that far.
+    // Otherwise the ReadyForQuery answers a Sync that counted as skipped: a COPY failed before the server read that far.
     else if (this.#isSkipping && this.isAnswered) this.#isSkipping = this.#isInBatch = false
     this.#hasResult = false
   }

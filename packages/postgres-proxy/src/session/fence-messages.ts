@@ -1,3 +1,7 @@
+// Recognizes the errors and notices of the fence, the triggers with which a database refuses writes to tenants that it does
+// not own. The fence puts the tenant into the column or data type field of its error, and the name of a global table (which
+// only one region may write) into the table field. The session uses them to send the transaction to the right database.
+
 import { GLOBAL_WRITES } from '@meridian/postgres'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { errorFields } from '../wire/messages.ts'
@@ -7,9 +11,9 @@ import { SQLSTATE } from '../wire/sql-error.ts'
 const BYTES_MAX = 8192
 
 export interface Refusal {
-  /** Whose write it was, if the transaction has written no other tenant. */
+  /** The tenant of the refused row, if the transaction has written no other tenant. */
   readonly tenant: string | undefined
-  /** Whose write it was otherwise. */
+  /** The tenant of the refused row, if the transaction has written another tenant before. */
   readonly second: string | undefined
   readonly isGlobal: boolean
 }
@@ -19,14 +23,14 @@ const fieldsOf = (reader: MessageReader): ReturnType<typeof errorFields> | undef
   return whole && errorFields(whole)
 }
 
-/** Of the current message of a database, an error. Undefined unless it is a 40001 of the fence. */
+/** Parses the database's current message, an ErrorResponse. Returns undefined unless it is a 40001 of the fence. */
 export function fenceRefusal(reader: MessageReader): Refusal | undefined {
   const fields = fieldsOf(reader)
   if (fields?.get('C') !== SQLSTATE.tryAgain || fields.get('M')?.startsWith('meridian: ') !== true) return undefined
   return { tenant: fields.get('c'), second: fields.get('d') || undefined, isGlobal: (fields.get('t') ?? '') !== '' }
 }
 
-/** Of the current message of a database, a notice: the global table that the transaction writes, if it tells that. */
+/** Returns the global table that the transaction writes, if the database's current message is the notice that reports it. */
 export function writtenGlobalTable(reader: MessageReader): string | undefined {
   const fields = fieldsOf(reader)
   return fields?.get('C') === GLOBAL_WRITES.written ? fields.get('t') : undefined

@@ -1,3 +1,7 @@
+// Sessions of all regions share advisory locks and LISTEN by using them in one database, the home. When the home moves, a
+// lock in the former home excludes nobody, so two sessions could both believe that they hold it. The periodic review of
+// sessions prevents that.
+
 import { HOME_OBSTACLES } from '../sql/obstacles.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
@@ -8,9 +12,9 @@ const leftBehind = (what: string): SqlError =>
   new SqlError(SQLSTATE.ended, `the home is in another database now, and the session ${what}`, 'Connect again.')
 
 /**
- * Ends a session that holds an advisory lock, or listens, where the home has been. Its own tenant may have stayed there.
+ * Ends a session that holds an advisory lock, or listens, in the former home. Its own tenant may have stayed there.
  *
- * @returns the question to its database, if one has begun
+ * @returns the query for the session's locks and channels, if one has begun
  */
 export function leaveFormerHome(session: SessionContext): Promise<void> | undefined {
   const { destinations, server, homeUsedAt } = session

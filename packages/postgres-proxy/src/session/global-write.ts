@@ -3,7 +3,10 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { SERVER } from '../wire/messages.ts'
 import { writtenGlobalTable } from './fence-messages.ts'
 
-/** Whether a transaction has written global rows, so that the answer to its commit must wait for the other regions. */
+/**
+ * Tracks whether a transaction has written a global table, which one region writes and all others copy. The database reports
+ * such a write with a notice. The response to the commit must then wait until the other regions have the rows.
+ */
 export class GlobalWrite {
   #table: string | undefined
   /** The last statement has failed or rolled back. */
@@ -19,7 +22,7 @@ export class GlobalWrite {
     this.#table = undefined
   }
 
-  /** Takes note of the current message of the database. @returns whether it tells of a global write; no client gets that */
+  /** Notes the database's current message. Returns true for the notice of a global write, which the client must not get. */
   heard(reader: MessageReader, detail: string): boolean {
     const { type } = reader
     if (type === SERVER.error) this.#isUndone = true
@@ -29,7 +32,7 @@ export class GlobalWrite {
     return table !== undefined
   }
 
-  /** The transaction has ended. @returns whether it has committed global rows */
+  /** Notes the end of the transaction, and returns whether it has committed global rows. */
   end(): boolean {
     const hasWritten = this.#table !== undefined
     this.#table = undefined

@@ -1,3 +1,6 @@
+// A hold makes a login or a transaction wait, instead of failing, while its tenant has no usable database, as during a move
+// or a failover. It tries again whenever the routes change.
+
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import { formatMs, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -19,7 +22,10 @@ export const stepsOf =
   (call) =>
     withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
 
-/** The watch logs in at the same time, so the first statement does not wait for that. */
+/**
+ * Logs in to a database. The connection that polls its tenant ownership opens meanwhile, so the first statement need not
+ * wait for it.
+ */
 export function logIn({ destinations, login }: PermitOptions, address: string, step: Step): Promise<ServerConnection> {
   destinations.watch(address, login)
   return step((limited) => ServerConnection.open(address, login, limited))

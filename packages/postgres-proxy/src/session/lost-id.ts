@@ -12,7 +12,10 @@ const LOST_ID = errorResponse(
   ),
 )
 
-/** What a session that has changed its database gets, if the current error is that of `lastval()` or `currval()`. */
+/**
+ * Returns a clearer error if the database's current error says that `lastval()` or `currval()` is not yet defined. Called
+ * for sessions that the proxy has moved to another database, where the last values of their sequences are lost.
+ */
 export function lostId(reader: MessageReader, code: string): Buffer | undefined {
   const whole = code === NOT_DEFINED ? reader.peek(reader.size) : undefined
   const routine = whole && errorFields(whole).get('R')

@@ -5,10 +5,11 @@ import { boundStatementName } from '../wire/bind.ts'
 import { CLIENT, Fields, SERVER } from '../wire/messages.ts'
 import type { SessionContext } from './context.ts'
 
-// A statement that could not be prepared after a move is prepared when the client uses it. PostgreSQL does the same with one that
-// has become invalid: it may work again, as under another search path, and otherwise only its use fails.
+// When a session moves to another database, the proxy prepares its named statements there again. One that could not be
+// prepared is "missing", and is prepared when the client uses it. PostgreSQL does the same with a statement that has become
+// invalid: it may work again, as under another search path, and otherwise only its use fails.
 
-/** Before the current message of the client is sent. False if that has to wait. */
+/** Sends the Parse of a missing statement that the client's current message uses. Returns false if the message has to wait. */
 export function prepareMissing(session: SessionContext): boolean {
   const { missing } = session.upstream
   const { reader } = session.client
@@ -39,13 +40,17 @@ export function prepareMissing(session: SessionContext): boolean {
   return true
 }
 
-/** Of the start of any message of the client that goes to the database. */
+/**
+ * Forgets a missing statement that the client closes or prepares anew.
+ *
+ * @param start the beginning of any message of the client
+ */
 export function forgetMissing({ upstream: { missing } }: SessionContext, start: Buffer | undefined): void {
   if (start?.[0] === CLIENT.close) missing.delete(targetOf(start))
   else if (start?.[0] === CLIENT.parse) missing.delete(new Fields(start).string().slice(0, NAME_BYTES))
 }
 
-/** Whether an answer is that to the Parse of `prepareMissing`, which the client does not get. */
+/** Whether a response is the ParseComplete for `prepareMissing`, which the client must not get. */
 export function isPrepared(session: SessionContext, type: number): boolean {
   if (type !== SERVER.parseComplete && type !== SERVER.error) return false
   const name = session.endPreparing()

@@ -1,7 +1,7 @@
 // A statement has to run at the owner of the tenant that its settings name, or row-level security shows it a stale copy.
-// After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits. So inside a
-// transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may have been undone or
-// made permanent: after ROLLBACK TO, and at the end of the transaction.
+// After `BEGIN; SET app.tenant_id = 42`, the transaction belongs to tenant 42, but the session does so only if it commits.
+// So inside a transaction, SET counts as SET LOCAL. The proxy asks the database for the settings whenever the change may
+// have been undone or made permanent: after ROLLBACK TO, and at the end of the transaction.
 
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -21,7 +21,7 @@ export type Scope = 'session' | 'transaction'
 export const isRepeated = ({ phase }: SessionContext): boolean => phase.name === 'replaying' && phase.replay.isRepeating
 
 /**
- * Follows the current message, if it sets or resets the tenant.
+ * Updates the route if the client's current message sets or resets the tenant.
  *
  * @returns the scope of the change, `waits` if the message has to wait, or the error with which it fails
  */
@@ -58,7 +58,7 @@ export function nameTenant(session: SessionContext, naming: Naming): SqlError | 
   return outcome === 'waits' ? outcome : undefined
 }
 
-/** Asks the database for the tenant of the running transaction. If that is news, it becomes `session.transaction.reportedTenant`. */
+/** Asks the database for the tenant of the running transaction. A new one is stored as the transaction's `reportedTenant`. */
 export async function findTenant(session: SessionContext): Promise<void> {
   const { tenancy, server, destinations } = session
   const tenants = await session
@@ -74,7 +74,7 @@ export async function findTenant(session: SessionContext): Promise<void> {
     ({ setting, key }) => key === undefined && tenancy.currentIn(setting) === tenancy.current,
   )
   const next = [...changed, ...(isCleared ? all : [])].find(({ key }) => key !== undefined)
-  // The change stays news until the transaction has followed it.
+  // The setting's new value is not noted until the transaction has followed it, so that it is found again.
   if (next !== undefined && next.key !== tenancy.current) {
     session.transaction.reportTenant({ tenant: next.tenant, setting: next.setting, isLocal: true })
     return
@@ -83,7 +83,7 @@ export async function findTenant(session: SessionContext): Promise<void> {
   if (next === undefined && isCleared) tenancy.clear()
 }
 
-/** Between transactions: asks the database for the tenant of the session, and follows it. */
+/** Asks the database for the session's tenant, and routes the session by it. Call it only between transactions. */
 export async function followSessionTenant(session: SessionContext): Promise<void> {
   const { tenancy, server, destinations } = session
   const tenants = await session

@@ -14,7 +14,7 @@ export const OWN_SEARCH_PATH = statement('set local search_path = pg_catalog, pg
 
 export const TIMEOUTS = ['statement_timeout', 'lock_timeout', 'transaction_timeout'] as const
 
-/** Those that this server knows. */
+/** Returns the timeout settings that this server's version has. */
 export const timeoutsOf = (server: ServerConnection): readonly string[] =>
   Number.parseInt(server.parameters.get('server_version') ?? '', 10) >= 17 ? TIMEOUTS : TIMEOUTS.slice(0, 2)
 
@@ -27,7 +27,7 @@ export const withoutTimeouts = (server: ServerConnection): Buffer[] =>
 export const beginOwn = (server: ServerConnection): Buffer[] => [BEGIN, ...withoutTimeouts(server), OWN_SEARCH_PATH]
 
 /**
- * Runs a question between two transactions of the client, and leaves no transaction open.
+ * Runs queries of the proxy between two transactions of the client, and leaves no transaction open.
  *
  * @param ask may run more than once
  * @throws as `ServerConnection.ask`

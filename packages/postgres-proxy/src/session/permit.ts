@@ -17,15 +17,19 @@ export interface PermitOptions {
 }
 
 export interface PermitEvents {
-  /** It has a valid lease again. */
+  /** Called when the transaction has a valid read lease again. */
   onResume(): void
-  /** The transaction must be rolled back. */
+  /** Called when the transaction must be rolled back. */
   onLoss(why: string): void
 }
 
 /**
- * The right of a running transaction to use its database. It rests on a read lease. Without one it waits, and takes the next
- * lease if no other database has owned the tenant in between.
+ * The right of a running transaction to use its database. Without this check, a transaction whose tenant has moved to
+ * another region would go on reading stale rows. The session asks before it forwards a statement or a response.
+ *
+ * The permit rests on a read lease, the database's short-lived promise that it still owns the tenant. When that lapses, the
+ * transaction waits, and takes the next lease if no other database has owned the tenant in between. Otherwise the permit is
+ * lost.
  */
 export class Permit implements Running {
   readonly server: ServerConnection
@@ -33,7 +37,7 @@ export class Permit implements Running {
   readonly #options: PermitOptions
   readonly #events: PermitEvents
   #lease: ReadLease
-  /** Set while an answer is due that may rest on the rows of other tenants. */
+  /** The period in which the database purges no copied rows. Set while a response is due that may rest on other tenants' rows. */
   #era: Era | undefined
   #lapsedAtMs: number | undefined
   #timer: NodeJS.Timeout | undefined
@@ -49,7 +53,7 @@ export class Permit implements Running {
     options.destinations.running.add(this)
   }
 
-  /** @param era in which a statement was sent that reads any tenant. Undefined: all are answered */
+  /** Notes that a statement that may read any tenant was sent in `era`. Undefined means that all such statements are answered. */
   reads(era: Era | undefined): void {
     this.#era = era && (this.#era ?? era)
   }
@@ -59,8 +63,9 @@ export class Permit implements Running {
   }
 
   /**
-   * A recalled lease still covers answers, until it runs out. Their statements were sent before the barrier, and have seen
-   * nothing older than it. So a freeze does not wait for them, and no commit before it loses its acknowledgement.
+   * Whether responses may go to the client. A lease that a move has recalled still covers them until it runs out: their
+   * statements were sent before the tenant's last commit here was fixed, so they have read nothing stale. A move therefore
+   * does not wait for them, and no commit before it loses its acknowledgement.
    */
   mayAnswer(): boolean {
     const { state, untilMs } = this.#lease

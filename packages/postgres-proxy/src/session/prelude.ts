@@ -2,7 +2,10 @@ import type { MessageReader } from '../wire/message-reader.ts'
 
 const BYTES_MAX = 64 * 1024
 
-/** The messages of a client that wait for a statement that may set the tenant. */
+/**
+ * Buffers a client's messages until the proxy knows which database must get them. For example, the Parse of
+ * `SELECT set_config('meridian.key', $1, true)` waits here, because only its Bind shows the tenant.
+ */
 export class Prelude {
   readonly #messages: Buffer[] = []
   #bytes = 0
@@ -15,7 +18,7 @@ export class Prelude {
     return this.#bytes < BYTES_MAX
   }
 
-  /** Takes the current message. False until all of it is here. */
+  /** Moves the reader's current message into the buffer. Returns false until the whole message has arrived. */
   add(reader: MessageReader): boolean {
     const whole = reader.peek(reader.size)
     if (whole === undefined) return false
@@ -25,7 +28,7 @@ export class Prelude {
     return true
   }
 
-  /** Empties it. */
+  /** Returns the buffered messages, and empties the buffer. */
   take(): Buffer[] {
     this.#bytes = 0
     return this.#messages.splice(0)

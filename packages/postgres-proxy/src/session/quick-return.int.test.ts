@@ -1,3 +1,5 @@
+// A session that returns at once to a database that it has left must not wait for the reset of its old connection there.
+
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'

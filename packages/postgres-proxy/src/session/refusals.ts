@@ -2,12 +2,12 @@ import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorResponse, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
 
-/** What `withSetting` puts before a Query. The replay expects its answer, so it must still run. */
+/** Matches the SET LOCAL that a replay puts before a Query. The replay expects its response, so it must still run. */
 const OWN_SETTING = /^set local meridian\.(?:relocated|visitor) = '\w+'; /
 const MARK = /meridian_refuses_(\d+)/
 /** The database's error about a mark is far shorter, bytes. */
 const ERROR_BYTES_MAX = 1024
-/** The client of an older one gets the error of the database. */
+/** How many refusals are remembered. For an older one, the client gets the database's own error. */
 const OPEN_MAX = 16_384
 
 /** Whether a message of this type can be refused. */
@@ -15,15 +15,16 @@ export const canStandIn = (type: number | undefined): boolean =>
   type === CLIENT.query || type === CLIENT.parse || type === CLIENT.bind || type === CLIENT.execute
 
 /**
- * Refuses statements as the database would. That gets a message in their place which must fail, so it aborts the transaction and
- * skips the rest of the batch by its own rules. The client gets the proxy's error in place of the database's.
+ * Makes a statement that the proxy refuses fail as if the database had refused it. The database gets a stand-in, a message
+ * with a unique mark that must fail, so it aborts the transaction and skips the rest of the batch by its own rules. The
+ * proxy recognizes the mark in the database's error, and gives the client its own error instead.
  */
 export class Refusals {
   #due: SqlError | undefined
   readonly #errors = new Map<string, SqlError>()
   #made = 0
 
-  /** The wait of the current statement has ended with this error. */
+  /** The error with which the current statement must fail, because its wait for admission has ended with it. */
   get due(): SqlError | undefined {
     return this.#due
   }
@@ -58,14 +59,14 @@ export class Refusals {
     return message(type, setting === undefined ? mark : `${setting}select ${mark}`)
   }
 
-  /** What the client gets for the current message of the database, an error. Undefined if that is about no stand-in. */
+  /** Returns the proxy's error in place of the database's current error, or undefined if that is not about a stand-in. */
   errorFor(reader: MessageReader): Buffer | undefined {
     if (this.#errors.size === 0 || reader.size > ERROR_BYTES_MAX) return undefined
     const error = this.#errors.get(MARK.exec(reader.peek(reader.size)?.toString('latin1') ?? '')?.[1] ?? '')
     return error && errorResponse('ERROR', error)
   }
 
-  /** All is answered. */
+  /** Forgets the refusals. No response may be outstanding. */
   clear(): void {
     if (this.#errors.size > 0) this.#errors.clear()
   }

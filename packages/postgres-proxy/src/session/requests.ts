@@ -1,3 +1,11 @@
+// Handles each message of a client: finds the tenant that it names, decides whether and where it may run, moves the session
+// there, and forwards it. A handler returns false if the message has to wait, and is called again with the same message
+// later.
+//
+// A batch is what a client sends up to a Sync, or one Query. The prelude buffers messages until the tenant is known, and a
+// plain BEGIN may be answered by the proxy for the same reason. The permit is a transaction's right to use its database. The
+// fence is a database's check of tenant ownership; when it refuses a write, the transaction is replayed at the owner.
+
 import { LinkedAbort, systemClock } from '@meridian/loop'
 import { RUN } from '../reads/admission.ts'
 import type { Meaning } from '../sql/statement-watch.ts'
@@ -30,7 +38,11 @@ for (const name of ['copyData', 'copyDone', 'copyFail', 'flush', 'sync'] as cons
 
 const RELEASE = /^release [^;]{1,200};?$/i
 
-/** Takes the current message of the client, as the phase says. False if it has to wait. @throws what ends the session */
+/**
+ * Handles the client's current message according to the phase. Returns false if it has to wait.
+ *
+ * @throws an error that ends the session
+ */
 export function takeRequest(session: SessionContext): boolean {
   const { phase } = session
   const { type } = session.client.reader
@@ -80,7 +92,10 @@ function whileBegun(session: SessionContext, begun: Recording): boolean {
   return true
 }
 
-/** A message goes through five steps: what came before it, its tenant, its admission, its database, and the way there. Each may let it wait. */
+/**
+ * Takes a message through five steps, each of which may make it wait: earlier messages, its tenant, its admission, its
+ * database, and sending.
+ */
 function whilePassing(session: SessionContext): boolean {
   const { exchange, watch, prelude } = session
   const { reader } = session.client
@@ -89,7 +104,7 @@ function whilePassing(session: SessionContext): boolean {
   if (meaning === 'incomplete') return false
   if (session.transaction.permit?.maySend() === false && !isRollback(session)) {
     session.upstream.prepare(session.ended.signal)
-    // See `keepAwake`.
+    // A Flush stops the database's idle timeouts while the client's message waits.
     if (exchange.isAnswered) session.toServer.add(FLUSH)
     return session.block()
   }
@@ -97,7 +112,7 @@ function whilePassing(session: SessionContext): boolean {
   const failure = cancellationOf(session) ?? followReportedTenant(session)
   if (failure === 'waits') return session.block()
   const mayName = failure === undefined && watch.isBegin && mayNameTenant(session)
-  // Its transaction may have to go elsewhere, so it must not share the database with the one before.
+  // The new transaction may have to go elsewhere, so it must not share the database with the one before.
   if (mayName && !exchange.isAnswered) return session.block()
   const begun = mayName ? plainBegin(reader) : undefined
   if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return keepBegin(session, begun)
@@ -111,7 +126,7 @@ function whilePassing(session: SessionContext): boolean {
       : statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return session.block()
-  // The client has the first answer to it, so the whole transaction fails.
+  // In a replay, the client may already have a response to this statement, so the whole transaction fails.
   if (refusal !== undefined && session.phase.name === 'replaying') session.phase.replay.refusal ??= refusal
 
   if (
@@ -124,7 +139,7 @@ function whilePassing(session: SessionContext): boolean {
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
     if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
   }
-  // Also inside a batch: an error can show that the last one has not ended.
+  // The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
   if (!prelude.isEmpty) session.sendPrelude()
   const scope = followed instanceof SqlError ? undefined : followed
   // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
@@ -140,12 +155,12 @@ function mayFollow(session: SessionContext): boolean {
   const { boundaries } = session.transaction
   if (boundaries.due !== undefined && !closeBoundary(session)) return false
   if (exchange.isAnswered) return true
-  // It would hide a refusal of the fence, or run before the proxy can act on one.
+  // A ROLLBACK TO would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return session.isAnswered()
   if (exchange.isInBatch || !mayBeNext(session)) return true
   // In a replay, the proxy's own setting may stand before the BEGIN.
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
-  // The answer to a commit can be held back only while nothing follows it.
+  // The response to a commit can be held back only while nothing follows it.
   const mayHaveEnded = !isBlock || boundaries.hasEnding
   return !session.replayStatistics.hasPipelineFailed && !(mayHaveEnded && session.reads.mayCommitWait)
 }
@@ -161,7 +176,10 @@ function followReportedTenant(session: SessionContext): SqlError | 'waits' | und
   return outcome
 }
 
-/** See `RoutingBoundary`. False until it is seen to. */
+/**
+ * Rechecks the route after a statement that may have ended the transaction or changed its tenant. Returns false until that
+ * is done.
+ */
 function closeBoundary(session: SessionContext): boolean {
   const { exchange, watch } = session
   const { boundaries } = session.transaction
@@ -282,7 +300,7 @@ function sendInPlace(session: SessionContext, whole: Buffer): true {
   return true
 }
 
-/** Whether a transaction that begins now is likely to. */
+/** Whether a transaction that begins now is likely to name a tenant of its own. */
 function mayNameTenant({ tenancy, stopReason, phase, exchange, prelude }: SessionContext): boolean {
   if (!tenancy.namesTransactions && tenancy.key !== undefined) return false
   return stopReason === undefined && phase.name !== 'replaying' && !exchange.isInBatch && prelude.isEmpty
@@ -295,13 +313,18 @@ function keepBegin(session: SessionContext, begun: Recording): true {
   return true
 }
 
-/** Whether a batch may go to the present database. If not, it starts what will let it go. @param meaning, runs of its first message */
+/**
+ * Whether a batch may go to the present database. If not, this starts the wait or the move that will let it go.
+ *
+ * @param meaning what the batch's first message means for the route
+ * @param runs that message may be sent ahead to a new owner without a further check
+ */
 function mayBegin(session: SessionContext, meaning: Meaning, runs: boolean): boolean {
   const { tenancy, exchange, phase } = session
   const isReplayed =
     phase.name === 'replaying' &&
     (!session.transaction.hasSent || (phase.replay.isBlock && !session.transaction.boundaries.hasEnding))
-  // The next transaction has another place, unless it names this tenant too.
+  // The next transaction belongs in another database, unless it names this tenant too.
   const mayLeave =
     tenancy.isDiverted && !isReplayed && mayBeNext(session) && (tenancy.isVisiting || !namesTenant(session, meaning))
   const isTenantKnown =
@@ -318,7 +341,7 @@ function mayBegin(session: SessionContext, meaning: Meaning, runs: boolean): boo
     const ahead = isAlone ? aheadOf(session) : undefined
     const isBegun = phase.name === 'replaying' && phase.replay.isOnlyBegin
     const settle = async (): Promise<Resumed | void> => {
-      // The client has answers to the messages that any other replay begins with, so those cannot fail.
+      // The client has responses to the messages that any other replay begins with, so those cannot fail.
       if (phase.name === 'replaying' && !isBegun) return session.settle()
       const isSettled = await unlessCanceled(session, () => session.settle(ahead).then(() => true))
       return isSettled === true ? undefined : failHeld(session, isBegun)

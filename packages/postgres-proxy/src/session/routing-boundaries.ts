@@ -1,10 +1,15 @@
+// The proxy chooses a database for each transaction by its tenant, and normally sees the transaction's end in ReadyForQuery.
+// After COMMIT AND CHAIN, for example, the status is still "in a transaction", and the next statements would run in the
+// former tenant's database. This file finds such points.
+
 import type { Statement } from '../sql/statements.ts'
 import { portalName } from '../wire/bind.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT } from '../wire/messages.ts'
 
 /**
- * A statement after which the route may be wrong, although no ReadyForQuery says so. The next one waits until the proxy has seen to it.
+ * A statement after which the route may be wrong, although no ReadyForQuery says so. The next one waits until the proxy has
+ * checked the route.
  * - `end`: it ends a transaction in the middle of a batch.
  * - `chain`: it ends a transaction, and begins the next.
  * - `tenant`: it may have changed the tenant in a way that its text does not show.
@@ -14,7 +19,7 @@ export type RoutingBoundary = 'end' | 'chain' | 'tenant'
 /** What a statement does to the tenant of its transaction. `unread`: only the database can tell the result. */
 export type TenantChange = 'names' | 'unread'
 
-/** Finds the boundaries in what is sent to a database. It starts anew when the session is idle. */
+/** Finds the routing boundaries in the messages that go to a database. Each transaction has its own instance. */
 export class RoutingBoundaries {
   #due: RoutingBoundary | undefined
   /** A statement has begun a block. */
@@ -26,10 +31,10 @@ export class RoutingBoundaries {
   #hasSavepoint = false
   /** The tenant was changed after a savepoint. */
   #isUndoable = false
-  /** Counts when the portal is executed. */
+  /** The boundary of the last Bind, which becomes due when its portal is executed. */
   #bound: { readonly portal: string; readonly boundary: RoutingBoundary } | undefined
 
-  /** After the statement that was sent last. */
+  /** The boundary behind the statement that was sent last, if the proxy has yet to handle it. */
   get due(): RoutingBoundary | undefined {
     return this.#due
   }
@@ -44,7 +49,7 @@ export class RoutingBoundaries {
     this.isUnsure = true
   }
 
-  /** The current message of the client goes to the database. */
+  /** Notes the client's current message, which is going to the database. */
   sent(reader: MessageReader, statement: Statement | undefined, change: TenantChange | undefined): void {
     const { type } = reader
     if (statement !== undefined) {
@@ -58,12 +63,12 @@ export class RoutingBoundaries {
     }
   }
 
-  /** A statement is refused, perhaps after the proxy has followed the tenant that it names. */
+  /** Notes that a statement is refused, perhaps after the proxy has followed the tenant that it names. */
   refused(): void {
     this.#isUndoable ||= this.#hasSavepoint
   }
 
-  /** Whether the text may take the transaction's tenant back, and go on before the proxy can see to that. */
+  /** Whether the text may undo the tenant with ROLLBACK TO, and run further statements before the proxy can check the route. */
   hidesUndoing({ shape, effect }: Statement): boolean {
     const namesLate = effect !== undefined && (this.#hasSavepoint || shape.setsAfterSavepoint)
     return shape.worksAfterRewind && (this.#isUndoable || namesLate)
@@ -86,6 +91,6 @@ export class RoutingBoundaries {
   }
 }
 
-/** Of a Bind or an Execute that the watch has read. */
+/** Returns the portal of the reader's current message, a Bind or an Execute whose beginning has arrived. */
 const portalOf = (reader: MessageReader): string =>
   portalName(reader.peek(Math.min(reader.size, reader.unread)) ?? Buffer.of())

@@ -1,3 +1,7 @@
+// Carries a session's settings, role and prepared statements to another database when its tenant moves, so that the client
+// notices nothing. The state is read with SQL from the old connection, and restored in the new one. Obstacles, such as
+// temporary tables, cannot be carried. The file also reads the settings that name the tenant.
+
 import { FIRST_USER_OID } from '../oids/type-lists.ts'
 import type { TypeLists } from '../oids/type-lists.ts'
 import { closeStatement, OWN_STATEMENT, parseStatement, statement } from '../server-connection.ts'
@@ -21,7 +25,7 @@ import {
 const hex = (sql: string): string => `pg_catalog.encode(pg_catalog.convert_to(${sql}, 'UTF8'), 'hex')`
 const unhex = (sql: string): string => `pg_catalog.convert_from(pg_catalog.decode(${sql}, 'hex'), 'UTF8')`
 
-/** The proxy changes these for its own queries, so it reads them before. */
+/** The settings that the proxy changes for its own queries, and therefore reads first. */
 const OWN = ['search_path', ...TIMEOUTS]
 const READ = `
 select 'setting', ${hex('name')}, ${hex('setting')}, null from pg_catalog.pg_settings
@@ -32,7 +36,10 @@ union all ${OBSTACLES_SQL}`
 const READ_ONE = `select 'setting', ${hex('$1')}, ${hex('pg_catalog.current_setting($1, true)')}`
 const READ_TENANTS = `select ${hex('name')}, ${hex('pg_catalog.current_setting(name, true)')} from pg_catalog.unnest($1::pg_catalog.text[]) name`
 const SET_ONE = `select pg_catalog.set_config(${unhex('$1')}, ${unhex('$2')}, false)`
-/** `pg_settings` hides them. They are set last, and in this order: each may take away the right to set what is before it. */
+/**
+ * The settings of identity, which `pg_settings` hides. They are set last, and in this order: each may take away the right to
+ * set what is before it.
+ */
 const IDENTITY = ['session_authorization', 'role']
 const RESETS = ['reset session authorization', 'reset role', 'reset all', 'discard sequences'].map((sql) =>
   statement(sql, []),
@@ -51,12 +58,12 @@ export interface SessionState {
   readonly obstacles: readonly string[]
 }
 
-/** For `ask`. Only the database knows what was rolled back, and what functions did. */
+/** Builds the queries that read a session's state. Only the database knows what was rolled back, and what functions did. */
 export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, server: ServerConnection): Buffer[] {
   const names = [...watch.settings, ...IDENTITY].map((name) => [name])
   return [
     BEGIN,
-    // Each answers with a row of one column.
+    // Each SHOW returns a row of one column.
     ...timeoutsOf(server).map((name) => statement(`show ${name}`, [])),
     ...withoutTimeouts(server),
     statement(READ_ONE, ['search_path']),
@@ -68,7 +75,12 @@ export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, serve
   ]
 }
 
-/** @param rows the answer to {@link stateQuestion}, and maybe others @param missing see {@link restoreState} */
+/**
+ * Parses a session's state.
+ *
+ * @param rows the result of {@link stateQuestion}, and maybe other rows
+ * @param missing the Parse of each statement that the present database could not prepare
+ */
 export function stateOf(
   rows: readonly Row[],
   watch: StatementWatch,
@@ -80,7 +92,8 @@ export function stateOf(
     if (value === undefined) continue
     if (kind === 'setting') settings.push([name, value])
     else if (kind === 'prepared') {
-      // With 0, the database infers the type. Each has its own OIDs for the types of users, so the client's are kept.
+      // With 0, the database infers the type. Each database has its own OIDs for user-defined types, so the client's are
+      // kept.
       const declared = watch.typesOf(name)
       const types = (oids.match(/\d+/g) ?? []).map((oid, at) =>
         Number(oid) < FIRST_USER_OID ? Number(oid) : (declared[at] ?? 0),
@@ -95,7 +108,7 @@ export function stateOf(
   return { settings: [...settings, ...shown.toReversed()], prepared, obstacles: obstaclesOf(rows, watch) }
 }
 
-/** Between transactions. @throws as `ask` */
+/** Reads what keeps the session in its database. Call it only between transactions. @throws as `ServerConnection.ask` */
 export async function readObstacles(
   server: ServerConnection,
   watch: StatementWatch,
@@ -105,12 +118,12 @@ export async function readObstacles(
   return obstaclesOf(await askOwn(server, signal, () => server.ask(messages, signal)), watch)
 }
 
-/** Each of the settings with its value, which is empty if it has none. */
+/** Each setting that can name the tenant, with its value, which is empty if it has none. */
 export type Tenants = (readonly [string, string])[]
 
 const tenantsOf = (rows: readonly Row[]): Tenants => rows.map(([name, value]) => [fromHex(name), fromHex(value)])
 
-/** Between transactions. @throws as `ask` */
+/** Reads the tenant settings between transactions. @throws as `ServerConnection.ask` */
 export async function readTenants(
   server: ServerConnection,
   settings: readonly string[],
@@ -120,7 +133,7 @@ export async function readTenants(
   return tenantsOf(await askOwn(server, signal, () => server.ask(messages, signal)))
 }
 
-/** Inside a transaction. @throws as `peek` */
+/** Reads the tenant settings inside the client's transaction. @throws as `ServerConnection.peek` */
 export async function peekTenants(
   server: ServerConnection,
   settings: readonly string[],
@@ -147,7 +160,7 @@ export function resetTo(server: ServerConnection, state: SessionState, ...questi
   ]
 }
 
-/** Whether it is below a second, and so may end a query of the proxy before that has lifted it. */
+/** Whether `statement_timeout` is below a second, and so may cancel a query of the proxy before that has lifted it. */
 export const hasShortTimeout = ({ settings }: SessionState): boolean =>
   settings.some(([name, value]) => fromHex(name) === 'statement_timeout' && /^\d{1,3}ms$/.test(fromHex(value)))
 
@@ -169,7 +182,8 @@ export async function restoreState(
   const differing = (from: typeof has, to: typeof has): [string, Buffer][] =>
     [...from].filter(([name, parse]) => to.get(name)?.equals(parse) !== true)
   const lacking = differing(state.prepared, has)
-  // Only the session can translate their OIDs.
+  // Statements with user-defined parameter types are prepared at their first use, because only the session can translate
+  // their OIDs.
   const later = lacking.filter(([, parse]) => hasUserTypes(parse))
   const wanted = lacking.filter(([, parse]) => !hasUserTypes(parse))
   const messages = [

@@ -73,7 +73,7 @@ function startSession(random: Random) {
   new Session(client, destinations, upstream, events).start(Buffer.alloc(8))
   heard = Buffer.of()
 
-  /** Until nothing more happens. */
+  /** Sends bytes of the client, delivers everything until the session is quiet, and returns what the client has received. */
   async function exchange(sent: Buffer): Promise<Buffer> {
     send(sent)
     for (let calm = 0; calm < 4; await turn()) {

@@ -22,7 +22,7 @@ import type { Upstream } from './upstream.ts'
 
 export interface SessionEvents {
   readonly meter: SessionMeter | undefined
-  /** A transaction had to wait, or a fence was read for it. */
+  /** Called when a transaction has waited in the proxy, for its tenant's database or for a check of that database. */
   onHeld(ms: number): void
   onMove(from: string, to: string): void
   /** @param error undefined if the client or the database has ended it */
@@ -31,13 +31,14 @@ export interface SessionEvents {
 
 /**
  * Passes messages between a client and the database of its tenant, while that database owns the tenant. This class moves the
- * bytes. `phase.ts` has the phases, and `requests.ts` and `answers.ts` decide about each message.
+ * bytes. `phase.ts` has the phases, and `requests.ts` and `answers.ts` decide about each message. The proxy creates one for
+ * each client after its login.
  */
 export class Session {
   readonly #context: SessionContext
   readonly #events: SessionEvents
   readonly #slice = new TimeSlice(() => this.#fromServer())
-  /** The next answer waits for a read lease. */
+  /** The next response waits for a read lease, the database's promise that it still owns the tenant. */
   #isWithheld = false
   /** A COPY has failed while data was passing. Nothing answers that data, so its end must finish the transaction. */
   #isEndDue = false
@@ -53,7 +54,7 @@ export class Session {
     })
   }
 
-  /** Ends the login. @param cancelKey process id and secret for the client */
+  /** Completes the client's login, and starts passing messages. @param cancelKey process id and secret for the client */
   start(cancelKey: Buffer): void {
     const context = this.#context
     const { client } = context
@@ -70,8 +71,8 @@ export class Session {
   }
 
   /**
-   * Follows the tenant without waiting for the next statement: nobody may go on listening, or hold a lock, at a former
-   * owner.
+   * Called periodically. Moves an idle session after its tenant without waiting for the next statement: nobody may go on
+   * listening, or hold a lock, at a former owner.
    *
    * @returns the move, if one has begun
    */
@@ -88,7 +89,7 @@ export class Session {
     })
   }
 
-  /** See `Upstream.prepare`. */
+  /** Logs in early to the databases to which the tenant may be moving. Returns whether a login has begun. */
   prepare(): boolean {
     const { phase, upstream, ended } = this.#context
     return !isBusy(phase) && upstream.prepare(ended.signal)
@@ -122,7 +123,7 @@ export class Session {
     this.#events.onEnd(error)
   }
 
-  /** As the client sees it. */
+  /** Whether no transaction is open from the client's point of view. */
   get #isBetweenTransactions(): boolean {
     const { name } = resumed(this.#context.phase)
     return this.#context.isIdle && name !== 'begun' && name !== 'replaying' && name !== 'committed'
@@ -148,7 +149,7 @@ export class Session {
     const context = this.#context
     const { server } = context
     const onClose = (): void => {
-      // Whoever asks learns of it, and knows better what to tell.
+      // The proxy's own running query fails too, and its caller can report a better error.
       if (server.isAsking) return
       const lost = `the connection to the database at ${server.address} was lost`
       const error = context.isAfterError ? undefined : new SqlError(SQLSTATE.connectionFailure, lost)
@@ -213,7 +214,7 @@ export class Session {
   #readAnswers(): void {
     const context = this.#context
     const { server, toClient } = context
-    // All that is here has arrived before this look at the clock.
+    // Every buffered response arrived before this check of the lease, so one check covers them all.
     const isCovered = context.transaction.permit?.mayAnswer() !== false
     this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
     const mayRead = (): boolean => !server.isAsking && !server.isTelling && !this.#isWithheld && !context.hasEnded
@@ -242,7 +243,10 @@ export class Session {
     else if (meter?.isOverdue === true) meter.finish(context.tenancy.current)
   }
 
-  /** Each side is read only as fast as the other takes. A client that waits is read a little, to notice when it leaves. */
+  /**
+   * Applies backpressure. Each side is read only as fast as the other takes. A client that waits is read a little, to notice
+   * when it leaves.
+   */
   #regulate(): void {
     const { client, phase, isBlocked } = this.#context
     const { permit } = this.#context.transaction
@@ -255,7 +259,7 @@ export class Session {
   }
 }
 
-/** What the client is told when its session ends in that phase. */
+/** Returns the error for a client whose session ends in this phase. */
 function lastError(error: unknown, phase: string): SqlError {
   if (phase === 'ahead') return lostAhead()
   if (phase === 'committed') {

@@ -4,15 +4,18 @@ import type { SessionState } from './session-state.ts'
 /** A connection that is not in use, and the state that it has. */
 export interface Spare {
   readonly server: ServerConnection
-  /** Undefined: it is only logged in. */
+  /** The settings and prepared statements that the connection has. Undefined if it is only logged in. */
   readonly had?: SessionState
-  /** The statements of that state which it could not prepare. */
+  /** The Parse of each statement of `had` that the connection could not prepare. */
   readonly missing: Map<string, Buffer>
 }
 
-/** The connections of one session to databases that it does not use now, by address. */
+/**
+ * The idle connections of one client session to databases that it does not use now. They save a login when the session's
+ * tenant moves there, or when the session returns to an earlier tenant.
+ */
 export class Spares {
-  /** Undefined if it could not be made. */
+  /** The connections by address. A promise resolves to undefined if connecting has failed. */
   readonly #kept = new Map<string, Promise<Spare | undefined>>()
 
   has(address: string): boolean {
@@ -27,7 +30,7 @@ export class Spares {
     )
   }
 
-  /** The one that is kept, if it is still open; else a new one. */
+  /** Removes and returns the spare connection to an address if it is still open, and otherwise logs in. */
   async take(address: string, logIn: () => Promise<ServerConnection>): Promise<Spare> {
     const kept = this.#kept.get(address)
     this.#kept.delete(address)

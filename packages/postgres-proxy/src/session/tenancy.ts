@@ -7,17 +7,22 @@ import type { Naming } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Upstream } from './upstream.ts'
 
-/** The tenants of a session and of its transaction. They give the key by which it is placed. */
+/**
+ * Tracks the tenant of a session (from its login, or `SET meridian.key`) and that of its transaction (from `SET LOCAL` or a
+ * comment). A key is an encoded tenant. This class keeps `upstream.key`, which chooses the session's database, up to date. A
+ * transaction is diverted if it is routed by a key of its own, and visiting if the proxy has led it to another database
+ * unasked.
+ */
 export class Tenancy {
-  /** Of the session. */
+  /** The session's tenant. */
   key: Key | undefined
-  /** That the transaction has named. */
+  /** The tenant that the running transaction has named. */
   named: Key | undefined
   /** The session has named a tenant for a transaction before. */
   namesTransactions = false
   /** What the running transaction has done to the session's tenant. `undone`: a rollback may have taken that back. */
   change: 'set' | 'reset' | 'undone' | undefined
-  /** By which the session has set its tenant last. */
+  /** The setting through which the session last set its tenant. */
   setting: string = KEY_SETTING
   /** The tenant in each setting, outside a transaction, if the session has set it. */
   readonly #values = new Map<string, Key | undefined>()
@@ -43,7 +48,7 @@ export class Tenancy {
     this.key = this.#loginKey = upstream.key
   }
 
-  /** Of the running transaction. */
+  /** The tenant in force for the running transaction. */
   get current(): Key | undefined {
     return this.named ?? (this.#isCleared ? undefined : this.key)
   }
@@ -82,7 +87,7 @@ export class Tenancy {
     return this.#changed.has(setting) ? this.#changed.get(setting) : this.keyIn(setting)
   }
 
-  /** Takes note of a setting whose tenant the transaction has followed. A comment sets none. */
+  /** Notes a setting whose tenant the transaction has followed. A comment sets none. */
   noteFollowed(naming: Naming): void {
     const key = this.keyOf(naming)
     if (key !== undefined && key === this.current && naming.isComment !== true) this.noteCurrent(naming.setting, key)
@@ -96,13 +101,18 @@ export class Tenancy {
     this.#values.set(setting, key)
   }
 
-  /** Undefined if it names none. Applications clear a setting with the empty text. @throws SqlError */
+  /**
+   * Returns the key of a setting's value, or undefined if the value names no tenant. Applications clear a setting with the
+   * empty text.
+   *
+   * @throws SqlError
+   */
   keyOf({ tenant, setting }: Pick<Naming, 'tenant' | 'setting'>): Key | undefined {
     const isTenant = tenant !== '' || (setting === KEY_SETTING && this.#destinations.keyspace.keyType === 'text')
     return tenant !== undefined && isTenant ? this.#destinations.keyOf(tenant) : undefined
   }
 
-  /** @param key undefined: that of the login */
+  /** Sets the session's tenant. Undefined restores the tenant of the login. */
   set(key: Key | undefined): void {
     this.key = key ?? this.#loginKey
     this.#upstream.key = this.#route ?? this.key
@@ -123,13 +133,13 @@ export class Tenancy {
     this.set(key)
   }
 
-  /** The SET of {@link willSet} goes to the database. */
+  /** Notes that the SET of {@link willSet} goes to the database. */
   hasSet(): void {
     this.#restore = undefined
     this.change ??= 'set'
   }
 
-  /** The current statement fails without running, so a SET in it does not count. */
+  /** Undoes {@link willSet}, because the current statement fails without running. */
   takeBack(): void {
     this.#restore?.()
     this.#restore = undefined
@@ -160,7 +170,10 @@ export class Tenancy {
     this.named = key
   }
 
-  /** The transaction has no tenant any more. It stays in its database, as if a session without a tenant had been led there. */
+  /**
+   * Notes that the transaction has no tenant any more. It stays in its database, as if a session without a tenant had been
+   * led there.
+   */
   clear(): void {
     this.divert(this.#route ?? this.current)
     this.named = undefined
@@ -173,7 +186,7 @@ export class Tenancy {
     this.#upstream.key = key ?? this.key
   }
 
-  /** As `divert`, although the application has not asked for it. */
+  /** Routes the transaction by this key, although the application has not asked for it. */
   visit(key: Key): void {
     this.#left ??= { key: this.current }
     this.divert(key)
@@ -187,7 +200,11 @@ export class Tenancy {
   }
 }
 
-/** Fails a transaction that cannot follow its tenant any more. @param globalTable that it has written */
+/**
+ * Returns the error for a transaction that can no longer go to its tenant's database.
+ *
+ * @param globalTable a table that it has written, and that only the home region may write
+ */
 export const namedTooLate = (globalTable: string | undefined): SqlError =>
   globalTable === undefined
     ? new SqlError(

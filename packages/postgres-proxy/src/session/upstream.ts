@@ -1,3 +1,10 @@
+// A session's side towards the databases. Between transactions, `settle` waits until the tenant has a usable owner, connects
+// there, and restores the session's settings and prepared statements.
+//
+// The map says which database owns a key (an encoded tenant). The fence is that database's own check of ownership, and a
+// read lease its short-lived promise to this proxy. A transfer freezes the tenant's writes, and then makes a standby (a
+// region with a copy) the owner. Spares are idle connections to other databases.
+
 import { isDeepStrictEqual } from 'node:util'
 import { LinkedAbort, unlessAborted } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
@@ -20,28 +27,28 @@ import type { SessionState } from './session-state.ts'
 import { Spares } from './spares.ts'
 import type { Spare } from './spares.ts'
 
-/** Pause between two looks at a fence whose lease has ended, ms. */
+/** Pause between two polls of a fence whose lease has ended, ms. */
 const EXPIRED_EVERY_MS = 50
 
 export interface UpstreamOptions extends PermitOptions {
-  /** Undefined: no tenant. */
+  /** The tenant of the login, or undefined if it names none. */
   readonly key: Key | undefined
 }
 
 /** Sends a batch to the new owner, where it waits for the fence. False if it has not run. */
 export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => Promise<boolean>
 
-/** One call of `settle`. */
+/** The state of one call of `settle`. */
 interface Journey {
   readonly watch: StatementWatch
   readonly onMove: (left: ServerConnection) => void
   readonly signal: AbortSignal
   readonly ahead: Ahead | undefined
   readonly interruption: AbortSignal | undefined
-  /** A session that changes its tenant often comes back. */
+  /** The session moves because it has changed its tenant. Such a session often comes back, so the old connection is kept. */
   readonly mayReturn: boolean
   state?: SessionState | undefined
-  /** The standbys have got the state. */
+  /** The spare connections to the standbys have got the session's state. */
   isWarm?: boolean
   /** Why the fence could not be read. */
   failure?: Error | undefined
@@ -57,12 +64,12 @@ export class Upstream {
   #key: Key | undefined
   /** The key for which `server` was last right. */
   #placedKey: Key | undefined
-  /** The version of the map for which nothing is to do. */
+  /** The version of the map at which the session was last found in the right database. */
   #settledAt = -1
-  /** What was found for that version. */
+  /** The key and the read lease that were found at `#settledAt`. */
   #settled: { readonly key: Key; readonly lease: ReadLease } | undefined
   readonly #spares = new Spares()
-  /** Such a session keeps its spares. */
+  /** A session that has changed its tenant keeps its spare connections. */
   #hasChangedTenant = false
 
   private constructor(server: ServerConnection, options: UpstreamOptions) {
@@ -124,19 +131,22 @@ export class Upstream {
     return true
   }
 
-  /** For a transaction that begins after `isSettled`. */
+  /** Returns the right to use `server` for a transaction that begins now. `isSettled` must have been true. */
   permit(events: PermitEvents): Permit {
     if (this.#settled === undefined) throw new Error('the session has no place yet')
     return new Permit(this.server, this.#settled.key, this.#settled.lease, this.#options, events)
   }
 
-  /** For a transaction that has begun when the fence had the generation of `token`. Its answers wait for the read lease. */
+  /**
+   * Returns the permit for a transaction that has begun when the fence had the generation of `token`. Its responses wait for
+   * the read lease.
+   */
   #permitAhead(key: Key, token: Token, events: PermitEvents): Permit {
     if (this.isSettled && this.#settled?.lease.token.generation === token.generation) return this.permit(events)
     return new Permit(this.server, key, awaitedLease(key, token), this.#options, events)
   }
 
-  /** The fence has refused a write. All sessions of the shard wait until it is seen open again. */
+  /** Notes that the fence has refused a write. All sessions that share the lease wait until the fence is seen open again. */
   doubt(): void {
     if (this.#settled !== undefined) doubt(this.#settled.lease)
   }
@@ -197,7 +207,7 @@ export class Upstream {
    *
    * @param onMove is called as soon as `server` is another one
    * @param ahead a batch that may be sent before the session is settled. Then this returns
-   * @param interruption see `hold`
+   * @param interruption ends the wait between two attempts, and leaves the connection usable
    * @throws SqlError that ends the session; the reason of `signal`
    */
   async settle(
@@ -224,23 +234,26 @@ export class Upstream {
     await hold(this.#options, this.#key, signal, attempt, interruption)
   }
 
-  /** The answer of `server` to `stateQuestion`. It holds until `forgetState`. */
+  /** Caches the result of `stateQuestion` for the next move, until `forgetState`. */
   noteState(rows: readonly Row[]): void {
     this.#stateRows = rows
   }
 
-  /** The session sends something to `server`. */
+  /** Drops the cached state, because the session sends something to `server`. */
   forgetState(): void {
     this.#stateRows = undefined
   }
 
-  /** @param isInMessage see `ServerConnection.close` */
+  /** Closes all connections. @param isInMessage only a part of a message was sent, so no Terminate may follow */
   close(isInMessage: boolean): void {
     this.server.close(isInMessage)
     this.#spares.close()
   }
 
-  /** The state takes a round trip to each database. The freeze has time for them. */
+  /**
+   * Copies the session's state to the standbys while the tenant is frozen. That takes a round trip to each database, for
+   * which the freeze has time.
+   */
   async #waitOutFreeze(journey: Journey, destination: Destination, step: Step): Promise<NotYet> {
     const standbys = journey.isWarm === true ? [] : this.#standbys(destination)
     if (standbys.length > 0) {
@@ -260,7 +273,7 @@ export class Upstream {
   async #moveTo(journey: Journey, address: string, step: Step): Promise<void> {
     const { watch } = journey
     const opening = this.#connect(address, step)
-    // Only waited for if the state can move.
+    // The connection is awaited only if the state can move.
     opening.catch(() => {})
     const giveUp = (error: unknown): never => {
       opening.then(({ server }) => server.close(), ignore)
@@ -279,8 +292,9 @@ export class Upstream {
   }
 
   /**
-   * A connection must keep nothing that the state lacks, such as the last id, or a setting whose name the proxy does not know.
-   * A session that returns at once does not wait for that: the database works in order.
+   * Resets the connection that the session leaves. It must keep nothing that the state lacks, such as the last id, or a
+   * setting whose name the proxy does not know. A session that returns at once does not wait for that: the database works in
+   * order.
    */
   #leave(left: Spare, state: SessionState, step: Step): Promise<Spare> {
     if (hasShortTimeout(state)) return this.#reset(left, state, undefined, step)
@@ -289,7 +303,7 @@ export class Upstream {
     return Promise.resolve(left)
   }
 
-  /** @returns whether the batch of the journey has run */
+  /** Sends the waiting batch to the new owner before its fence is open, if that is allowed. Returns whether the batch has run. */
   async #sendAhead(
     { ahead, mayReturn }: Journey,
     { token }: Destination,
@@ -299,7 +313,7 @@ export class Upstream {
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
     if (this.server.isTelling) return false
     const { destinations, holdMs } = this.#options
-    // The answer needs a read lease, so that must not come a round trip later.
+    // The response needs a read lease, so that must not come a round trip later.
     using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
     const wait = fenceWait(this.server, destinations.keyspace.keyType, key, token, holdMs)
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))
@@ -342,7 +356,7 @@ export class Upstream {
     return standbys.filter((address) => address !== this.server.address)
   }
 
-  /** A connection that can take the session over as it is. Without a state, it is only logged in. */
+  /** Returns a connection that can take the session over as it is. Without a state, it is only logged in. */
   async #warm(
     address: string,
     reading: SessionState | Promise<SessionState | undefined>,
@@ -378,7 +392,7 @@ export class Upstream {
     }
   }
 
-  /** Also does what is slow only the first time. */
+  /** Connects to a standby, and runs the queries that are slow only the first time. */
   async #connectEarly(address: string, step: Step): Promise<Spare> {
     const spare = await this.#connect(address, step)
     const [{ server }, { destinations }] = [spare, this.#options]

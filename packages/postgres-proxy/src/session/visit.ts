@@ -3,8 +3,10 @@ import type { Statement } from '../sql/statements.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
 
-// What a transaction may not do while it is away from the database of its session. Only texts are read here. The fence sees at
-// the commit what functions, views and triggers have done: see `check_relocated`.
+// Refuses what a transaction must not do while the proxy runs it in another database than its session's. For example, a
+// NOTIFY there would not reach the listeners, and a statement behind COMMIT in the same text would run in the wrong region.
+// Only SQL texts are read here. At the commit, `meridian.check_relocated` in the database checks what functions, views and
+// triggers have done.
 
 export const usesLocal = (use: string): SqlError =>
   new SqlError(
@@ -13,7 +15,7 @@ export const usesLocal = (use: string): SqlError =>
     'Do that in a transaction of its own.',
   )
 
-/** Why a statement must not run where its transaction is. */
+/** Returns the error for a statement that must not run where its transaction is, or undefined if it may. */
 export function refusalAway(
   { tenancy, destinations, transaction }: SessionContext,
   statement: Statement,

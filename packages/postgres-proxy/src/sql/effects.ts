@@ -1,3 +1,7 @@
+// Finds what a SQL text does to settings, before it is sent. The proxy needs that for two reasons. A setting such as
+// `meridian.key` names the tenant (the "key"), and so chooses the database. And `pg_settings` does not list custom settings,
+// so the proxy must collect their names to carry them along when a session moves.
+
 import type { KeyNames } from '../login/key-names.ts'
 import { assignmentsOf, assignmentsOfComment, formOf, isTrue } from './key-forms.ts'
 import type { Assignment } from './key-forms.ts'
@@ -15,27 +19,27 @@ export type KeyEffect =
 
 export interface SqlEffects {
   key: KeyEffect | undefined
-  /** It may set the tenant by a function, or by a name that cannot be read. */
+  /** The text may set the tenant by a function, or by a name that cannot be read. */
   maySetKey: boolean
-  /** Custom settings that it may set. The database does not list these. */
+  /** Custom settings that the text may set. The database does not list these. */
   readonly settings: Set<string>
-  /** False if it sets all of `settings` only for its transaction. */
+  /** False if the text sets all of `settings` only for its transaction. */
   outlastsTransaction: boolean
-  /** It may set a setting for the session whose name cannot be read. */
+  /** The text may set a setting for the session whose name cannot be read. */
   hasUnknownSetting: boolean
 }
 
 /** The stored functions that may set the tenant. */
 export interface KeyFunctions {
   readonly names: ReadonlySet<string>
-  /** Matches each text that has one of them. */
+  /** Matches each text that mentions one of the functions. */
   readonly mentioned: RegExp
 }
 
 /** Nearly all statements fail this test, and are not read further. */
 const MAY_MATTER =
   /set_config|\b(?:discard|reset)\s*(?:all|\/\*|--)|\bset\s*(?:session\s*)?(?:\/\*|--|"[^".]*(?:"\s*)?\.|[\w$\x80-\xff]{1,63}\s*\.)/i
-/** Tokens that are kept of the start of a statement. A longer one cannot set the tenant. */
+/** How many tokens are kept of the start of a statement. A longer one cannot set the tenant. */
 const HEAD_TOKENS = 256
 export const SETTINGS_MAX = 256
 /** PostgreSQL takes longer names, but they would fill the memory of the proxy. */
@@ -56,7 +60,7 @@ const is = (token: SqlToken | undefined, text: string): boolean =>
 /**
  * What the text of a Query or a Parse does to the settings of a session; undefined if nothing.
  *
- * @param hasBackslashes see `sqlTokens`
+ * @param hasBackslashes whether `standard_conforming_strings` is off
  */
 export function sqlEffects(
   sql: string,

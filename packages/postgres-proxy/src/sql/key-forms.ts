@@ -2,12 +2,13 @@ import type { KeyNames } from '../login/key-names.ts'
 import { parseBind } from '../wire/bind.ts'
 import type { SqlToken } from './tokens.ts'
 
-// The forms in which applications name a tenant.
+// Parses the forms in which an application names its tenant to the proxy: `SET meridian.key = 42`,
+// `SELECT set_config('meridian.key', $1, true)`, and a SQL comment that contains `meridian.key='42'`.
 
 /** A literal, which is undefined for NULL, or a parameter with the type of its first cast. */
 export type Argument = { readonly bytes: string | undefined } | { readonly number: number; readonly cast?: string }
 
-/** `SET`, a call of `set_config`, or a comment. */
+/** One assignment to a setting, by `SET`, a call of `set_config`, or a comment. */
 export interface Assignment {
   readonly name: Argument
   readonly value: Argument
@@ -27,7 +28,10 @@ const VALUE = String.raw`(?:\?\d+|true|false|null)(?::[\w.]+)*`
 const CALL = String.raw`(?:pg_catalog\.)?set_config \( (${VALUE}) , (${VALUE}) , (${VALUE}) \)(?: as \S+)?`
 const ONLY_CALLS = new RegExp(`^select ${CALL}(?: , ${CALL})*$`)
 
-/** The tokens in one line. A literal or a parameter is `?` and its index, with `:type` for each cast. */
+/**
+ * Joins tokens into one line that regular expressions can match. A literal or a parameter is `?` and its index, with `:type`
+ * for each cast.
+ */
 export function formOf(tokens: readonly SqlToken[]): string {
   const words = tokens.map(({ kind, text }, at) => {
     if (kind === 'name') return /^[\w.]+$/.test(text) ? text : '_'
@@ -40,7 +44,10 @@ export function formOf(tokens: readonly SqlToken[]): string {
     .replaceAll(/(?<=[(,] )\( (\?\S+) \)/g, '$1')
 }
 
-/** Of a statement that is `SET` of a custom setting, or selects only calls of `set_config`. Else undefined. */
+/**
+ * Returns the assignments of a statement that is `SET` of a custom setting, or selects only calls of `set_config`. Else
+ * undefined.
+ */
 export function assignmentsOf(tokens: readonly SqlToken[], form: string): Assignment[] | undefined {
   const argument = (text = ''): Argument => {
     const [word = '', cast] = text.split(':')
@@ -92,7 +99,7 @@ export function assignmentsOfComment(text: string, names: KeyNames): Assignment[
   return found
 }
 
-/** So much of a parameter is read. It is more than a tenant may have. */
+/** How many bytes of a parameter are read. That is more than a tenant may have. */
 const VALUE_BYTES_MAX = 2048
 const UUID_BYTES = 16
 /** Types whose binary form is not their text, by OID and by name. */
@@ -100,7 +107,7 @@ const INTEGERS = new Set<number | string | undefined>([20, 21, 23, 'int', 'integ
 const UUIDS = new Set<number | string | undefined>([2950, 'uuid'])
 
 /**
- * The text of each argument.
+ * Returns a function that gives the text of an argument, be it a literal or a bound parameter.
  *
  * @param bind a whole Bind
  * @param types as its Parse has declared them
@@ -118,5 +125,5 @@ export function boundValues(bind: Buffer, types: readonly number[]): (argument: 
   }
 }
 
-/** Of a boolean as text or in binary. */
+/** Whether a PostgreSQL boolean, as text or in binary, is true. */
 export const isTrue = (value: string | undefined): boolean => value === '\x01' || /^\s*(?:[ty1]|on)/i.test(value ?? '')

@@ -4,7 +4,13 @@ import { sqlTokens } from './tokens.ts'
 const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])
 const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
 
-/** What the statement uses that each database has for itself, in words. */
+/**
+ * Finds a statement's use of something that each region's database has for itself: LISTEN, NOTIFY, an advisory lock, or a
+ * local (unreplicated) table. The proxy refuses to take such a transaction to another region, where the effect would be
+ * lost. Only the tokens are read, so uses inside functions are not found.
+ *
+ * @returns a phrase for the error message, or undefined
+ */
 export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
   if (scanned !== undefined) return scanned.localUse
   let [last, isInFrom] = [';', false]

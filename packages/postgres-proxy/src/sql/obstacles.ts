@@ -1,10 +1,13 @@
+// An obstacle is session state that the proxy cannot recreate in another database, such as a temporary table. The proxy asks
+// for obstacles before it moves a session, and fails instead of losing them silently.
+
 import type { Row } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
-/** Those that only the home may have. */
+/** The obstacles that work only at the home, the one database in which sessions of all regions share locks and notifications. */
 export const HOME_OBSTACLES: readonly string[] = ['LISTEN', 'advisory locks']
-/** See {@link obstaclesOf}. */
+/** Returns one row for each kind of obstacle that the session has. */
 export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('temporary tables', exists (select from pg_catalog.pg_depend
     where refclassid = 'pg_catalog.pg_namespace'::pg_catalog.regclass and refobjid = pg_catalog.pg_my_temp_schema())),
@@ -14,13 +17,13 @@ export const OBSTACLES_SQL = `select 'obstacle', what, null, null from (values
   ('statements made by PREPARE', exists (select from pg_catalog.pg_prepared_statements where from_sql))
 ) as state (what, found) where found`
 
-/** What keeps a session in its database, in words. @param rows the answer to {@link OBSTACLES_SQL}, and maybe others */
+/** What keeps a session in its database, in words. @param rows the response to {@link OBSTACLES_SQL}, and maybe others */
 export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string[] => [
   ...(watch.hasUnknownSetting ? ['settings whose names the proxy could not read'] : []),
   ...rows.flatMap(([kind, name = '']) => (kind === 'obstacle' ? name : [])),
 ]
 
-/** @param obstacles see `obstaclesOf` */
+/** Returns the error for a transaction that needs another database, while these obstacles keep its session here. */
 export const cannotLeave = (obstacles: readonly string[]): SqlError =>
   new SqlError(
     SQLSTATE.notSupported,

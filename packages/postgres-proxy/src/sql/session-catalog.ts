@@ -4,9 +4,9 @@ import { unlessRefused } from '../wire/sql-error.ts'
 import { SETTING_BYTES_MAX, SETTINGS_MAX } from './effects.ts'
 import type { KeyFunctions } from './effects.ts'
 
-/** A setting that a function sets, or no name if that is not written out. */
+/** Matches a SET or `set_config` in a function's source, and captures the setting's name if that is written out. */
 const SETS = String.raw`\mset_config\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`
-/** Each setting that a function may set, also through another function. */
+/** Lists each setting that a function may set, also through another function. */
 const FUNCTIONS = statement(
   `with recursive routine as materialized (
     select proname, pg_catalog.lower(coalesce(pg_get_function_sqlbody(p.oid), prosrc)) as source
@@ -26,8 +26,9 @@ const TABLES = statement(
 const bytesOf = (hex = ''): string => Buffer.from(hex, 'hex').toString('latin1')
 
 /**
- * What sessions need of the catalog, also those that name a tenant. `SharedCatalog` loads it. Names are in lower case, without
- * schema.
+ * What the proxy needs from the schema to read any session's SQL: which stored functions set settings, since
+ * `SELECT log_in('ann')` may change the tenant, and which tables are local (not replicated between regions). All sessions
+ * share one instance. Names are in lower case, without their schema.
  */
 export class SessionCatalog {
   isRead = false
@@ -47,10 +48,10 @@ export class SessionCatalog {
     return this.#found.functions
   }
 
-  /** @param server a connection of the proxy itself @throws as `ServerConnection.ask` */
+  /** Loads the catalog. @param server a connection of the proxy itself @throws as `ServerConnection.ask` */
   async read(server: ServerConnection, signal: AbortSignal): Promise<void> {
     const ask = (...questions: Buffer[]): Promise<Row[]> => server.ask(questions, signal)
-    // The fence of an earlier release does not tell its local tables.
+    // Meridian's schema of an earlier release cannot list its local tables.
     const rows = (await ask(FUNCTIONS, TABLES).catch(unlessRefused)) ?? (await ask(FUNCTIONS))
     this.isRead = true
     this.#found = undefined

@@ -1,25 +1,31 @@
+// Classifies a SQL text by its transaction control, from the first words of each statement. The proxy uses this shape to
+// know where transactions begin and end, and whether a text can safely be sent again to another database.
+
 import { sqlTokens } from './tokens.ts'
 
 /** What the statements of one text do to the transaction. */
 export interface SqlShape {
-  /** One statement that reads or writes rows. It cannot commit a part of its work. */
+  /** The text is one statement that reads or writes rows. It cannot commit a part of its work. */
   readonly isAtomic: boolean
-  /** One statement, which is BEGIN. */
+  /** The text is one statement, which is BEGIN. */
   readonly isBegin: boolean
-  /** Its first statement is BEGIN. */
+  /** The text's first statement is BEGIN. */
   readonly begins: boolean
-  /** It has CALL or DO, which may commit a part of their work. */
+  /** The text has CALL or DO, which may commit a part of their work. */
   readonly hasProcedure: boolean
   readonly hasSavepoint: boolean
-  /** It has ROLLBACK TO. */
+  /** The text has ROLLBACK TO. */
   readonly rewinds: boolean
-  /** A statement follows its ROLLBACK TO, and is neither RELEASE nor the end of the transaction. */
+  /** A statement follows a ROLLBACK TO, and is neither RELEASE nor the end of the transaction. */
   readonly worksAfterRewind: boolean
-  /** A SET or `set_config` follows its SAVEPOINT. */
+  /** A SET or `set_config` follows a SAVEPOINT. */
   readonly setsAfterSavepoint: boolean
-  /** It drops all prepared statements, or this one. */
+  /** True if the text drops all prepared statements, or else the name of the last one that it drops. */
   readonly deallocates: true | string | undefined
-  /** If it ends a transaction, what follows the first end: `nothing`, only the `begin` of the next transaction, or `work`. */
+  /**
+   * If the text ends a transaction, what follows the first end: `nothing`, only the `begin` of the next transaction, or
+   * `work`.
+   */
   readonly afterEnd: 'nothing' | 'begin' | 'work' | undefined
 }
 
@@ -36,19 +42,19 @@ const PLAIN: SqlShape = {
   afterEnd: undefined,
 }
 const ATOMIC: SqlShape = { ...PLAIN, isAtomic: true }
-/** Of a statement whose text is not known. */
+/** The shape that is assumed for a statement whose text is not known. */
 export const UNKNOWN_SHAPE: SqlShape = { ...PLAIN, hasProcedure: true }
 
 const ROWS = /^\s*(?:select|insert|update|delete|merge|with|values|table|\()/i
 const ROWS_WORD = /^(?:select|insert|update|delete|merge|with|values|table|\()(?: |$)/
-/** Enough to tell `ROLLBACK WORK AND NO CHAIN`. */
+/** How many words of a statement are read: enough to recognize `ROLLBACK WORK AND NO CHAIN`. */
 const HEAD_WORDS = 5
 const SHORT_BYTES = 64
 const SHORT_MAX = 256
-/** BEGIN, COMMIT and the like. */
+/** The cached shapes of short texts, such as BEGIN and COMMIT. */
 const short = new Map<string, SqlShape>()
 
-/** @param hasBackslashes see `sqlTokens` */
+/** Returns the shape of a text. @param hasBackslashes whether `standard_conforming_strings` is off */
 export function shapeOf(sql: string, hasBackslashes: () => boolean): SqlShape {
   const semicolon = sql.indexOf(';')
   if ((semicolon < 0 || semicolon === sql.length - 1) && ROWS.test(sql)) return ATOMIC

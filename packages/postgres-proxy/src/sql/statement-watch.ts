@@ -15,7 +15,10 @@ import { shapeOf } from './shape.ts'
 import { NAME_BYTES, NamedStatements, textOfParse, UNKNOWN } from './statements.ts'
 import type { Statement } from './statements.ts'
 
-/** The text of a statement is read as a whole. Parameters, rows and COPY data are not, and have no limit here. */
+/**
+ * The size limit for a statement's text, which is read as a whole. Parameters, rows and COPY data are not, and have no limit
+ * here.
+ */
 export const STATEMENT_BYTES_MAX = 16 * 1024 * 1024
 /** Limit for Close and Describe, and what is read of a Bind, bytes. */
 export const SHORT_BYTES_MAX = 8192
@@ -31,14 +34,14 @@ interface Scans {
   find(sql: string): ScannedText | undefined
 }
 
-/** A message names a tenant. */
+/** A tenant that a message names. */
 export interface Naming {
-  /** Undefined: NULL or DEFAULT. */
+  /** The tenant, or undefined for NULL or DEFAULT. */
   readonly tenant: string | undefined
   readonly setting: string
-  /** For this transaction, not for the session. */
+  /** The tenant applies to this transaction, not to the session. */
   readonly isLocal: boolean
-  /** It sets no setting. */
+  /** A SQL comment names the tenant, so no setting changes. */
   readonly isComment?: boolean | undefined
 }
 
@@ -51,9 +54,13 @@ export interface Naming {
  */
 export type Meaning = 'incomplete' | 'none' | 'prelude' | 'reset' | 'unclear' | Naming
 
-/** Reads in the messages of a client what the database cannot tell, or tells too late. */
+/**
+ * Reads each message of one client before it is forwarded, for what the database cannot report, or reports too late: the
+ * tenant that the message names (as in `SET meridian.key = 42`), which chooses the database; the statement that a Bind runs;
+ * and the names of custom settings, which must be restored when the session moves.
+ */
 export class StatementWatch {
-  /** Names of custom settings. */
+  /** The names of the custom settings that were set for the session. */
   readonly #settings = new Set<string>([KEY_SETTING])
   /** Names of custom settings that were set only for a transaction. No value is lost if one of them has no room. */
   readonly #localSettings = new Set<string>()
@@ -61,12 +68,12 @@ export class StatementWatch {
   /** The last statement may be DISCARD ALL, and no setting has been seen since. */
   #isDiscarding = false
   #mayHaveObstacle = false
-  /** Of the message that was read last, if it is a Query or a Bind. */
+  /** The statement of the message that was read last, if it is a Query or a Bind. */
   statement: Statement | undefined
-  /** Of the message that was read last, if it is a Parse. */
+  /** The statement of the message that was read last, if it is a Parse. */
   #parsed: Statement | undefined
   #unnamed: Buffer | undefined
-  /** Undefined until `#unnamed` is read. */
+  /** The parsed form of `#unnamed`. Undefined until it is needed. */
   #unnamedStatement: Statement | undefined
   readonly #named = new NamedStatements()
   readonly #names: () => KeyNames
@@ -74,7 +81,7 @@ export class StatementWatch {
   readonly #catalog: SessionCatalog | undefined
   readonly #longTexts: Scans | undefined
 
-  /** @param backslashes see `sqlTokens` */
+  /** @param backslashes whether `standard_conforming_strings` is off */
   constructor(names: () => KeyNames, backslashes: () => boolean, catalog?: SessionCatalog, longTexts?: Scans) {
     this.#longTexts = longTexts
     this.#catalog = catalog
@@ -89,7 +96,7 @@ export class StatementWatch {
     ]
   }
 
-  /** Whether it is worth asking the database for `obstaclesOf`, before a transaction is led away. */
+  /** Whether the session may have state that cannot move, such as a temporary table, so that the database is worth asking. */
   get mayHaveObstacle(): boolean {
     return this.#mayHaveObstacle || this.hasUnknownSetting
   }
@@ -104,7 +111,11 @@ export class StatementWatch {
     this.#unnamedStatement = undefined
   }
 
-  /** Of the current message of `reader`. A message may be read more than once. @throws SqlError that ends the session */
+  /**
+   * Returns what the current message of `reader` means for the route. A message may be read more than once.
+   *
+   * @throws SqlError that ends the session
+   */
   read(reader: MessageReader): Meaning {
     const { type } = reader
     this.statement = this.#parsed = undefined
@@ -128,7 +139,7 @@ export class StatementWatch {
     return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'
   }
 
-  /** The message that was read last goes to the database. */
+  /** Notes that the message that was read last goes to the database. */
   sent(): void {
     if (this.statement === undefined) return
     this.#mayHaveObstacle ||= this.statement.scanned?.makesObstacle ?? MAKES_OBSTACLE.test(this.statement.sql ?? '')
@@ -136,7 +147,7 @@ export class StatementWatch {
     this.#isDiscarding = this.statement.shape.deallocates === true
   }
 
-  /** Takes note of an answer of the database. See `NamedStatements.heard`. */
+  /** Notes a response of the database. See `NamedStatements.heard`. */
   heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
     this.#named.heard(type, detail, isAnswered, mayReplay)
     if (detail !== 'DISCARD ALL' || !this.#isDiscarding) return
@@ -145,7 +156,7 @@ export class StatementWatch {
     this.hasUnknownSetting = this.#mayHaveObstacle = false
   }
 
-  /** See `NamedStatements.deallocated`. */
+  /** The prepared statements that the running transaction has deallocated. */
   get deallocated(): [string, Statement][] {
     return this.#named.deallocated
   }
@@ -155,7 +166,7 @@ export class StatementWatch {
     return (this.statement ?? this.#parsed)?.shape.isBegin === true
   }
 
-  /** Of the message that was read last. */
+  /** Returns how the message that was read last ends a transaction, if it does. */
   ending(): Ending | undefined {
     const { sql, scanned } = this.statement ?? this.#parsed ?? UNKNOWN
     return sql === undefined ? undefined : scanned ? scanned.ending : endingOf(sql)
@@ -166,7 +177,7 @@ export class StatementWatch {
     return this.#named.get(name).types
   }
 
-  /** Of a whole Query or Parse, or of a Bind of a named statement. Else undefined. */
+  /** Returns the statement of a whole Query or Parse, or of a Bind of a named statement. Else undefined. */
   readonly statementOf = (whole: Buffer): Statement | undefined => {
     const [type] = whole
     if (type === CLIENT.query) return this.#statementOf(new Fields(whole).string(), UNKNOWN.types)
@@ -182,7 +193,7 @@ export class StatementWatch {
     return { sql, scanned, types, shape, effect: effects?.key, maySetKey: effects?.maySetKey === true }
   }
 
-  /** @param fields of a Parse, after its name */
+  /** Reads the statement of a Parse. @param fields positioned after the statement's name */
   #prepared(fields: Fields): Statement {
     const sql = fields.string()
     const types: number[] = []
@@ -239,7 +250,7 @@ export class StatementWatch {
     }
     this.hasUnknownSetting ||= effects.hasUnknownSetting
     const { key } = effects
-    // Before the text of a long tenant is kept.
+    // This throws for a tenant that is too long, before its text is kept.
     if (key?.kind === 'assignments')
       this.#meaningOf({ ...key, assignments: key.assignments.filter(isLiteral) }, withoutParameters)
     return effects

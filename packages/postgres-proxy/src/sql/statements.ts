@@ -1,3 +1,7 @@
+// A Bind carries only the name of a prepared statement, but the proxy routes by the statement's text. So each session
+// remembers what its client has prepared, within a memory limit. A deallocated statement is kept while its transaction may
+// still be replayed in another database.
+
 import type { ScannedText } from '../scan/scan.ts'
 import { Fields, SERVER } from '../wire/messages.ts'
 import type { KeyEffect } from './effects.ts'
@@ -13,13 +17,13 @@ const ENTRY_BYTES = 256
 
 /** A Query, or what a Parse has prepared. */
 export interface Statement {
-  /** One character for each byte. Undefined if the proxy cannot be sure of it, as after SQL's PREPARE. */
+  /** The text, with one character for each byte. Undefined if the proxy cannot be sure of it, as after SQL's PREPARE. */
   readonly sql: string | undefined
   /** OIDs of the parameters, as far as the Parse has declared them. */
   readonly types: readonly number[]
   readonly shape: SqlShape
   readonly effect: KeyEffect | undefined
-  /** It may set the tenant, but only the database can tell. */
+  /** The statement may set the tenant, but only the database can tell. */
   readonly maySetKey: boolean
   /** What a worker has found in a long text. Use it instead of reading `sql`, which can have megabytes. */
   scanned?: ScannedText | undefined
@@ -42,19 +46,22 @@ export function textOfParse(start: Buffer): string {
 
 const bytesOf = ({ sql }: Statement): number => ENTRY_BYTES + (sql?.length ?? 0)
 
-/** Stands for a statement whose text had to be forgotten. It may set the tenant or take a lock, so it needs the owner of all tenants. */
+/**
+ * Stands for a statement whose text had to be forgotten. It may set the tenant or take a lock, so it needs the owner of all
+ * tenants.
+ */
 const FORGOTTEN: Statement = { ...UNKNOWN, effect: { kind: 'refused' } }
 
 /** The named statements of a session. */
 export class NamedStatements {
-  /** How many of them may set the tenant. */
+  /** How many of the statements may set the tenant. */
   keyCount = 0
   readonly #byName = new Map<string, Statement>()
   /** The names that the client has tried to deallocate. That may fail, so their texts are kept at first. */
   readonly #dropped = new Set<string>()
-  /** Those of `#dropped` whose DEALLOCATE the database has not answered yet. */
+  /** The names in `#dropped` whose DEALLOCATE the database has not answered yet. */
   readonly #dropping = new Set<string>()
-  /** Those of `#dropped` that the database no longer has. Only a replay can still need them. */
+  /** The names in `#dropped` that the database no longer has. Only a replay can still need them. */
   readonly #gone = new Set<string>()
   /** How many DEALLOCATE and DISCARD ALL statements have been sent, and have not succeeded. */
   #dropsDue = 0
@@ -69,7 +76,7 @@ export class NamedStatements {
     return known
   }
 
-  /** A second Parse of a name fails, unless the first has. So it is not known which text the database has. */
+  /** Remembers a Parse. A second Parse of a name fails, unless the first has. So it is not known which text the database has. */
   add(name: string, statement: Statement): void {
     const known = this.#byName.get(name)
     const isSure = known === undefined || this.#dropped.has(name) || known.sql === statement.sql
@@ -94,7 +101,7 @@ export class NamedStatements {
     if (known.effect !== undefined) this.keyCount--
   }
 
-  /** Takes note of a statement that goes to the database, if it deallocates others. */
+  /** Notes a statement that goes to the database, if it deallocates others. */
   sent(statement: Statement): void {
     const { deallocates } = statement.shape
     if (deallocates === undefined) return
@@ -110,10 +117,10 @@ export class NamedStatements {
   }
 
   /**
-   * Takes note of an answer of the database, and forgets the statements that are known to be deallocated.
+   * Notes a response of the database, and forgets the statements that are known to be deallocated.
    *
-   * @param detail see `detailOf`
-   * @param isAnswered no other answer is due
+   * @param detail the response's command tag, SQLSTATE or transaction status
+   * @param isAnswered no other response is due
    * @param mayReplay the running transaction may still be replayed
    */
   heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {

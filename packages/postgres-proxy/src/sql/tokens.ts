@@ -1,5 +1,11 @@
+// A small SQL tokenizer. The proxy uses it to find SET, COMMIT and the like in a client's text without the cost of a full
+// parse.
+
 export interface SqlToken {
-  /** `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the inside of a comment. */
+  /**
+   * `name`: in lower case, with its dots and without quotes. `opaque`: a string with backslash escapes. `comment`: the
+   * inside of a comment.
+   */
   readonly kind: 'name' | 'string' | 'opaque' | 'number' | 'parameter' | 'sign' | 'comment'
   readonly text: string
 }
@@ -15,8 +21,8 @@ const DOLLAR_QUOTE = /\$(?:[a-z_\x80-\xff][\w\x80-\xff]*)?\$/iy
 /**
  * The tokens of SQL, as far as needed to tell statements from strings and comments. Takes any text, in linear time.
  *
- * @param backslashes they escape in every string: `standard_conforming_strings` is off
- * @param withComments else they are left out
+ * @param backslashes whether backslashes escape in every string: `standard_conforming_strings` is off
+ * @param withComments whether comments are returned too
  */
 export function* sqlTokens(sql: string, backslashes: boolean, withComments = false): Generator<SqlToken, undefined> {
   let at = 0

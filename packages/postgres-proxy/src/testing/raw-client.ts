@@ -1,3 +1,5 @@
+// A client for tests that sends single protocol messages, in orders that no driver produces.
+
 import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import { deriveKeys } from '../login/scram.ts'
 import { ServerConnection } from '../server-connection.ts'

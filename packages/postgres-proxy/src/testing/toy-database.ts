@@ -1,3 +1,6 @@
+// An in-memory imitation of a PostgreSQL server, for testing the proxy's sessions without sockets. The home is the one
+// database that accepts writes to global tables.
+
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { CLIENT, Fields, int16, message, ready, SERVER } from '../wire/messages.ts'
@@ -47,7 +50,7 @@ export class ToyDatabase {
     this.#isHome = isHome
   }
 
-  /** @returns the answers that it has flushed */
+  /** Processes bytes from the client, and returns the responses that have been flushed. */
   hear(bytes: Buffer): Buffer {
     const [reader, flushed] = [this.#reader, [] as Buffer[]]
     reader.push(bytes)

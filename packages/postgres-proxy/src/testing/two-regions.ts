@@ -1,3 +1,7 @@
+// The fixture of the proxy's integration tests. It plays the control plane, so that a test can take a tenant's move step by
+// step: announce the freeze in the map (the routes), close the old owner's fence (its check of ownership), announce the new
+// owner, and open its fence.
+
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { createSecureContext } from 'node:tls'
@@ -42,7 +46,7 @@ import type { Routes } from '../routes.ts'
 
 const SHOP = keyspaceName('shop')
 const HUNDRED = keyOfTenant('bigint', '100')
-/** Each has the OIDs that the other has in the other region. */
+/** Two types that the regions create in opposite orders, so that their OIDs are swapped. */
 const ENUMS = [`create type mood as enum ('sad', 'glad');`, `create type size as enum ('s', 'm');`]
 const schemaOf = (name: string): string => `
   create table notes (tenant bigint not null, id bigserial, body text, primary key (tenant, id));
@@ -67,8 +71,8 @@ export interface RunningProxy extends AsyncDisposable {
 }
 
 /**
- * Two databases with the real fence, and a map that the test changes. Tenants below 100 can move, and the home with them; the others stay in
- * `west`. Rows are not copied. `here()` names the region.
+ * Two databases with the real fence, and a map that the test changes. Tenants below 100 can move, and the home with them;
+ * the others stay in `west`. Rows are not copied. `here()` names the region.
  */
 export class TwoRegions implements Routes, AsyncDisposable {
   readonly east: Region
@@ -153,7 +157,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     return `127.0.0.1:${this[name].server.port}`
   }
 
-  /** Only the map shows it. */
+  /** Shows a freeze in the map, without changing a fence. */
   announceFreeze(): void {
     this.#isFrozen = true
     this.#changed()
@@ -163,7 +167,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     return freezeShard(this[this.owner].agent, this.#route(EMPTY_KEY).shardId, options)
   }
 
-  /** As if the agent had renewed it for the last time. Resolves when it has ended. */
+  /** Lets the owner's write lease run out, as if its agent had stopped renewing it. Resolves when it has ended. */
   async letLeaseEnd(): Promise<void> {
     const { agent } = this[this.owner]
     await renewLease(agent, [this.#route(EMPTY_KEY).shardId], () => READ_LEASE.ms)
@@ -178,7 +182,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     await admin.end()
   }
 
-  /** Waits until a proxy looks at the fence there, as it does while it holds a statement. */
+  /** Waits until a proxy polls the fence there, as it does while it holds a statement. */
   holding(name: RegionName): Promise<void> {
     const since = new Date().toISOString()
     return this.activity(name, 'meridian proxy', `query like '%a statement waits' and query_start > '${since}'`)
@@ -192,7 +196,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     await waitFor('no read lease is left', () => value(this[this.owner].agent, sql), { everyMs: 1 })
   }
 
-  /** Only the map shows it. */
+  /** Shows a new owner in the map, without changing a fence. */
   announceOwner(name: RegionName): void {
     this.owner = name
     this.#generation++
@@ -201,7 +205,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     this.#changed()
   }
 
-  /** The agent of the owner has registered again, with this member of its database. */
+  /** Points the route at another server of the owner's database, as after a local failover. */
   announceMember(port: number): void {
     this.announce({ ok: true, route: { ...this.#route(EMPTY_KEY), clientAddress: `127.0.0.1:${port}` } })
   }
@@ -215,7 +219,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     return this.#open(agent, this.#route(EMPTY_KEY))
   }
 
-  /** All steps of a transfer; by default to the other region. */
+  /** Runs all steps of a transfer; by default to the other region. */
   async moveTo(name: RegionName = this.owner === 'east' ? 'west' : 'east'): Promise<void> {
     this.announceFreeze()
     await this.closeFence()
@@ -223,7 +227,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
     await this.openFence()
   }
 
-  /** It offers TLS, and takes plain text too. */
+  /** Starts a proxy that offers TLS, and accepts unencrypted connections too. */
   async startProxy(options: Partial<ProxyOptions> = {}): Promise<RunningProxy> {
     const users = new Users(`"app" "${TEST_PASSWORD}"\n"meridian" "${TEST_PASSWORD}"`, 'users')
     const context = createSecureContext(this.certificate)

@@ -1,3 +1,6 @@
+// Parses the Bind message of PostgreSQL's extended query protocol. The proxy reads parameters to find a statement's tenant,
+// and to translate the OIDs of types.
+
 import { Fields, HEADER_BYTES } from './messages.ts'
 
 export interface BindParameter {
@@ -53,7 +56,7 @@ export function boundStatementName(start: Buffer): string {
   return fields.string()
 }
 
-/** Of a whole Bind: whether it asks for no column in binary. */
+/** Whether a whole Bind asks for all result columns as text. */
 export const wantsText = (whole: Buffer): boolean =>
   parseBind(whole)
     .tail.subarray(2)

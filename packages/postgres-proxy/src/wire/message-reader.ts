@@ -7,13 +7,13 @@ const LENGTH_MAX = 2 ** 30
 const NOTHING: Buffer = Buffer.alloc(0)
 
 /**
- * Finds the messages in a stream of bytes. A message stays the current one until `take` or `pass`. One that is passed
- * needs no memory, however long it is. Bytes that were handed out never change.
+ * Finds the messages of PostgreSQL's wire protocol in a stream of bytes. A message stays the current one until `take` or
+ * `pass`. One that is passed needs no memory, however long it is. Bytes that were handed out never change.
  */
 export class MessageReader {
-  /** Of the current message, once `advance` is true. */
+  /** The type byte of the current message, once `advance` is true. */
   type = 0
-  /** With its header, bytes. */
+  /** The size of the current message with its header, bytes. */
   size = 0
   #buffer = NOTHING
   #at = 0
@@ -89,14 +89,14 @@ export class MessageReader {
       : this.#buffer.subarray(this.#at, this.#at + count)
   }
 
-  /** The current message, or undefined until it is here. @throws SqlError if it is longer than `sizeMax` */
+  /** The current message, or undefined until it has arrived. @throws SqlError if it is longer than `sizeMax` */
   whole(sizeMax: number): Buffer | undefined {
     if (this.size <= sizeMax) return this.peek(this.size)
     const what = `a message of type ${JSON.stringify(String.fromCharCode(this.type))}`
     throw new SqlError(SQLSTATE.limitExceeded, `${what} has ${this.size} bytes; the proxy takes at most ${sizeMax}`)
   }
 
-  /** The first byte after the header, or undefined until it is here. */
+  /** The first byte after the header, or undefined until it has arrived. */
   firstByte(): number | undefined {
     return this.unread > HEADER_BYTES ? this.#buffer[this.#at + HEADER_BYTES] : undefined
   }

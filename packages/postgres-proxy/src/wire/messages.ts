@@ -1,3 +1,6 @@
+// Constants, builders and parsers for the messages of PostgreSQL's wire protocol, version 3. A "whole" message includes its
+// header.
+
 import { SqlError, SQLSTATE, violation } from './sql-error.ts'
 
 /** The type byte and the length. */
@@ -56,7 +59,7 @@ export const OPENING = {
   cancel: 80_877_102,
   tls: 80_877_103,
   gss: 80_877_104,
-  /** Ours: a cancel request that another proxy has passed on. */
+  /** Meridian's own code for a cancel request that another proxy has passed on. */
   passedCancel: 80_877_200,
 } as const
 
@@ -118,7 +121,7 @@ export function errorResponse(
   return message(type, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
 }
 
-/** Of a whole ErrorResponse or NoticeResponse, by their letters. */
+/** Returns the fields of a whole ErrorResponse or NoticeResponse, by their letters. */
 export function errorFields(whole: Buffer): Map<string | undefined, string> {
   const fields = new Fields(whole)
   const found = new Map<string | undefined, string>()
@@ -127,13 +130,13 @@ export function errorFields(whole: Buffer): Map<string | undefined, string> {
   return found
 }
 
-/** Of a whole ErrorResponse. */
+/** Parses a whole ErrorResponse. */
 export function errorOf(whole: Buffer): SqlError {
   const found = errorFields(whole)
   return new SqlError(found.get('C') ?? SQLSTATE.internal, found.get('M') ?? 'no message', found.get('H'))
 }
 
-/** None unless all are whole. */
+/** Splits bytes into messages. Returns none at all if any is incomplete. */
 export function messagesOf(bytes: Buffer): Buffer[] {
   const messages: Buffer[] = []
   for (let at = 0; at < bytes.length;) {

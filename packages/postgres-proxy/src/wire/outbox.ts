@@ -2,7 +2,10 @@ import type { Writable } from 'node:stream'
 
 const NOTHING: Buffer = Buffer.alloc(0)
 
-/** Collects bytes for one write. Neighbours in one buffer are joined, so what arrived in one piece leaves in one piece. */
+/**
+ * Collects bytes for one write to a socket. Neighbours in one buffer are joined, so what arrived in one piece leaves in one
+ * piece.
+ */
 export class Outbox {
   #earlier: Buffer[] = []
   #buffer = NOTHING
@@ -27,7 +30,7 @@ export class Outbox {
     this.#buffer = NOTHING
   }
 
-  /** Empties it. It must not be empty. */
+  /** Returns the collected bytes, and empties the outbox. The outbox must not be empty. */
   take(): Buffer {
     const bytes = this.#earlier.length === 0 ? this.#last() : Buffer.concat([...this.#earlier, this.#last()])
     this.clear()

@@ -11,17 +11,20 @@ const BURST_BYTES_MAX = 256 * 1024
 const KEEPALIVE_AFTER_MS = 15_000
 /** How long a peer may take to read the last bytes, ms. */
 const GOODBYE_MS_MAX = 5000
-/** Shared by all sockets of `Peer.connect`. It is emptied within each read. */
+/** The read buffer that is shared by all sockets of `Peer.connect`. It is emptied within each read. */
 const LANDING = Buffer.allocUnsafeSlow(64 * 1024)
 
 export interface PeerListener {
   onInput(): void
-  /** What was written has left. */
+  /** Called when the socket's write buffer has drained. */
   onDrain(): void
   onClose(): void
 }
 
-/** One end of a connection: a client or a database. Read by waiting (`until`, `next`), or by a listener. */
+/**
+ * The proxy's socket to a client or a database, with the protocol messages that have arrived on it. They are read by waiting
+ * (`until`, `next`), or by a listener.
+ */
 export class Peer {
   readonly reader = new MessageReader()
   listener: PeerListener | undefined
@@ -36,7 +39,7 @@ export class Peer {
     this.#socket = this.#attach(socket.setNoDelay().setKeepAlive(true, KEEPALIVE_AFTER_MS))
   }
 
-  /** Its reads bypass Node's streams, which cost more than all that the proxy does with a short message. */
+  /** Opens a connection whose reads bypass Node's streams, which cost more than all that the proxy does with a short message. */
   static connect(to: { readonly host: string; readonly port: number }): Peer {
     const callback = (count: number): boolean => {
       const chunk = Buffer.allocUnsafe(count)

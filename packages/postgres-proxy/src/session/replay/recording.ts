@@ -10,30 +10,34 @@ export const RECORDING_BYTES_MAX = 1024 * 1024
 const NOTHING: readonly Buffer[] = []
 const WRITE_TAG = /^(?:INSERT|UPDATE|DELETE|MERGE|COPY) /
 
-/** What a transaction has sent, and what its client was told. */
+/** The messages that a transaction has `sent`, and the responses that its client has received (`told`). */
 export interface Recording {
   readonly sent: readonly Buffer[]
   readonly told: readonly Buffer[]
 }
 
-/** Records the running transaction, so that it can be sent again: `resend.ts` has the rules. It copies nothing until then. */
+/**
+ * Records the running transaction, so that it can be replayed in another database if the fence (the check of tenant
+ * ownership) refuses a write, or the tenant is named late. No bytes are copied until then. The recording is dropped when it
+ * grows too large or a replay would be unsafe, as after a commit.
+ */
 export class Recorder {
-  /** The Parse of the unnamed statement at its beginning. */
+  /** The Parse of the unnamed statement that existed when the transaction began. */
   unnamed: Buffer | undefined
   /** The database has answered a statement that changes rows. */
   hasWritten = false
-  /** How often the fence has led it elsewhere. */
+  /** How often a refusal of the fence has sent the transaction to another database. */
   reroutes = 0
-  /** The keys to which it was led. */
+  /** The tenant keys to whose owners the transaction was sent. */
   visited: Key[] | undefined
-  /** It is repeated only once: the refusal may be for the row of another tenant. */
+  /** The transaction is a retry after a refusal. There is only one retry, because the refusal may be for another tenant's row. */
   isRepeat = false
-  /** It has ended, and the next transaction was on its way by then. */
+  /** The transaction has ended, so later messages belong to a transaction that was pipelined behind it. */
   isShared = false
   #willRepeat = false
   readonly #sent = new Outbox()
   readonly #told = new Outbox()
-  /** How much more it may have, bytes. 0: it is not kept. */
+  /** How many more bytes may be recorded. 0 means that the recording is dropped. */
   #room = 0
   #readies = 0
   #hasEnded = false
@@ -51,12 +55,12 @@ export class Recorder {
     this.restart(unnamed, NOTHING)
   }
 
-  /** The next transaction is this one again. */
+  /** Notes that the next transaction is a retry of this one. */
   willRepeat(): void {
     this.#willRepeat = true
   }
 
-  /** For a replay. @param told what the client has got already */
+  /** Starts the recording anew, as for a replay. @param told the responses that the client already has */
   restart(unnamed: Buffer | undefined, told: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
@@ -73,7 +77,7 @@ export class Recorder {
     this.#room = 0
   }
 
-  /** The current message of the client goes to the database. */
+  /** Records the client's current message, which is going to the database. */
   sending(reader: MessageReader): void {
     if (!this.#takes(reader.size) || !reader.share(this.#sent)) this.forget()
   }
@@ -86,7 +90,11 @@ export class Recorder {
     if (this.#takes(bytes.length)) this.#told.add(bytes)
   }
 
-  /** Of each answer, also one that the client has not got. @param isKeptBack from the client, like all since the fence's refusal */
+  /**
+   * Notes each response, also one that the client does not get.
+   *
+   * @param isKeptBack it is held back, like all since the fence's refusal
+   */
   heard(type: number, detail: string, isKeptBack: boolean): void {
     if (type === SERVER.commandComplete) {
       // A replay puts a setting before the BEGIN.
@@ -104,7 +112,7 @@ export class Recorder {
     this.forget()
   }
 
-  /** Once all is answered. Undefined if a part of it has committed, or it was too long. */
+  /** Returns the recording, or undefined if a part has committed or it was too long. No response may be outstanding. */
   read(): Recording | undefined {
     if (!this.isKept || this.#sent.isEmpty) return undefined
     const isSilent = this.#told.isEmpty
@@ -114,7 +122,7 @@ export class Recorder {
     return told.length === 0 && !isSilent ? undefined : { sent, told }
   }
 
-  /** As `read`, and forgets it. */
+  /** Returns the recording like `read`, and forgets it. */
   take(): Recording | undefined {
     const recording = this.read()
     this.forget()

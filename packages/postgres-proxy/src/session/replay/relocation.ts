@@ -1,3 +1,8 @@
+// Moves a running transaction to another database, so that the client does not get an error for starting in the wrong one.
+// For example, after `BEGIN; SELECT ...`, an INSERT for a tenant of another region is refused by the fence, the database's
+// check of tenant ownership. The proxy holds that error back, rolls back, moves the session to the owner, and replays the
+// recorded messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
+
 import { GLOBAL_WRITES } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
@@ -25,12 +30,18 @@ import { failedReplay, Replay, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { kindOf } from './statistics.ts'
 
-/** How often one transaction is led elsewhere. A database that draws a random key may draw one of another owner again. */
+/**
+ * How often one transaction may be rerouted. A database that generates a random tenant may generate one of another owner
+ * again.
+ */
 export const REROUTES_MAX = 8
 
-/** `currval` must not tell the ids of an attempt that was undone. */
+/** `currval` must not return the ids of an attempt that was undone. */
 const FORGET_IDS = statement('discard sequences', [])
-/** No tag tells of a row lock, or of a write in a function, or in WITH. A write that is only prepared has its lock too, but takes no id. */
+/**
+ * Returns a row if the transaction has written or locked rows. No command tag shows a row lock, or a write in a function or
+ * in WITH. A write that is only prepared has its table lock too, but takes no transaction id.
+ */
 const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
   where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) any ('{RowExclusiveLock,RowShareLock}')
     and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
@@ -48,14 +59,14 @@ const cannotReplay = (why: string): SqlError =>
     'Begin it with SET LOCAL meridian.key, and the tenant that it writes. For global rows, name the lowest tenant, such as 0.',
   )
 
-/** Takes the messages as if the client had only just sent them. */
+/** Puts the recorded messages back into the client's input, as if the client had only just sent them. */
 export function play(session: SessionContext, { sent, told }: Recording): void {
   session.transaction.beginReplay()
   session.recorder.restart(session.watch.unnamed, told)
   session.client.reader.unshift(Buffer.concat([...sent, ...session.prelude.take()]))
 }
 
-/** The refused batch is answered. It is sent once more if it may be: a proxy far from the owner learns of a freeze too late. */
+/** Retries a refused batch once, if that is safe. A proxy far from the owner learns too late that a move has paused writes. */
 export function repeat(session: SessionContext): void {
   const { recorder, client } = session
   session.enter(PASSING)
@@ -68,7 +79,10 @@ export function repeat(session: SessionContext): void {
   session.block()
 }
 
-/** All is answered. If the transaction cannot go, its client gets the refusal, or the reason if that will stay. */
+/**
+ * Sends the transaction to the owner of the refused row. If it cannot go, the client gets the fence's refusal, or the reason
+ * if a retry would fail too. No response may be outstanding.
+ */
 export function reroute(session: SessionContext, { key, isGlobal, error }: Reroute): void {
   session.enter(PASSING)
   session.recorder.reroutes++
@@ -82,7 +96,7 @@ export function reroute(session: SessionContext, { key, isGlobal, error }: Rerou
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
-/** A replay compares whole answers. If the client has only the start of one, it gets all that came before the refusal. */
+/** A replay compares whole responses. If the client has only the start of one, it gets all that came before the refusal. */
 function completeAnswer({ recorder, toClient, client }: SessionContext, refusal: Buffer): void {
   const recording = recorder.read()
   if (recording !== undefined && Replay.of(recording) !== undefined) return
@@ -95,10 +109,10 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
 }
 
 /**
- * Rolls the transaction back, to play it again at the owner of `key`. All must be answered.
+ * Rolls the transaction back, to play it again at the owner of `key`. No response may be outstanding.
  *
- * @param refusal the fence's error among the answers that the client has not got
- * @returns why it cannot be done
+ * @param refusal the fence's error among the responses that the client has not got
+ * @returns the error that says why it cannot be done, or undefined if the replay has begun
  */
 export function relocate(session: SessionContext, key: Key, reason: Reason, refusal?: Buffer): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = session
@@ -111,7 +125,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const sent = unnamed !== undefined && bindsUnnamed && needsUnnamed(taken.sent) ? [unnamed, ...taken.sent] : taken.sent
   if (!mayReplay({ ...taken, sent }, watch.statementOf))
     return cannotReplay('CALL or DO may have committed a part of it')
-  // Nobody would cancel it a second time.
+  // A replay would run the canceled statement again, and nobody would cancel it a second time.
   if (taken.told.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
   const provisional = Replay.of(taken)
@@ -189,7 +203,7 @@ function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {
   }
 }
 
-/** The answers of a replay differ from those that the client has. @param wasChecking see `Replay.isChecking` */
+/** Fails a replay whose responses differ from those that the client has. @param wasChecking nothing was sent that could commit */
 export function giveUp(session: SessionContext, replay: Replay, wasChecking: boolean): void {
   const why = 'the transaction had to go to another database, and got other answers there'
   const isHopeless =
@@ -201,7 +215,7 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
   session.enter(PASSING)
   if (!wasChecking || replay.hasPrepared || session.exchange.isSkipping) return session.events.onEnd(error)
-  // Its BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.
+  // The replayed BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.
   if (
     replay.isBlock &&
     session.exchange.status === IDLE &&
@@ -216,7 +230,11 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
   abort(session, error.code === SQLSTATE.tryAgain ? why : error)
 }
 
-/** In place of a refusal of the fence that no repetition would mend. */
+/**
+ * Returns the error that replaces the fence's 40001 when no retry would help.
+ *
+ * @param isFree a replay at the owner would have helped
+ */
 export const permanentRefusal = (isFree: boolean): SqlError =>
   isFree
     ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
@@ -226,14 +244,18 @@ export const permanentRefusal = (isFree: boolean): SqlError =>
         'Use a transaction for each tenant, or move both to one region. To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action.',
       )
 
-/** Tells the fence what to check at the commit. @param visitor the tenant of a transaction that goes to the home */
+/**
+ * Adds the setting that tells the fence what to check at the commit.
+ *
+ * @param visitor the tenant of a transaction that goes to the home
+ */
 function marked({ tenancy }: SessionContext, taken: Recording, visitor: Key | undefined): Recording {
   if (visitor !== undefined)
     return withSetting(taken, GLOBAL_WRITES.visitor, `x${Buffer.from(keyBytes(visitor)).toString('hex')}`) ?? taken
   return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken
 }
 
-/** @param isSkipping see `Exchange.isSkipping` */
+/** Rolls the first attempt back. @param isSkipping the database is ignoring messages until the next Sync */
 async function undoAttempt(
   { server, exchange }: SessionContext,
   isSkipping: boolean,

@@ -1,3 +1,8 @@
+// A transaction that has begun in the wrong database is rolled back and replayed at its tenant's owner. That is safe only if
+// it gets the same responses there: a client that has read a balance of 100 must not commit a write based on it where the
+// balance is 90. This file compares the responses. In a recording, `sent` is the client's messages, and `told` the responses
+// that it has received.
+
 import { statement } from '../../server-connection.ts'
 import type { MessageReader } from '../../wire/message-reader.ts'
 import {
@@ -18,14 +23,14 @@ import { preparedBy, RECORDING_BYTES_MAX } from './recording.ts'
 import type { Recording } from './recording.ts'
 
 const MODE = String.raw`isolation\s+level\s+(?:serializable|repeatable\s+read|read\s+(?:un)?committed)|read\s+(?:only|write)|(?:not\s+)?deferrable`
-/** Only what no database refuses. */
+/** Matches only the forms of BEGIN that no database refuses, so that the proxy can answer them itself. */
 const BEGIN = new RegExp(
   String.raw`^\s*(?:(start\s+transaction)|begin(?:\s+(?:work|transaction))?)(?:\s+(?:${MODE})(?:(?:\s*,\s*|\s+)(?:${MODE}))*)?\s*(?:;\s*)?$`,
   'i',
 )
 const BEGIN_BYTES_MAX = 128
 
-/** If the current message of a client is a plain BEGIN: that, with its answer. */
+/** If the client's current message is a plain BEGIN, returns a recording of it with the response that a database would give. */
 export function plainBegin(reader: MessageReader): Recording | undefined {
   const whole = reader.type === CLIENT.query && reader.size <= BEGIN_BYTES_MAX ? reader.peek(reader.size) : undefined
   const found = whole && BEGIN.exec(new Fields(whole).string())
@@ -33,7 +38,7 @@ export function plainBegin(reader: MessageReader): Recording | undefined {
   return begunBy(Buffer.from(whole), found[1] === undefined ? 'BEGIN' : 'START TRANSACTION')
 }
 
-/** A Query that begins a transaction, with its answer. */
+/** Returns a recording of a Query that begins a transaction, with its response. */
 export const begunBy = (query: Buffer, tag: string): Recording => ({
   sent: [query],
   told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
@@ -52,21 +57,24 @@ export function withSetting({ sent, told }: Recording, name: string, value: stri
   return { sent: [...messagesOf(statement(set, [])), ...sent], told: [...answers, ...told] }
 }
 
-/** Ends a session whose replay cannot go on. @param wasChecking see `Replay.isChecking` */
+/** Returns the error that ends a session whose replay cannot go on. @param wasChecking nothing was sent that could commit */
 export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
   wasChecking
     ? new SqlError(SQLSTATE.tryAgain, `meridian: ${why}`, 'Connect again, and run the transaction again.')
     : new SqlError(SQLSTATE.outcomeUnknown, `meridian: ${why}`, 'Connect again, and find out before you repeat it.')
 
-/** Whether this answer may follow a refusal without showing that a later statement has run. */
+/** Whether this response may follow a refusal without showing that a later statement has run. */
 export const isAftermath = (type: number, detail: string): boolean =>
   HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
 
-/** These come at any time, or not at all. */
+/** Whether a response is asynchronous: it can come at any time, or not at all. */
 const isAside = (type: number | undefined): boolean =>
   type === SERVER.notice || type === SERVER.notification || type === SERVER.parameter
 
-/** What must be equal of an answer. Descriptions have OIDs, and errors have details, that differ between databases. */
+/**
+ * Returns the part of a response that must be equal. Descriptions have OIDs, and errors have details, that differ between
+ * databases.
+ */
 function essenceOf(whole: Buffer): string {
   const [type] = whole
   if (type === SERVER.rowDescription || type === SERVER.parameterDescription) return whole.toString('latin1', 0, 1)
@@ -81,14 +89,17 @@ function tellsRows(whole: Buffer): boolean {
 
 const isRow = (type: number | undefined): boolean => type === SERVER.dataRow || type === SERVER.copyData
 
-/** No answer shows whether these were taken. */
+/** Whether a message of the client gets no response of its own. */
 const isSilent = (type: number | undefined): boolean =>
   type === CLIENT.flush || type === CLIENT.copyData || type === CLIENT.copyDone || type === CLIENT.copyFail
 
-/** Without ORDER BY, equal databases give the same rows in different orders. So rows count together with the answer that ends them. */
+/**
+ * Without ORDER BY, equal databases give the same rows in different orders. So rows count together with the response that
+ * ends them.
+ */
 const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
 
-/** How many messages the client has all answers to, and how many of the answers are those. */
+/** Counts the messages to which the client has the complete response, and the responses that belong to those messages. */
 function answeredPart({ sent, told }: Recording): { messages: number; answers: number } {
   const part = { messages: 0, answers: 0 }
   const exchange = new Exchange()
@@ -102,23 +113,23 @@ function answeredPart({ sent, told }: Recording): { messages: number; answers: n
 }
 
 /**
- * A transaction that is played again. Its client has acted on the answers that it got, so the new ones must be equal. Until that
- * is known, and if any tells about rows, the rest of the transaction waits: it may commit.
+ * The progress of one replay. The client has acted on the responses that it got, so the new ones must be equal. If any of
+ * them is about rows, the rest of the transaction waits until that is known, because it may commit.
  */
 export class Replay {
-  /** An answer has differed. */
+  /** A response has differed. */
   differs = false
-  /** Nothing has been sent that could commit. */
+  /** The responses are still being compared, and nothing has been sent that could commit. */
   isChecking: boolean
-  /** It starts with BEGIN, so its batches need not wait for each other. */
+  /** The transaction starts with BEGIN, so its batches need not wait for each other. */
   isBlock = false
-  /** It consists of a BEGIN that the proxy has answered in place of a database. */
+  /** The recording consists of a BEGIN that the proxy has answered in place of a database. */
   isOnlyBegin = false
-  /** The client has no answer yet. Those that are awaited belong to the proxy's own setting. */
+  /** The client has no response yet. The expected responses belong to the proxy's own SET LOCAL. */
   isUnseen = false
-  /** With which the proxy has refused one of its statements. */
+  /** The error with which the proxy has refused a statement of the replay. */
   refusal: SqlError | undefined
-  /** See `kindOf`. Only one that checks has it. */
+  /** A hash of the statements without their literals, for `ReplayStatistics`. Empty unless the replay began with `isChecking`. */
   kind = ''
   /** The client knows of statements that a failed replay may not prepare. */
   readonly hasPrepared: boolean
@@ -126,7 +137,7 @@ export class Replay {
   #heard = 0
   readonly #rows: string[] = []
   #rowBytes = 0
-  /** Messages whose answers are compared before the rest is sent. */
+  /** The number of messages whose responses are compared before the rest is sent. */
   readonly #checked: number
   readonly #recorded: number
   #messages = 0
@@ -142,12 +153,12 @@ export class Replay {
     this.hasPrepared = preparedBy(sent).length > 0
   }
 
-  /** Of the result of `begunBy`. */
+  /** Creates the replay of a BEGIN that the proxy has answered itself. */
   static ofBegin(begun: Recording): Replay {
     return Object.assign(new Replay(begun, 0), { isBlock: true, isOnlyBegin: true })
   }
 
-  /** Undefined if the client has rows of a message that is not answered in full. */
+  /** Creates a replay. Returns undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
     const last = recording.told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
     if (last < 0) return new Replay(recording, 0)
@@ -165,12 +176,12 @@ export class Replay {
     return this.isChecking && this.#messages >= this.#checked
   }
 
-  /** The client has not got the next answer. */
+  /** Whether all responses that the client already has have come again, so that the next one is new to it. */
   get isHeard(): boolean {
     return !this.isChecking && this.#heard >= this.#wanted.length
   }
 
-  /** Allows the next message to fail, unless the client has its answer already. All earlier messages must be answered. */
+  /** Allows the next message to fail, unless the client has its response already. All earlier messages must be answered. */
   letFail(type: number): boolean {
     if (this.isHeard) return true
     if (
@@ -186,12 +197,12 @@ export class Replay {
     if (!isSilent(type)) this.#messages++
   }
 
-  /** The database has answered all that was sent. */
+  /** Notes that the database has answered every message sent so far. */
   answered(): void {
     if (this.isWaiting) this.isChecking = false
   }
 
-  /** Compares the current message of the database. @returns whether the client has it; undefined until it is here */
+  /** Compares the current message of the database. @returns whether the client has it; undefined until it has arrived */
   hear(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
     const { type, size } = reader
     if (isAside(type)) return type === SERVER.notice

@@ -3,14 +3,19 @@ import type { MessageReader } from '../../wire/message-reader.ts'
 import { CLIENT, Fields, messagesOf } from '../../wire/messages.ts'
 import type { Recording } from './recording.ts'
 
-// The three rules for when messages of a client may be sent later than they came, or once more.
+// The three rules for when the proxy may send a client's messages later than they came, or a second time. They prevent
+// double effects: for example, a CALL may have committed half of its work before it failed. The fence is a database's check
+// that it owns the tenant. A statement is atomic if it cannot commit a part of its work.
 
 const AHEAD_BYTES_MAX = 64 * 1024
 
-/** See `StatementWatch.statementOf`. */
+/** Returns the statement of a Query, a Parse, or a Bind of a named statement. */
 type StatementOf = (whole: Buffer) => Statement | undefined
 
-/** In another database, after a rollback: no part of it can have committed unseen. A procedure can, outside a block. */
+/**
+ * Whether a transaction may be replayed in another database: no part of it can have committed unseen, as a procedure can
+ * outside a transaction block.
+ */
 export function mayReplay({ sent }: Recording, statementOf: StatementOf): boolean {
   let isBlock = false
   let isPrepared = false
@@ -26,11 +31,17 @@ export function mayReplay({ sent }: Recording, statementOf: StatementOf): boolea
   return true
 }
 
-/** Once more, after the fence has refused it: it is one atomic statement, of which the client has seen nothing. */
+/**
+ * Whether a batch that the fence has refused may be retried: it is one atomic statement, of which the client has seen
+ * nothing.
+ */
 export const mayRepeat = ({ sent, told }: Recording, statementOf: StatementOf): boolean =>
   told.length === 0 && isOneStatement(sent, statementOf)
 
-/** To a new owner whose fence is still closed: all that waits in `reader`, if it is one atomic statement or a BEGIN. */
+/**
+ * Returns all that waits in `reader` if it may go to a new owner whose fence is still closed: one atomic statement, or a
+ * BEGIN.
+ */
 export function mayGoAhead(reader: MessageReader, statementOf: StatementOf): Buffer | undefined {
   const batch = reader.unread <= AHEAD_BYTES_MAX ? reader.peek(reader.unread) : undefined
   if (batch === undefined) return undefined

@@ -1,3 +1,7 @@
+// Shortens the pause that a client sees when its tenant moves. The new owner's fence (its check of tenant ownership) opens a
+// moment after the route changes. Waiting for that in the proxy would cost another round trip between regions. So the proxy
+// sends a query that waits for the fence, with the client's batch right behind it.
+
 import { tenantsIn, WAITER_LOCKS } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
 import { EMPTY_KEY } from '@meridian/topology'
@@ -16,11 +20,11 @@ import { mayGoAhead } from './resend.ts'
 const AHEAD_MAX = 32
 const POLL_EVERY_MS = 2
 const WAIT_MS_MAX = 1500
-/** Of the time for which a session is held. */
+/** The share of the session's hold time (`holdMs`) for which a batch may wait in the database. */
 const WAIT_SHARE = 0.1
 const MESSAGE_BYTES_MAX = 64 * 1024
 
-/** Ends a session whose batch waits in a database. */
+/** Returns the error for a session that ends while its batch is at the new owner. */
 export const lostAhead = (): SqlError =>
   new SqlError(
     SQLSTATE.outcomeUnknown,
@@ -40,8 +44,8 @@ export function fenceWarmUp(type: KeyType, key: Key): Buffer {
 }
 
 /**
- * A transaction that waits until the fence admits the tenant in this generation, or fails. SQL cannot wait for a notification.
- * So one session of the tenant looks, and the others sleep on its lock.
+ * Builds a transaction that waits until the fence admits the tenant in this generation of its ownership, or fails. SQL
+ * cannot wait for a notification, so one session of the tenant polls, and the others sleep on its advisory lock.
  */
 export function fenceWait(
   server: ServerConnection,
@@ -129,7 +133,10 @@ async function sendAhead(
   return false
 }
 
-/** Stands for the read lease until that arrives. It is never valid. */
+/**
+ * Returns a placeholder for the read lease, the new owner's proof of ownership. It is never valid, so responses wait for the
+ * real one.
+ */
 export const awaitedLease = (key: Key, token: Token): ReadLease => ({
   opening: 0,
   token,

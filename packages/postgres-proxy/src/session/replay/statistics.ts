@@ -1,17 +1,21 @@
 import { createHash } from 'node:crypto'
 
-/** After so many replays with other answers, and none with the same, no further one is expected to do better. */
+/** After so many replays with other responses, and none with the same, no further one is expected to do better. */
 const DIFFERENCES_MAX = 3
 const KINDS_MAX = 4096
 
-/** What the sessions of one proxy learn for each other. */
+/**
+ * What the sessions of one proxy learn from replays, in which a transaction is rolled back and run again in its tenant's
+ * database. A replay fails if it gets other responses there. A transaction that always does, as with `SELECT now()`, should
+ * get a permanent error instead of a request to retry.
+ */
 export class ReplayStatistics {
-  /** A transaction could not be replayed, because the next had run. From now on, each waits for the one before. */
+  /** A transaction could not be replayed, because one pipelined behind it had run. From now on, each waits for the one before. */
   hasPipelineFailed = false
-  /** How often each kind of transaction has got other answers in a replay. -Infinity once it has got the same. */
+  /** How often each kind of transaction has got other responses in a replay. -Infinity once it has got the same. */
   readonly #differences = new Map<string, number>()
 
-  /** @param kind see `kindOf` @returns whether such a transaction is to be taken for one that always differs */
+  /** Counts a replay of this kind (see `kindOf`). Returns whether such transactions are now assumed to differ always. */
   noteReplay(kind: string, differs: boolean): boolean {
     const count = differs ? (this.#differences.get(kind) ?? 0) + 1 : -Infinity
     this.#differences.delete(kind)
@@ -22,7 +26,7 @@ export class ReplayStatistics {
   }
 }
 
-/** The same for transactions that differ only in their literals, and in the names of their savepoints. */
+/** Returns a hash that is equal for transactions that differ only in their literals, and in the names of their savepoints. */
 export const kindOf = (texts: readonly string[]): string =>
   createHash('sha256')
     .update(texts.map((sql) => sql.replaceAll(/'[^']*'|\d+/g, '')).join(';'))

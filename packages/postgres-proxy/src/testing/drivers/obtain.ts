@@ -1,3 +1,5 @@
+// Downloads the PostgreSQL drivers with which the long tests exercise the proxy, and caches them.
+
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
@@ -32,7 +34,7 @@ export const obtainJdbc = (): Promise<string> =>
     `-DoutputDirectory=${to}`,
   ])
 
-/** The module. The first call installs it with npm. */
+/** Returns the path of the postgres.js module. The first call installs it with npm. */
 export async function obtainPostgresJs(version: string): Promise<string> {
   const folder = await cached(`postgres-js-${version}`, (to) => [
     'npm',
@@ -45,7 +47,7 @@ export async function obtainPostgresJs(version: string): Promise<string> {
   return join(folder, 'node_modules/postgres/src/index.js')
 }
 
-/** The program. Go downloads pgx, and keeps what it has compiled. */
+/** Builds the test program for pgx, and returns its path. Go downloads pgx, and keeps what it has compiled. */
 export async function obtainPgxShell(): Promise<string> {
   const program = join(CACHE, 'pgx-shell')
   await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program], {

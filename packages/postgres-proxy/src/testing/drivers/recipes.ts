@@ -1,3 +1,6 @@
+// Runs the same checks through the proxy with any PostgreSQL driver: each documented way to name a tenant, and moves of that
+// tenant between and during transactions. A driver in another language runs as a child process.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -14,7 +17,7 @@ export interface Shell extends AsyncDisposable {
   run(order: string, ...values: string[]): Promise<unknown>
 }
 
-/** It connects with TLS, and checks the certificate. */
+/** Connects a driver with TLS, and checks the certificate. */
 export type Driver = (port: number, database: string, options: string, certificateFile: string) => Promise<Shell>
 
 const start = (command: string, args: readonly string[], more: object) =>
@@ -57,7 +60,7 @@ export async function expectRecipes(regions: TwoRegions, driver: Driver): Promis
     expect(await db.run(PLACE, ' '), database).toBe('west 100')
     for (const reset of ['reset meridian.key', 'reset all', 'discard all']) {
       expect([await db.run(`set meridian.key = '1'`), await db.run(PLACE, ' ')]).toEqual(['', 'east 1'])
-      // Another text: not every driver notices that DISCARD ALL drops its statements.
+      // The text differs each time, because not every driver notices that DISCARD ALL drops its statements.
       expect([await db.run(reset), await db.run(`${PLACE} as "${reset}"`, ' ')], reset).toEqual(['', 'west 100'])
     }
   }
@@ -119,6 +122,6 @@ export async function linesOf(
 /** Each script keeps a setting and a prepared statement over two moves, writes two rows, and changes its tenant. */
 export const story = (name: string): string[] => ['east', `west|${name}`, '2', 'east', 'west']
 
-/** For libpq. */
+/** Returns a libpq connection string that requires TLS and channel binding. */
 export const secureAddress = (regions: TwoRegions, port: number): string =>
   `host=127.0.0.1 port=${port} user=app dbname=shop/1 sslmode=verify-full sslrootcert=${regions.certificate.file} channel_binding=require`
