@@ -4,7 +4,7 @@
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
-import type { CopyLook } from '@meridian/postgres'
+import type { CopyStatus } from '@meridian/postgres'
 import { CATALOG_STAMP_SQL } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 
@@ -18,7 +18,7 @@ export const COPY_EVERY_MS = 20
 const FINGERPRINT = { everyMs: 4_000, countsMs: 10_000, wantedMs: 60_000 }
 
 /** What the polls of one database have shown. Its times are by `systemClock`. */
-export interface CopyView extends Pick<CopyLook, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
+export interface CopyView extends Pick<CopyStatus, 'isOn' | 'checksNamed' | 'state' | 'isUnread' | 'receipts'> {
   /** When the last poll was sent. */
   readonly polledAtMs: number
   /** When the proxy sent the last poll that found the copy complete. A move interrupts completeness for a moment. */
@@ -68,7 +68,7 @@ export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, fl
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
 
-export function viewAfter(before: typeof NEVER, status: CopyLook, sentAtMs: number): CopyView {
+export function viewAfter(before: typeof NEVER, status: CopyStatus, sentAtMs: number): CopyView {
   const { isOn, state, isUnread, receipts, ageMs } = status
   const { completeAtMs, currentAtMs, leasedAtMs } = before
   const seen = {
@@ -187,7 +187,7 @@ export class CopyWatch {
     this.#askedAtMs = systemClock.nowMs()
     if (mayReadFingerprint) this.#readFingerprint()
     this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
-      this.#note(JSON.parse(json) as CopyLook, sentAtMs),
+      this.#note(JSON.parse(json) as CopyStatus, sentAtMs),
     )
     this.#unchecked = 0
     this.#hasWriter = false
@@ -200,7 +200,7 @@ export class CopyWatch {
       this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#fingerprint = { text, atMs }))
   }
 
-  #note(status: CopyLook, sentAtMs: number): void {
+  #note(status: CopyStatus, sentAtMs: number): void {
     const isSame = status.purges === this.#purges
     if (!isSame) {
       this.era.isOver = true

@@ -6,7 +6,7 @@ const LOOK_LOCK = BASE_LOCKS + 22
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
 /** What `meridian.watch_copy` answers. */
-export interface CopyLook {
+export interface CopyStatus {
   /** Whether the checks of this database are on. */
   readonly isOn: boolean
   /** Whether they are on for sessions that name a tenant too. The schema of 0.6.0 does not report it. */
@@ -112,7 +112,7 @@ begin
   return set_config('meridian.coverage', known::text, false);
 end $$;
 
--- See CopyLook. The lock orders a new lease and the word that none runs.
+-- See CopyStatus. The lock orders a new lease and the word that none runs.
 create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb ${AS_AGENT} as $$
 declare
   -- First: a copy is given up before this rises.
