@@ -2,7 +2,7 @@ import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
 import { slotReaching, stillKnows, usableSlot } from '../../stored/state-queries.ts'
 import type { Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
-import { ownershipsIn, waitForPeers } from './step.ts'
+import { ownershipsIn, peerState, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
 // Prevents a takeover from losing acknowledged transactions without a record.
@@ -34,7 +34,9 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   const isNewest = (ownership: Ownership): boolean =>
     ownership.position.generation > copy.position.generation &&
     overlapping(facts.assignments, ownership).every(({ generation }) => generation <= ownership.position.generation)
-  const successors = ownershipsIn(facts, copy).filter(isNewest)
+  // Until an agent has recorded the start of its server, a database cannot say whether it was restored.
+  const isRecorded = ({ position }: Ownership): boolean => peerState(facts, position.node)?.standing !== 'unrecorded'
+  const successors = ownershipsIn(facts, copy).filter(isNewest).filter(isRecorded)
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
@@ -95,5 +97,5 @@ function lacks(facts: Facts, successor: Ownership, had: Position): boolean {
   if (has.generation > had.generation && has.term !== had.term && isOpenEnded(had)) return true
   // A restored database repeats heartbeat numbers and LSNs, so a higher position from another run of its server proves
   // nothing.
-  return has.boot !== had.boot && isKnownToWriter(facts, had) === false
+  return has.boot !== had.boot && isKnownToWriter(facts, had) !== true
 }

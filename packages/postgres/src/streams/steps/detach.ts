@@ -4,7 +4,7 @@ import { durably } from '../../stored/durably.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { stopSubscription } from '../../stored/remove-streams.ts'
 import { streamLock } from '../../stored/sql/guard-sql.ts'
-import { hasStream, isDoubted, positionOf, streamOf } from '../../stored/state-queries.ts'
+import { hasStream, isDoubted, markOf, positionOf, streamOf } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, Overview, Position, StillCopy, StreamCopy } from '../../stored/state.ts'
 import { storeCopies, voided } from './copies.ts'
 import { originProgressSql } from './subscriptions.ts'
@@ -28,7 +28,7 @@ export async function appliedLsn(db: Database, stream: string): Promise<number |
 export const reachedBy = (state: Overview, copy: StreamCopy, lsn: number | undefined): Position => ({
   ...positionOf(state, copy),
   ...(lsn !== undefined && { lsn }),
-  ...((lsn === undefined || isDoubted(state, copy)) && { doubted: true }),
+  ...((lsn === undefined || isDoubted(state, copy) || isUnmarkedSinceRestore(state, copy)) && { doubted: true }),
   ...(copy.unproven?.difference !== undefined && { differs: true }),
 })
 
@@ -89,4 +89,18 @@ export async function abandon(db: Database, seen: DatabaseState, copies: readonl
     copy.state === 'void' || hasStream(copy) ? [] : [voided(copy, copy.position)],
   )
   if (still.length > 0) await durably(db, () => storeCopies(db, seen, still))
+}
+
+/** How much later than the recorded end of a boot its last received mark may be, in ms. The two times are from different clocks. */
+const BOOT_END_MARGIN_MS = 2_000
+
+/**
+ * Whether this database was restored from a backup, and the copy's stream has delivered no mark since. The stream may have
+ * skipped transactions and applied later ones, and only its next mark would show that.
+ */
+function isUnmarkedSinceRestore(state: Overview, { stream }: StreamCopy): boolean {
+  const markedMs = markOf(state, stream)?.wallMs ?? Infinity
+  return state.boots.some(
+    ({ endedMs, endedLsn }) => endedLsn !== null && markedMs <= (endedMs ?? 0) + BOOT_END_MARGIN_MS,
+  )
 }

@@ -54,14 +54,11 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       steps.map(({ keys, shard }) => emptied(context.local, voided({ ...keys, shard }))),
     )
   },
-  'copy-rows': (context, steps) =>
-    makeStream(
-      context,
-      'temporary',
-      steps[0].peer,
-      steps.map(({ ownership }) => ownership),
-      steps[0].isHome,
-    ),
+  'copy-rows'(context, steps) {
+    const ownerships = steps.map(({ ownership }) => ownership)
+    for (const { position } of ownerships) context.db.recordSuccessor(position)
+    return makeStream(context, 'temporary', steps[0].peer, ownerships, steps[0].isHome)
+  },
   *'replace-copy'(context, steps) {
     yield* awaitCopyStart(context, steps[0].peer)
     yield* abandon(context, copies(steps))
