@@ -53,7 +53,7 @@ export async function uncheckedLines(db: Database, keyspace: string): Promise<st
     ? 'sessions that name a tenant are not checked, and may read old or missing rows of other tenants'
     : 'sessions without a tenant are not checked, and may read old or missing rows'
   return [
-    `${risk}. The checks would have stepped in at ${counted(unchecked, 'statement')}. ` +
+    `${risk}. The checks would have delayed, rerouted or refused ${counted(unchecked, 'statement')}. ` +
       `Switch them on: meridian postgres read-checks ${keyspace} --on`,
   ]
 }

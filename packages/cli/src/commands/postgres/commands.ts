@@ -12,7 +12,10 @@ import type { RecopyOptions, RejoinOptions } from './repair.ts'
 import type { SetupOptions } from './setup.ts'
 import type { VerifyOptions } from './verify.ts'
 
-const NO_STREAMS = ['--no-streams', 'try no stream: the servers reach each other by other URLs than these'] as const
+const NO_STREAMS = [
+  '--no-streams',
+  'skip the test of logical replication; use this if the servers reach each other by other URLs',
+] as const
 const TABLES = ['--tables <file>', 'the tables file; default: the tables that are installed'] as const
 const DRY_RUN = ['--dry-run', 'only print the SQL'] as const
 
@@ -50,16 +53,20 @@ function addAdoptCommands(postgres: Command): void {
     .command('inspect')
     .summary('Write the tables file from the catalog.')
     .description(
-      'Gives every table a kind, with the reason in a comment. Without --tenant, it lists what the tenant could be. It only ' +
+      'Classifies each table as a tenant, global, local or shared table, with the reason in a comment. Without --tenant, it lists candidates for the tenant. It only ' +
         'reads. From pg_stat_statements, it ranks the statements that a move, a restriction or an outage would break. ' +
-        'Exits with 6 if a table cannot fit.',
+        'Exits with 6 if a table fits none of these kinds.',
     )
     .argument('<database>', 'postgres://USER@HOST:PORT/DATABASE')
     .option('--tenant <name>', 'the table that has a row for each tenant, or the tenant column')
-    .option('--keyspace <name>', 'default: after the database', keyspaceName)
-    .option('--out <file>', 'write it there instead of printing it')
-    .option('--force', 'replace that file')
-    .option('--all', 'print every such statement, also if that takes more than a screen')
+    .option(
+      '--keyspace <name>',
+      'the name of the keyspace; default: derived from the name of the database',
+      keyspaceName,
+    )
+    .option('--out <file>', 'write the tables file to this path instead of printing it')
+    .option('--force', 'overwrite the file of --out if it exists')
+    .option('--all', 'print every statement that would break, even if that takes more than a screen')
     .addOption(statementTimeout())
     .action(async (url: string, options: InspectOptions, self: Command) =>
       (await import('./inspect.ts')).runInspect(contextOf(self), url, options),
@@ -70,18 +77,21 @@ function addAdoptCommands(postgres: Command): void {
     postgres,
     'adopt',
     'Take a database from its tables file to an open keyspace.',
-    'Shows its plan, and asks. It gives the other regions the roles, the database and its schema, runs the fixes of check, installs ' +
-      "the fence, and opens the keyspace. Writes go on. The URLs name the agents' role. It restarts no server. If it needs you, " +
-      'it exits with 6. Run it again after that, or after a kill: it goes on.',
+    'Shows its plan, and asks for confirmation. It creates the roles, the database and its schema in the other regions, runs the fixes of check, installs ' +
+      "the fence, and opens the keyspace. Writes continue. The URLs name the agents' role. It restarts no server. If you must act first, " +
+      'it exits with 6. Run it again after that, or after an interruption: it resumes where it stopped.',
   )
   adopt
     .requiredOption('--tables <file>', 'the tables file, as inspect writes it')
-    .option('--admin <role>', "who creates roles and databases, and grants rights; default: the URL's role")
-    .option('--admin-password-file <file>', 'its password on all servers; default: PGPASSWORD')
+    .option(
+      '--admin <role>',
+      "the role that creates roles and databases, and grants privileges; default: the URL's role",
+    )
+    .option('--admin-password-file <file>', 'the password of that role on all servers; default: PGPASSWORD')
     .option(...NO_STREAMS)
     .option('--yes', 'do not ask, not even about the tables that are marked REVIEW')
     .option('--dry-run', 'only show the plan')
-    .option('--all', 'print every step, statement and finding, also if that takes more than a screen')
+    .option('--all', 'print every step, statement and finding, even if that takes more than a screen')
     .addOption(lockTimeout())
     .addOption(duration('--agent-timeout <duration>', 'how long it waits for the agents', '60s'))
     .action(async (named: string[], options: AdoptOptions, self: Command) =>
@@ -102,14 +112,14 @@ function addSetupCommands(postgres: Command): void {
   const check = onDatabases(
     postgres,
     'check',
-    'Say what stands in the way, with the SQL that fixes it.',
-    'Checks settings, rights, tables and rows of the databases, compares them, and tries streams between them. Name all databases of the keyspace. It leaves ' +
+    'List problems, with the SQL that fixes them.',
+    'Checks settings, privileges, tables and rows of the databases, compares them, and tests logical replication between them. Name all databases of the keyspace. It leaves ' +
       'nothing behind, but may read whole tables. The password comes from ?password_file= or PGPASSWORD. Exits with 6 if it refuses something.',
   )
   check
     .option(...TABLES)
     .option(...NO_STREAMS)
-    .option('--all', 'print every finding, also if that takes more than a screen')
+    .option('--all', 'print every finding, even if that takes more than a screen')
     .option('--sql', 'print only the fixes, as a script for psql')
     .action(running('runCheck'))
   withExamples(check, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
@@ -118,7 +128,7 @@ function addSetupCommands(postgres: Command): void {
     postgres,
     'install',
     'Install the fence on the tables of a file.',
-    'Runs check, and then installs the fence. A database with rows is adopted: its writes go on. An empty one takes writes once ' +
+    'Runs check, and then installs the fence: triggers that refuse writes to tenants that the database does not own. A database with rows is adopted, and keeps accepting writes. An empty one accepts writes once ' +
       'it owns a range. Run it again after you add a table or a partition. Exits with 6 if check refuses something.',
   )
   install
@@ -133,12 +143,12 @@ function addSetupCommands(postgres: Command): void {
   const uninstall = onDatabases(
     postgres,
     'uninstall',
-    'Remove the fence and all else of Meridian. The rows stay.',
+    'Remove the objects of Meridian. Your rows stay.',
     'Removes triggers, streams and the schema meridian. It refuses while a database has streams, rows that it does not own, or ' +
       'lost transactions. No write fails. Stop the agent afterwards.',
   )
   uninstall
-    .option('--force', 'remove it in spite of that')
+    .option('--force', 'uninstall even if streams, such rows or lost transactions remain')
     .option('--yes', 'do not ask')
     .option(...DRY_RUN)
     .addOption(lockTimeout())
@@ -151,7 +161,7 @@ function addVerifyCommand(postgres: Command): void {
     postgres,
     'verify',
     'Check that owners and standbys have the same rows.',
-    'Compares checksums of each shard at its owner and its standbys, and names the rows that differ. Writes go on meanwhile. ' +
+    'Compares checksums of each shard at its owner and its standbys, and names the rows that differ. Writes continue meanwhile. ' +
       'A standby has --timeout to catch up. Exits with 6 if a row differs, or if something could not be compared.',
   )
   verify
@@ -173,7 +183,7 @@ function addReadChecksCommand(postgres: Command): void {
     'read-checks',
     'Show or switch the checks of statements that can reach a copy.',
     'With the checks on, proxies let a session read only a complete and current copy. A new keyspace begins with them on. ' +
-      'An upgraded one only counts the statements that they would hold, lead elsewhere or refuse.',
+      'An upgraded one only counts the statements that they would delay, reroute or refuse.',
   )
   checks
     .option('--on', 'switch them on; all agents must be upgraded')
@@ -206,11 +216,11 @@ function addRepairCommands(postgres: Command): void {
     'recopy',
     "Replace a standby's rows by those of the owner.",
     'Each standby copy that its agent has found to differ is deleted and copied again. If none differs, the tenants that are ' +
-      'set aside are. A copy cannot take over meanwhile.',
+      'set aside (skipped after a row that could not be applied) are copied again. A copy cannot take over meanwhile.',
   )
   recopy
-    .option('--tenant <keyspace/tenant>', 'the standby copies of its shard instead, whether they differ or not')
-    .option('--all', 'all standby copies in these databases instead')
+    .option('--tenant <keyspace/tenant>', 'recopy the shard of this tenant on its standbys, whether they differ or not')
+    .option('--all', 'recopy all standby copies in these databases')
     .option('--shard <id>', 'as --tenant, by the id of the shard', parseShardId)
     .option('--yes', 'do not ask')
     .option('--dry-run', 'only name the copies')
@@ -226,7 +236,7 @@ function addForceCommands(postgres: Command): void {
     .command('force-open')
     .summary('Let a database write while Meridian is down.')
     .description(
-      'Opens the ranges that the database owned last, on your word that no other region writes them. It needs --reason, and no ' +
+      'Opens the ranges that the database owned last. You must make sure that no other region writes them. It needs --reason, and no ' +
         'cluster. Commits stop waiting for a synchronous standby. It ends by itself when the agent has a lease again.',
     )
     .argument('<database>', url)

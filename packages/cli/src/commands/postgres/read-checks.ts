@@ -40,7 +40,7 @@ export async function runReadChecks(
           printable(
             checksNamed
               ? `${database}: the checks are on.`
-              : `${database}: the checks are off${isOn ? ' for sessions that name a tenant' : ''}. They would have stepped in at ${counted(unchecked, 'statement')}.`,
+              : `${database}: the checks are off${isOn ? ' for sessions that name a tenant' : ''}. They would have delayed, rerouted or refused ${counted(unchecked, 'statement')}.`,
           ),
         ),
     )
