@@ -1,6 +1,13 @@
 import { CALM, CALM_STEP_MS } from '../fence/admit-sql.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
 
+// Prevents stale or partial results when a statement reads tenants that other regions own. Example: a report counts all
+// orders in eu while replication from us has stalled, and would silently miss the new ones. So proxies poll the database
+// for the age of its copies (its replicated ranges of tenants), and read there only while that age is low.
+//
+// A mark is a heartbeat row in a stream, a subscription between two regions. The fence lists the ranges that this database
+// owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept.
+
 const AGE_MS = 2_000
 const LOOK_LOCK = BASE_LOCKS + 22
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
@@ -18,35 +25,41 @@ export interface CopyStatus {
    * - `absent`: it keeps no copy of some range.
    */
   readonly state: 'owner' | 'complete' | 'coming' | 'absent'
-  /** If it owns all or is complete: it has every commit of more than this time ago. */
+  /** In the states `owner` and `complete`: the database has every commit that is older than this. */
   readonly ageMs: number | null
   /** Proxies may rely on that age for the default `max_age`, and writers wait for them. */
   readonly isLeased: boolean
-  /** No lease runs, and no later one will lack a commit from before this look. */
+  /** Whether no copy lease runs, and no later one will lack a commit from before this poll. */
   readonly isUnread: boolean
   /** Rises before rows are purged. */
   readonly purges: number
-  /** By the agent of each source: its commits before this LSN are applied. */
+  /** For each source database, by its agent's id: the LSN before which all its commits are applied here. */
   readonly receipts: Readonly<Partial<Record<string, number>>>
 }
 
 /**
  * A session without a tenant may read rows of any tenant. So it needs a copy lease: its database is complete, and no older
- * than `ageMs`. No clocks are compared. Each mark echoes the last stamp that its sender has of each reader. So a reader has
- * all that the sender had committed when its own clock showed that stamp.
+ * than `ageMs`. No clocks are compared. Each mark echoes the last timestamp that its sender has received from each
+ * subscriber. So a subscriber has everything that the sender had committed when the subscriber's own clock showed that
+ * timestamp.
  *
- * A proxy acknowledges a write in another database when the reading one has a receipt for it, or is unread, or after `ageMs`.
- * A purge waits for `ageMs` after it has raised `purges`, so no look promises rows that go.
+ * A proxy acknowledges a write in another database when its own database has applied it (has a receipt), or has no copy
+ * lease, or after `ageMs`. A purge waits for `ageMs` after it has raised `purges`, so no poll promises rows that are being
+ * deleted.
  */
 export const COPY_LEASE = {
   ageMs: AGE_MS,
   /** A setting by which a role allows older rows. */
   maxAge: 'meridian.max_age',
-  /** It answers `t` or `f`. Earlier versions of the schema lack the functions. */
+  /** A query for whether the database has these functions, which earlier versions of the schema lack. */
   isInstalledSql: `select to_regproc('meridian.watch_copy') is not null`,
-  /** @param hasWriter a commit waits for it @param unchecked statements that the checks would not have run as they were */
+  /**
+   * The poll.
+   * @param hasWriter whether the response to a commit waits for this poll
+   * @param unchecked how many more statements ran that the checks would have delayed, rerouted or refused
+   */
   lookSql: (hasWriter: boolean, unchecked: number): string => `select meridian.watch_copy(${hasWriter}, ${unchecked})`,
-  /** After a commit, in a transaction that may write. It gives the agent of the database, and the LSN of the receipt. */
+  /** Requests a receipt after a commit, in a transaction that may write. It returns the agent's id and the LSN to wait for. */
   receiptSql: 'select * from meridian.ask_receipt()',
   /** $1 is a list of queries, each as hex of UTF-8. It gives a row for each: its answer in that form, or NULL. */
   lookUpSql: 'select meridian.find_tenant(query) from pg_catalog.unnest($1::pg_catalog.text[]) query',
@@ -57,7 +70,7 @@ const covers = (condition: string): string => `(
   select coalesce(bool_and(a <= coalesce(reached, '')) and bool_or(b = 'g'), false)
   from (select a, b, max(b) over (order by a rows between unbounded preceding and 1 preceding) as reached from spans where ${condition}) each)`
 
-/** See {@link COPY_LEASE}. It can be applied again. */
+/** See {@link COPY_LEASE}. The script is idempotent. */
 export const COPY_LEASE_SQL = `
 -- Only a new installation begins with the checks on. has_agent: an agent that waits before a purge has run here.
 create table if not exists meridian.read_checks (
@@ -78,7 +91,8 @@ alter table meridian.proof add if not exists receipt numeric;
 -- The last stamp of this database that each source has sent back.
 create unlogged table if not exists meridian.echo (source text primary key, wall_ms bigint);
 
--- Null while a range here has no lease: another database may write it, and these marks would not tell.
+-- The timestamps to echo. NULL while a range here has no write lease: another database may write it, unknown to these
+-- marks.
 create or replace function meridian.echoes() returns jsonb language plpgsql as $$
 begin
   if (${CALM} + (select version from meridian.fence)::bigint * ${CALM_STEP_MS} > meridian.now_ms()) is not true then
@@ -115,7 +129,7 @@ end $$;
 -- See CopyStatus. The lock orders a new lease and the word that none runs.
 create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb ${AS_AGENT} as $$
 declare
-  -- First: a copy is given up before this rises.
+  -- Read this first, because a copy is given up before the counter rises.
   purges bigint := coalesce(pg_sequence_last_value('meridian.purges'), 0);
   now_ms bigint := meridian.now_ms();
   receipts jsonb;
@@ -162,7 +176,7 @@ begin
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
 end $$;
 
--- Each reader notes the LSN when it has applied all before.
+-- Sends the present LSN to all subscribers. Each records it as a receipt when it has applied everything before it.
 create or replace function meridian.ask_receipt(out node text, out lsn numeric) ${AS_AGENT} as $$
 declare
   sent tid;
@@ -172,7 +186,7 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
--- With the rights of its caller, whose transaction it does not fail.
+-- Runs a query for a tenant with the privileges of the caller. An error gives NULL, and does not fail the transaction.
 create or replace function meridian.find_tenant(query text) returns text language plpgsql stable as $$
 declare
   tenant text;
