@@ -134,7 +134,9 @@ export const isDoubted = (state: Overview, copy: FilledCopy): boolean =>
 /** Whether copies at these positions have the same rows. */
 export function isSamePosition(a: Position | undefined, b: Position | undefined): boolean {
   if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
-  return (a.barrier !== undefined && a.barrier === b.barrier) || (a.lsn !== undefined && a.lsn === b.lsn)
+  if (a.barrier !== undefined && a.barrier === b.barrier) return true
+  // After a restore or a promotion, a server uses the same LSNs again for other commits.
+  return a.lsn !== undefined && a.lsn === b.lsn && (!a.boot || !b.boot || a.boot === b.boot)
 }
 
 export function isBefore(a: Position, b: Position): boolean {
