@@ -54,13 +54,14 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'hand-over-keys': (context, [step]) => handOver(context, step),
 
   'claim-keys': claim,
-  'copy-rows': (context, steps) =>
-    makeStream(
-      context,
-      { kind: 'temporary', source: steps[0].peer, failover: false },
-      each(steps, 'ownership'),
-      steps[0].isHome,
-    ),
+  async 'copy-rows'(context, steps) {
+    const ownerships = each(steps, 'ownership')
+    const successors = ownerships.map(({ position }) => position)
+    // A new copy begins by deleting the old rows, and the owner may be restored before it ends.
+    await recordSuccessors(context.db, successors)
+    const stream = { kind: 'temporary', source: steps[0].peer, failover: false } as const
+    await makeStream(context, stream, ownerships, steps[0].isHome)
+  },
   async 'replace-copy'(context, steps) {
     const source = await context.connectTo(steps[0].peer)
     // Try the new rows before giving up the old. Global (tenantless) rows need no trial: one transaction replaces them.
