@@ -158,6 +158,10 @@ export const RECEIVER_CASES: Readonly<Record<string, ReceiverCase>> = {
     Object.entries<Partial<ReceiverCase>>({
       'is at another place': { copies: [copy('sealed', at('old', 1, { barrier: 'x', lsn: 49 }))] },
       'has that LSN from another ownership': { copies: [copy('sealed', at('other', 1, { lsn: 50 }))] },
+      'has that LSN from another boot': {
+        copies: [copy('sealed', at('old', 1, { lsn: 50, boot: 'first' }))],
+        news: terms(item(RUNNING, { from: at('old', 1, { lsn: 50, boot: 'second' }) })),
+      },
       'is doubted': { copies: [copy('sealed', { ...OLD, doubted: true })] },
       'is of a later generation': { copies: [copy('sealed', { ...OLD, generation: 3 })] },
       'is set aside': { copies: [copy('sealed', OLD, { refusal: { tenant: 'a', table: 't', text: '' } })] },

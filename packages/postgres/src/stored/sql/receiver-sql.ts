@@ -53,7 +53,8 @@ declare
   later bigint := ${generationOf("item -> 'copy'")} - ${generationOf('copy')};
 begin
   return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
-    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier' or at -> 'lsn' = base -> 'lsn')
+    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier'
+      or at -> 'lsn' = base -> 'lsn' and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
     when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
 end $$;
 
