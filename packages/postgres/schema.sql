@@ -29,7 +29,7 @@ begin
     if meridian.owns(tenant) then owned := owned || tenant; end if;
   end loop;
   if cardinality(owned) = 1 then
-    -- A database that has lost this one too knows nothing about the owners.
+    -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
     raise exception using errcode = '0A000', table = root::text,
       message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
@@ -67,6 +67,35 @@ begin
       table = current_setting('meridian.global');
   end if;
   return true;
+end $$;
+
+CREATE FUNCTION meridian.admit_replica(tenant text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  scheduled tid;
+  is_first boolean;
+  checks_commit boolean := true;
+begin
+  if (current_setting('meridian.subscriber', true) <> '') is not true then
+    perform set_config('meridian.subscriber', (count(*) > 0)::text, false) from pg_catalog.pg_stat_subscription where pid = pg_backend_pid();
+  end if;
+  if current_setting('meridian.subscriber') = 'true' then
+    perform meridian.refuse_origin();
+    -- From PostgreSQL 16 on, an apply worker may be unable to defer a trigger. It gets here only if no standby could take over.
+    checks_commit := not current_setting('server_version_num')::integer >= 160000;
+  elsif lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') or current_setting('meridian.migrating', true) = 'on' then
+    perform set_config('meridian.accepted', '=' || tenant, true);
+    return;
+  elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
+    return;
+  end if;
+  is_first := meridian.admit(tenant::bigint);
+  if is_first and checks_commit then
+    insert into meridian.replica_write default values returning ctid into scheduled;
+    delete from meridian.replica_write where ctid = scheduled;
+  end if;
+  perform set_config('meridian.accepted', '=' || tenant, true);
 end $$;
 
 CREATE FUNCTION meridian.admit_row(relation oid, tenant anyelement) RETURNS boolean
@@ -157,7 +186,8 @@ declare
   copy jsonb;
 begin
   if kind = 'handover' and is_sound and meridian.is_sound(m.handover ->> 'stream', m.tables) then
-    -- It must have stopped at this very mark. Later marks name the handover too, and after a restore one of them can be its first.
+    -- The temporary stream must have stopped at this very mark. Later marks name the handover too, and after a restore one
+    -- of them can be the first that it receives.
     select subname into handed from meridian.mark join pg_catalog.pg_subscription on subname = handover ->> 'stream'
       where handover = m.handover and n = m.n and term = split_part(subname, '_', 2) and not subenabled
         and subdbid = (select oid from pg_catalog.pg_database where datname = current_database());
@@ -192,7 +222,8 @@ begin
       perform meridian.put_copy(part.start_key, part.end_key, copy, next);
     end loop;
   end loop;
-  -- The sender writes keys that this database has taken over. To go on would confirm commits that wait for this standby.
+  -- The sender still writes keys that this database has taken over. Going on would confirm its synchronous commits, so
+  -- stop.
   if is_overtaken then perform meridian.end_stream(m.term); end if;
   -- A barrier is on disk before anybody sees it.
   perform meridian.durable(), pg_notify('meridian_copies', '');
@@ -271,7 +302,7 @@ begin
   with taken as (delete from meridian.burial returning graves)
   select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
   perform meridian.try_cascade(all_graves);
-  -- That may have taken long, and the fence has checked the lease before it.
+  -- The trial may have taken long, so check the write lease again.
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
   return null;
 end $$;
@@ -299,6 +330,8 @@ CREATE FUNCTION meridian.at_commit() RETURNS trigger
 declare
   held text := current_setting('meridian.gates');
 begin
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
+    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if current_setting('meridian.migrating', true) = 'on' then
@@ -333,7 +366,9 @@ begin
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
   end if;
-  -- One of the gates is that of the home. The check of the lease comes last.
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
+    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
+  -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
@@ -381,7 +416,7 @@ begin
       on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
     return null;
   end if;
-  -- See ask_readers. Only a transaction that writes WAL waits for the disk, and a lock on a row does.
+  -- An empty mark, as from ask_readers, requests a flush. Only a transaction that writes WAL flushes, so lock a row.
   if new.mark = '{}' then
     perform meridian.durable() from meridian.stream where name = own for key share skip locked;
     return null;
@@ -393,7 +428,7 @@ begin
   else
     insert into meridian.mark select (m).*;
   end if;
-  -- After a hole, the update is refused.
+  -- If the stream has skipped a mark, the trigger after_hole has cancelled the update, and the news must not be applied.
   has_news := found and has_news;
   if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
@@ -584,7 +619,7 @@ begin
       raise exception using errcode = '23503', constraint = r.name,
         message = format('meridian: the default of the foreign key %I is the row that is deleted', r.name);
     elsif is_left then
-      -- To commit would run that trigger again at each sweep.
+      -- A trigger or rule has kept the rows. If this committed, each sweep would repeat its effects.
       raise exception using errcode = 'MD011', constraint = r.name,
         message = format('a trigger or rule keeps the rows of %s', regexp_replace(r.child, '^only ', ''));
     end if;
@@ -654,10 +689,10 @@ declare
 begin
   foreach entry in array string_to_array(ltrim(current_setting('meridian.gates')), ' ') loop
     if strpos(entry, ':') > 0 then
-      -- The fence of 0.4.0 has admitted it.
+      -- This entry was made by the fence of 0.4.0.
       doubted := split_part(entry, ':', 2);
     else
-      -- The lease first: it may be renewed for others as soon as the shard has left it.
+      -- Read the lease first: it may be renewed for other shards as soon as this shard has left its group.
       until_ms := meridian.lease_end(split_part(entry, '/', 2)::integer);
       seen := split_part(entry, '/', 3);
       is_unsure := pg_sequence_last_value('meridian.regrouped') > seen;
@@ -796,7 +831,8 @@ begin
     perform pg_advisory_xact_lock(1296388670, 1);
     used := array(select distinct tgfoid from pg_trigger);
     while to_regproc('meridian.follow_parent_' || n) = any(used) loop n := n + 1; end loop;
-    -- It must not get the rights of an administrator who installs.
+    -- The copy is SECURITY DEFINER, so it gets the owner of the original, and not an administrator who runs the
+    -- installation.
     execute (select format('create or replace function %1$s returns trigger language plpgsql
   security definer set search_path = pg_catalog, pg_temp set plan_cache_mode = force_generic_plan set enable_seqscan = off set jit = off as %2$L; alter function %1$s owner to %3$s;
         create or replace trigger zz_meridian_via before insert or update on %4$s for each row execute function %1$s',
@@ -832,7 +868,8 @@ declare
   later bigint := (item -> 'copy' #>> '{position,generation}')::bigint - (copy #>> '{position,generation}')::bigint;
 begin
   return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
-    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier' or at -> 'lsn' = base -> 'lsn')
+    when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier'
+      or at -> 'lsn' = base -> 'lsn' and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
     when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
 end $$;
 
@@ -1125,15 +1162,15 @@ declare
   is_loose boolean;
   has_parent boolean;
 begin
-  if root = '16410' then
-    if tg_op = 'UPDATE' and 't' and meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' then
-      if '16410'::regclass is not null and new."tenant" = old."tenant" and new."order_id"::text = old."order_id"::text collate "C" then return new; end if;
+  if root = '16411' then
+    if tg_op = 'UPDATE' and 't' and meridian.names_of('16411', '16399', '{{1259,16399,1},{1259,16399,2},{1259,16411,2},{1259,16411,3},{2606,16418,0},{2617,410,0}}') = '-1778255630189667159' then
+      if '16411'::regclass is not null and new."tenant" = old."tenant" and new."order_id"::text = old."order_id"::text collate "C" then return new; end if;
     end if;
-    if pg_relation_is_updatable('16398', false) > 0 then
-      if meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' then
-        select (new).tenant::text, p.tenant::text from public.orders p where p.id operator(pg_catalog.=) (new).order_id and meridian.names_of('16410', '16398', '{{1259,16398,1},{1259,16398,2},{1259,16410,2},{1259,16410,3},{2606,16417,0},{2617,410,0}}') = '-1778255630189667159' for key share into own, wanted;
+    if pg_relation_is_updatable('16399', false) > 0 then
+      if meridian.names_of('16411', '16399', '{{1259,16399,1},{1259,16399,2},{1259,16411,2},{1259,16411,3},{2606,16418,0},{2617,410,0}}') = '-1778255630189667159' then
+        select (new).tenant::text, p.tenant::text from public.orders p where p.id operator(pg_catalog.=) (new).order_id and meridian.names_of('16411', '16399', '{{1259,16399,1},{1259,16399,2},{1259,16411,2},{1259,16411,3},{2606,16418,0},{2617,410,0}}') = '-1778255630189667159' for key share into own, wanted;
         if own is null and wanted is not null then
-          new."tenant" := case when '16410'::regclass is not null then wanted end;
+          new."tenant" := case when '16411'::regclass is not null then wanted end;
           return new;
         end if;
         if own = wanted then return new; end if;
@@ -1314,6 +1351,23 @@ CREATE FUNCTION meridian.has_mark_after(stream text, ms bigint) RETURNS boolean
     AS $$
   select exists (select from meridian.mark where shard = '' and term = split_part(stream, '_', 2) and wall_ms > ms) $$;
 
+CREATE FUNCTION meridian.has_origin() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then return pg_replication_origin_session_is_setup(); end if;
+  return meridian.has_origin_as_agent();
+end $$;
+
+CREATE FUNCTION meridian.has_origin_as_agent() RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then return pg_replication_origin_session_is_setup(); end if;
+  return null;
+end $$;
+
 CREATE FUNCTION meridian.holds_all(part regclass) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -1345,17 +1399,25 @@ begin
   return query select seqrelid::regclass, seqrelid::regclass::text, seqincrement, seqcache, least(seqmax, min(case coalesce(nullif(typbasetype, 0), atttypid)
   when 'int2'::regtype then 32767 when 'int4'::regtype then 2147483647 end))
     from (
+  select sequence, relation, number, tenant_column
+  from (
   select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
     join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
   union all select objid, refobjid, refobjsubid from pg_sequence
     join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
   union all select refobjid, attrelid, attnum from pg_depend
     join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
-    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)) feeds join meridian.listed_table using (relation) join pg_sequence on seqrelid = sequence
-      join pg_attribute on (attrelid, attnum) = (relation, number) join pg_type y on y.oid = atttypid
-    where tenant_column is not null and seqincrement > 0 and seqincrement % 16 = 0 and not seqcycle
-      and has_sequence_privilege(seqrelid, 'select') and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')
-    group by seqrelid, seqincrement, seqcache, seqmax having not bool_or(attname = tenant_column);
+    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)) feeds join meridian.listed_table using (relation)
+    full join (
+  select s.seqrelid from pg_sequence s
+  where (select relpersistence <> 't' and relnamespace is distinct from to_regnamespace('meridian') from pg_class where oid = s.seqrelid)
+    and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = s.seqrelid and (deptype = 'e'
+      or refclassid = classid and deptype in ('a', 'i') and coalesce(pg_partition_root(refobjid)::oid, refobjid) not in (select relation::oid from meridian.listed_table)) offset 0)) non_local (sequence) using (sequence)) watched join pg_sequence on seqrelid = sequence
+      left join pg_attribute on (attrelid, attnum) = (relation, number) left join pg_type y on y.oid = atttypid
+    where (tenant_column is not null or relation is null) and seqincrement > 0 and seqincrement % 16 = 0 and not seqcycle
+      and has_sequence_privilege(seqrelid, 'select')
+      and has_schema_privilege((select relnamespace from pg_class where oid = seqrelid), 'usage')
+    group by seqrelid, seqincrement, seqcache, seqmax having bool_or(attname = tenant_column) is not true;
 end $$;
 
 CREATE FUNCTION meridian.image_query(part regclass) RETURNS text
@@ -1569,7 +1631,7 @@ begin
     insert into meridian.seen (relation, state) select changed.relation, changed.state where changed.state is not null;
   end loop;
   if what is not null then raise log 'meridian: the copies are in doubt, because %', what; end if;
-  -- A rollback would not take this back.
+  -- A rollback would not undo setval, so it runs only if nothing had to be recorded.
   if is_calm then perform setval('meridian.seen_before', horizon); end if;
   if is_calm and lasting is null then perform setval('meridian.seen_catalog', digest); end if;
   if lasting is not null then
@@ -1598,7 +1660,9 @@ begin
   if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or current_setting('meridian.migrating', true) = 'on' then
     return (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true;
   end if;
-  -- Lock, then make sure of the row. A freeze writes first, and then looks for locks.
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
+    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
+  -- Lock first, then read the row again if it may have changed. A freeze changes the row first, and then polls for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
       from (select high, opening, token, layout, state, lease, xmax <> '0' as is_changed from meridian.shard
@@ -1643,7 +1707,7 @@ begin
     refusal := case meridian.lease_end(s.lease) > date_part('epoch', clock_timestamp()) * 1000 when true then null when false then 'NO_REGION_LEASE' else 'NOT_LEADER' end;
   elsif s.state = 'closed' or meridian.lease_end(s.lease) is null or is_stale and pg_sequence_last_value('meridian.replaced') > s.seen then
     refusal := 'NOT_LEADER';
-  -- A freeze waits for those who have written to the shard, so they may go on.
+  -- A freeze waits for the transactions that have already written to the shard, so they may go on.
   elsif strpos(held, concat(' ', s.opening, '/')) = 0 then
     refusal := 'RANGE_FROZEN';
   end if;
@@ -1950,6 +2014,21 @@ begin
   else 'Run the transaction again, in the region that owns the tenant.' end;
 end $$;
 
+CREATE FUNCTION meridian.refuse_origin() RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  -- A slot that is created later waits for every transaction that has an ID, so its first copy includes this write.
+  perform pg_current_xact_id();
+  if current_setting('server_version_num')::integer >= 160000 and exists (select from pg_catalog.pg_replication_slots
+      where database = current_database() and slot_name ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$') then
+    raise exception using errcode = '0A000',
+      message = 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
+      detail = 'Its rows would not reach the other regions.',
+      hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
+  end if;
+end $_$;
+
 CREATE FUNCTION meridian.refuse_tenant(code text, tenant text, has_written boolean) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -2019,7 +2098,7 @@ begin
   end loop;
   if to_regclass('pg_temp.meridian_replay') is null then
     create temporary table meridian_replay (relation regclass, kind text, keys text[]) on commit drop;
-    -- They fire in the order of their names, so the lease is read last.
+    -- These triggers fire in the order of their names, so the lease is checked last.
     create constraint trigger constraints after insert on pg_temp.meridian_replay initially deferred
       for each row execute function meridian.replayed();
     create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred
@@ -2118,7 +2197,10 @@ begin
   tenant := coalesce(tenant, '0');
   if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
   own := meridian.own_stream();
-  if own = '-' then return false; end if;
+  if own = '-' then
+    perform meridian.admit_replica(tenant);
+    return false;
+  end if;
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;
 
@@ -2184,7 +2266,8 @@ declare
   sent tid;
 begin
   if to_regproc('meridian.follow') is not null then has_children := exists (select from meridian.child_table where parent = root); end if;
-  -- As for a change of its key. So whoever adds a child has committed, or waits and then reads the new tenant.
+  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new
+  -- tenant.
   if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
   if current_setting('meridian.migrating', true) = 'on' then return has_children; end if;
   insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
@@ -2272,7 +2355,7 @@ CREATE FUNCTION meridian.watch_copy(has_writer boolean, unchecked bigint) RETURN
     SET jit TO 'off'
     AS $$
 declare
-  -- First: a copy is given up before this rises.
+  -- Read this first, because a copy is given up before the counter rises.
   purges bigint := coalesce(pg_sequence_last_value('meridian.purges'), 0);
   now_ms bigint := meridian.now_ms();
   receipts jsonb;
@@ -2313,7 +2396,7 @@ begin
   end if;
   if unchecked > 0 then perform setval('meridian.unchecked', coalesce(pg_sequence_last_value('meridian.unchecked'), 0) + least(unchecked, 2147483648)); end if;
   -- After a move, the copy may follow the new owner before the closed shard has left the fence.
-  return jsonb_build_object('isOn', (select is_on from meridian.read_checks),
+  return jsonb_build_object('isOn', (select is_on from meridian.read_checks), 'checksNamed', (select is_on from meridian.named_checks),
     'state', case when coverage -> 'isAllOwned' = 'true' and coverage ->> 'state' <> 'complete' then 'owner' else state end,
     'ageMs', now_ms - current_ms,
     'isLeased', is_leased, 'isUnread', is_unread, 'purges', purges, 'receipts', receipts);
@@ -2774,6 +2857,13 @@ ALTER TABLE meridian.lost ALTER COLUMN n ADD GENERATED ALWAYS AS IDENTITY (
     CACHE 1
 );
 
+CREATE TABLE meridian.materialized_view (
+    relation regclass NOT NULL,
+    keys json NOT NULL,
+    source text NOT NULL,
+    emptied boolean NOT NULL
+);
+
 CREATE TABLE meridian.migration (
     single boolean DEFAULT true NOT NULL,
     id text NOT NULL,
@@ -2805,6 +2895,12 @@ CREATE UNLOGGED TABLE meridian.mixed_write (
     cascaded text NOT NULL
 )
 WITH (vacuum_truncate='false');
+
+CREATE TABLE meridian.named_checks (
+    single boolean DEFAULT true NOT NULL,
+    is_on boolean NOT NULL,
+    CONSTRAINT named_checks_single_check CHECK (single)
+);
 
 CREATE UNLOGGED SEQUENCE meridian.narrowed
     START WITH 1
@@ -2866,6 +2962,10 @@ CREATE UNLOGGED SEQUENCE meridian.replaced
     NO MINVALUE
     NO MAXVALUE
     CACHE 1;
+
+CREATE UNLOGGED TABLE meridian.replica_write (
+)
+WITH (vacuum_truncate='false');
 
 CREATE UNLOGGED SEQUENCE meridian.revoked
     START WITH 1
@@ -2955,6 +3055,14 @@ CREATE UNLOGGED TABLE meridian.stuck_cascade (
     tenant text,
     shown text NOT NULL,
     whole text NOT NULL
+);
+
+CREATE TABLE meridian.successor (
+    node text NOT NULL,
+    boot text NOT NULL,
+    wall_ms bigint NOT NULL,
+    lsn numeric NOT NULL,
+    deleted_ms bigint NOT NULL
 );
 
 CREATE TABLE meridian.taken (
@@ -3083,6 +3191,9 @@ ALTER TABLE ONLY meridian.lost
 ALTER TABLE ONLY meridian.mark
     ADD CONSTRAINT mark_pkey PRIMARY KEY (shard, term);
 
+ALTER TABLE ONLY meridian.materialized_view
+    ADD CONSTRAINT materialized_view_pkey PRIMARY KEY (relation);
+
 ALTER TABLE ONLY meridian.migration
     ADD CONSTRAINT migration_pkey PRIMARY KEY (single);
 
@@ -3091,6 +3202,9 @@ ALTER TABLE ONLY meridian.mixed_count
 
 ALTER TABLE ONLY meridian.mixed_since
     ADD CONSTRAINT mixed_since_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.named_checks
+    ADD CONSTRAINT named_checks_pkey PRIMARY KEY (single);
 
 ALTER TABLE ONLY meridian.proof
     ADD CONSTRAINT proof_pkey PRIMARY KEY (id);
@@ -3130,6 +3244,9 @@ ALTER TABLE ONLY meridian.stream
 
 ALTER TABLE ONLY meridian.stuck_cascade
     ADD CONSTRAINT stuck_cascade_pkey PRIMARY KEY (place);
+
+ALTER TABLE ONLY meridian.successor
+    ADD CONSTRAINT successor_pkey PRIMARY KEY (node, boot);
 
 ALTER TABLE ONLY meridian.taken
     ADD CONSTRAINT taken_pkey PRIMARY KEY (generation, start_key);
@@ -3179,6 +3296,10 @@ ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER at_handover;
 CREATE TRIGGER at_ids BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'ids'::text)) EXECUTE FUNCTION meridian.at_ids();
 
 ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_ids;
+
+CREATE CONSTRAINT TRIGGER at_replica_commit AFTER INSERT ON meridian.replica_write DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_commit();
+
+ALTER TABLE meridian.replica_write ENABLE ALWAYS TRIGGER at_replica_commit;
 
 CREATE TRIGGER at_signal BEFORE INSERT ON meridian.signal FOR EACH ROW EXECUTE FUNCTION meridian.at_signal();
 

@@ -256,7 +256,7 @@ describe('a cancel request', () => {
 
   it('stops a statement that waits for a check, and leaves its savepoints', async () => {
     await switchChecks(regions.west.agent, true)
-    onTestFinished(async () => void (await switchChecks(regions.west.agent, false)))
+    onTestFinished(() => switchChecks(regions.west.agent, false))
     await using proxy = await regions.startProxy()
     const client = await proxy.connect({ database: 'shop/100' })
     await client.query('begin; savepoint a')

@@ -156,9 +156,9 @@ describe('schema run', () => {
     await shop.migrate(`begin; create sequence numbers; create sequence down increment -1;
       create sequence wheel maxvalue 64 cycle; commit;`)
     const generate = async (name: string, count: number): Promise<unknown[]> =>
-      (
-        await shop.everywhere(`select string_agg(nextval('${name}')::text, ' ') from generate_series(1, ${count})`)
-      ).toSorted()
+      (await shop.everywhere(`select string_agg(nextval('${name}')::text, ' ') from generate_series(1, ${count})`))
+        .map(String)
+        .toSorted()
     expect(await generate('down', 2)).toEqual(['-32 -48', '-47 -63'])
     expect(await generate('wheel', 4)).toEqual(['32 48 64 16', '33 49 1 17'])
     await shop.regions.us.sql(`select nextval('numbers') from generate_series(1, 500)`)

@@ -152,7 +152,11 @@ export class MaterializedViewWatch {
     if (hasRightKeys && (source === undefined || source === record.source)) return
 
     const db = await connectUntil(address, { applicationName: 'meridian agent', showsDefaults: true }, signal)
-    await refreshView(db, view).finally(() => db.end())
+    try {
+      await refreshView(db, view)
+    } finally {
+      await db.end()
+    }
     if (minus(record?.keys ?? readable, keys).length > 0)
       await session.forSteps.use((own) => removeOldStatistics(own, view))
     await store(wanted)

@@ -63,7 +63,9 @@ describe.each(findPostgres())('check of servers and roles on PostgreSQL $major',
     for (const [name, text] of Object.entries(oddSettings(programs.major)))
       if (!name.endsWith('timeout')) await admin.query(`alter database odd set ${name} = '${text}'`)
     await admin.query(`select pg_create_logical_replication_slot('meridian_check_7_1', 'pgoutput')`)
-    expect(await findingsOf(east.address(), west.address(), odd.address())).toEqual([])
+    expect(said(await findingsOf(east.address(), west.address(), odd.address()))).toEqual(
+      like(/^warning definitions-differ database: .*default setting array_nulls/),
+    )
     expect(await rows(admin, TRACES)).toEqual([])
     expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
   })

@@ -485,7 +485,10 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     const tenant = '7fffffff-ffff-ffff-ffff-ffffffffffff'
     const shard = { ...LOW, range: { start: EMPTY_KEY, end: keyOfText('8') } }
     await openShard(agent, shard, HOUR)
-    await using standby = await startPostgres({ standbyOf: server, settings: { max_prepared_transactions: '2' } })
+    await using standby = await startPostgres({
+      standbyOf: server,
+      settings: { max_prepared_transactions: '2', max_connections: '150' },
+    })
     await (await standby.database('postgres').session('postgres')).query('select pg_promote()')
     await server.kill()
     await server.start()
