@@ -3,9 +3,9 @@
 
 const SLICE_MS = 10
 /** A session may always take this much, so an ordinary batch is never split. */
-const FREE_BYTES = 16 * 1024
+const FREE_BYTES = 4 * 1024
 /** What a message costs besides its size, bytes. */
-const MESSAGE_BYTES = 128
+const MESSAGE_BYTES = 32
 
 /** Limits the time for which one session keeps the event loop. */
 export class TimeSlice {
