@@ -44,8 +44,8 @@ export interface TypeQuery {
  *
  * @param sql the query, decoded with one character for each byte
  * @throws if the query has a syntax error
- * @internal
  */
+/** @internal */
 export function readTypeQuery(sql: string): TypeQuery {
   // Locations in the parse tree count UTF-8 bytes. With only ASCII left, they are also indexes into `sql`.
   const statements = (parseSync(sql.replaceAll(/[\x80-\xff]/g, '_')).stmts ?? []).flatMap(({ stmt }) => stmt ?? [])
