@@ -251,7 +251,7 @@ describe('a session without a tenant', () => {
     await regions.until('the checks are off', async () => (await failure(app, lock)) === 'none')
     await regions.until('it is counted', async () => /off.* 1 statement/.test(await command()))
     expect(await uncheckedLines(await regions.us.database.connect(), 'shop')).toEqual([
-      expect.stringMatching(/at 1 statement.*: meridian postgres read-checks shop --on$/),
+      expect.stringMatching(/refused 1 statement.*: meridian postgres read-checks shop --on$/),
     ])
     await command('--on')
     await regions.until('the checks are on', async () => (await failure(app, lock)).startsWith('0A000'))
