@@ -1,7 +1,9 @@
 import { compareEnds, EMPTY_KEY, getOrInsert, lastAtOrBelow, rangesOverlap } from '@meridian/topology'
 import type { Key, KeyRange } from '@meridian/topology'
 
-// Lists of ranges. Each list is sorted by key and has no overlaps, unless its function says otherwise.
+// Set operations on lists of key ranges. A key is a tenant's id in a form that sorts as a string. A range includes `start`
+// and excludes `end`; an empty `end` means no upper limit. Each list is sorted by key and has no overlaps, unless its
+// function says otherwise.
 
 export const keysOf = ({ start, end }: KeyRange): KeyRange => ({ start, end })
 
@@ -29,6 +31,7 @@ function placeOf(all: readonly KeyRange[], key: Key): number {
   return (cursor.at = Math.max(0, lastAtOrBelow(all, key)))
 }
 
+/** The ranges of `all` that overlap `keys`, with their bounds unchanged. */
 export function overlapping<T extends KeyRange>(all: readonly T[], keys: KeyRange): T[] {
   const found: T[] = []
   for (let at = placeOf(all, keys.start); ; at++) {
@@ -38,6 +41,7 @@ export function overlapping<T extends KeyRange>(all: readonly T[], keys: KeyRang
   }
 }
 
+/** The ranges of `all` that overlap `keys`, clipped to `keys`. */
 export const within = <T extends KeyRange>(all: readonly T[], keys: KeyRange): T[] =>
   overlapping(all, keys).map((each) => clip(each, keys))
 
@@ -62,9 +66,10 @@ export function minus<T extends KeyRange>(all: readonly T[], cuts: readonly KeyR
   return left
 }
 
+/** Whether the ranges of `all` together cover `keys`. */
 export const holds = (all: readonly KeyRange[], keys: KeyRange): boolean => minus([keysOf(keys)], all).length === 0
 
-/** The fewest ranges with the same keys. These may come in any order, and overlap. */
+/** Merges ranges into the fewest that have the same keys. The input may be unsorted, and may overlap. */
 export function union(ranges: readonly KeyRange[]): KeyRange[] {
   const joined: { start: KeyRange['start']; end: KeyRange['end'] }[] = []
   for (const { start, end } of ranges.toSorted(byStart)) {

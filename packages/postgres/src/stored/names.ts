@@ -3,18 +3,22 @@ import { getOrInsert } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { Stream } from './state.ts'
 
+// The names of the replication slots, subscriptions and publications that Meridian creates. A node is one region's database
+// with its agent. A stream is a slot at a source node with a subscription at a reader node. Each such pair of nodes has one
+// permanent (steady) stream, and temporary ones for initial copies.
+
 export const digestOf = (...parts: string[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 12)
 
-/** For an ownership, a barrier or a stream. */
+/** Generates a random id of 12 hex digits, for an ownership, a barrier or a stream. */
 export const newId = (): string => randomBytes(6).toString('hex')
 
 const tags = new Map<NodeId, string>()
 
-/** Stands for a node in a name, which has at most 63 characters. */
+/** A short digest that represents a node in an identifier, which PostgreSQL limits to 63 bytes. */
 export const tagOf = (node: NodeId): string => getOrInsert(tags, node, () => digestOf(node))
 
-/** Of the slot at the source, and of the subscription at the reader. */
+/** The name of both the slot at the source and the subscription at the reader. */
 export const streamName = (id: string, reader: NodeId): string => `meridian_${id}_${tagOf(reader)}`
 
 export const isStreamName = (name: string): boolean => /^meridian_[\da-f]{12}_[\da-f]{12}$/.test(name)
@@ -23,10 +27,10 @@ export const isReadBy = (stream: string, reader: NodeId): boolean => stream.ends
 
 export const idOfStream = (name: string): string => name.slice('meridian_'.length, name.lastIndexOf('_'))
 
-/** Has every sharded table without a row filter. The list of lost transactions is decoded with it. */
+/** The publication of all replicated tables without a row filter. Transactions that a failover has lost are decoded with it. */
 export const ALL_ROWS = 'meridian_all'
 
-/** The publication of the marks. Every stream has it beside that of its rows. */
+/** The publication of the marks (heartbeat rows). Every stream subscribes to it, beside the publication of its rows. */
 export const MARKS = 'meridian_marks'
 
 const steadyPublications = new Map<NodeId, string>()
@@ -39,14 +43,17 @@ export const temporaryPublication = (stream: string): string => `meridian_${idOf
 export const publicationOf = ({ kind, name, oldPublication }: Stream, reader: NodeId): string =>
   kind === 'steady' ? steadyPublication(reader) : (oldPublication ?? temporaryPublication(name))
 
-/** In `synchronous_standby_names` it shows whose setting that is. No standby has this name. */
+/** An entry for `synchronous_standby_names` that shows which agent has written the setting. No standby has this name. */
 export const signatureOf = (node: NodeId): string => `meridian_of_${tagOf(node)}`
 
-/** PostgreSQL makes a slot for the first copy of each table. Its name tells the subscription and its server. */
+/** Parses the name of a table synchronization slot into the subscription's OID and the subscriber's system identifier. */
 export function parseCopySlotName(name: string): { readonly oid: number; readonly system: string } | undefined {
   const [, oid, system] = /^pg_(\d+)_sync_\d+_(\d+)$/.exec(name) ?? []
   return system === undefined ? undefined : { oid: Number(oid), system }
 }
 
-/** SQL for the name of the spare slot. Slots of all databases of a server share their names. */
+/**
+ * SQL for the name of the spare slot, which only retains WAL. Slot names are server-wide, so it includes the database's
+ * OID.
+ */
 export const SPARE_SQL = `('meridian_spare_' || (select oid from pg_database where datname = current_database()))`

@@ -4,6 +4,9 @@ import { install } from '../setup/install/install.ts'
 import { startPostgres } from '../testing/index.ts'
 import { readOverview } from './observe.ts'
 
+// Tests that polling a database's state recomputes the digests of its tables only when a fingerprint of the catalog
+// changes.
+
 it('digests the tables only after a change, and misses none', async () => {
   await using server = await startPostgres()
   const database = await server.createDatabase(
@@ -14,7 +17,7 @@ it('digests the tables only after a change, and misses none', async () => {
   const [reader, writer] = [await database.connect(), await database.connect()]
   const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['app.notes'] })
   await install(writer, tables, { keyType: 'bigint' })
-  // No stamp ends by its age.
+  // Stop the clock, so that no fingerprint expires.
   await writer.query('create or replace function meridian.now_ms() returns bigint language sql return 1')
   const query = vi.spyOn(reader, 'query')
   const form = async () => {

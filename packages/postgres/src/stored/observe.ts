@@ -19,6 +19,13 @@ import type { Copy, DatabaseState, Filter, Overview } from './state.ts'
 import { OLD_PUBLICATIONS, OLD_TERM } from './upgrade/old-sql.ts'
 import { assertConverted } from './upgrade/old-state.ts'
 
+// Reads a database's replication state in one query: its slots, subscriptions and publications, and Meridian's own records.
+// Each agent polls its own database and those of the other regions, and plans its next steps from the results.
+//
+// Polls are frequent, so two parts are cached for each connection. Copies (the state of the rows of each range of tenants)
+// and filters (the ranges that each publication sends) are fetched only if their version is new. The digests of the tables
+// and columns are computed only if a cheap fingerprint of the catalog, the stamp, has changed.
+
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
 const FORCED = `(select json_build_object('sinceMs', since_ms, 'untilMs', until_ms, 'reason', reason, 'who', who, 'shards', ${all(`
@@ -32,8 +39,8 @@ const SUCCESSORS = all('select node, boot, wall_ms as "wallMs", lsn, deleted_ms 
 const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
 
 /**
- * It changes with each row that {@link FORM} reads, and costs a third of that. `format_type` reads a cache instead, which
- * learns of a commit a moment late. So no stamp lasts longer than ten seconds.
+ * A fingerprint that changes with each catalog row that {@link FORM} reads, at a third of its cost. `format_type` reads a
+ * cache instead, which learns of a commit a moment late, so the fingerprint also changes every ten seconds.
  */
 const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search_path'), ${[
   'listed',
@@ -48,7 +55,10 @@ const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search
   .map(versionsOf)
   .join(', ')})`
 
-/** What depends on each column of each table. A transaction that writes gives no stamp: all its changes have one xmin. */
+/**
+ * The digests of the tables and their columns. A transaction that has written gives no stamp: all its changes have one
+ * xmin.
+ */
 const FORM = `json_build_object(
   'stamp', case when pg_current_xact_id_if_assigned() is null then stamp end,
   'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
@@ -160,15 +170,15 @@ async function statementFor(db: Database): Promise<typeof STATE> {
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
 interface Reading extends Overview {
-  /** Documents have no keys. */
+  /** The changed rows of `meridian.copy`. A document does not repeat its key range. */
   readonly changes: readonly (KeyRange & { readonly document: Copy | null; readonly version: number })[]
-  /** `filter` is null if it is known. */
+  /** All filters. `filter` is null if it has not changed since the known version. */
   readonly filters: readonly { readonly name: string; readonly version: number; readonly filter: Filter | null }[]
 }
 
 type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 'nowMs'>
 
-/** By connection, because none outlives a crash or a restore, which take versions back. */
+/** The cache is kept by connection, because no connection survives a crash or a restore, which can take versions back. */
 const known = new WeakMap<Database, Known>()
 
 interface Form extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
@@ -197,6 +207,7 @@ async function read(db: Database, version: number): Promise<Reading> {
   return { ...state, ...tables, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
 }
 
+/** Reads the state without its copies and filters. */
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
 
 function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
@@ -216,7 +227,7 @@ function updated(before: Known, { changes, filters, writers, nowMs }: Reading): 
   }
 }
 
-/** Reads the state without the fence. After the first time, a connection reads only the copies that have changed. */
+/** Reads the state without the fence (the ranges that accept writes). Later calls on a connection fetch only changed copies. */
 export async function observe(db: Database): Promise<DatabaseState> {
   if (!known.has(db)) await assertConverted(db)
   const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
@@ -231,7 +242,7 @@ const openOf = memo((fenceRows: readonly FenceRow[]): DatabaseState['open'] =>
   Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
 )
 
-/** Reads all that the agent decides by. It fails on a physical standby. */
+/** Reads the state of the agent's own database, including the fence. It fails on a physical standby. */
 export async function observeOwn(db: Database): Promise<DatabaseState> {
   const fenceRows = await readFenceRows(db)
   return { ...(await observe(db)), fenceRows, open: openOf(fenceRows) }

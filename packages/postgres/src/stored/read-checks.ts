@@ -5,12 +5,17 @@ import type { Database } from '../db/connection.ts'
 import { PROXY_LOCKS, SHARED_LOCKS } from './fence/locks.ts'
 import { COPY_LEASE } from './sql/copy-lease-sql.ts'
 
+// The switch of a database's read checks. With the checks on, proxies keep a statement from reading tenants whose
+// replicated rows (copies) are missing or stale here. They rely on a copy lease: the database's short-lived promise that
+// its copies are complete and recent. The agent, which manages the database, must let those leases end before it deletes a
+// copy.
+
 /** Whether proxies check what sessions read in a database. */
 export interface ReadChecks {
   readonly isOn: boolean
   /** Whether sessions that name a tenant are checked too. After an upgrade from 0.6.0, their statements are only counted. */
   readonly checksNamed: boolean
-  /** Its agent is of an earlier release, which purges rows under a reader. */
+  /** Whether the agent is of an earlier release, which deletes copies without waiting for readers. */
   readonly hasOldAgent: boolean
   /** Statements that the checks would have held, led elsewhere or refused. A crash or a switch begins the count anew. */
   readonly unchecked: number
@@ -31,7 +36,7 @@ export async function readChecks(db: Database): Promise<ReadChecks> {
   return found
 }
 
-/** Proxies follow within a second. */
+/** Turns the checks on or off. Proxies follow within a second. */
 export async function switchChecks(db: Database, isOn: boolean): Promise<void> {
   for (const table of (await hasNamedChecks(db)) ? ['read_checks', 'named_checks'] : ['read_checks'])
     await db.query(
@@ -40,12 +45,12 @@ export async function switchChecks(db: Database, isOn: boolean): Promise<void> {
     )
 }
 
-/** For an agent that calls {@link outlastCopyLeases}. */
+/** Records that this database's agent calls {@link outlastCopyLeases} before it deletes rows. */
 export async function announceAgent(db: Database): Promise<void> {
   await db.query('update meridian.read_checks set has_agent = true where not has_agent')
 }
 
-/** For `status`: none if the checks are on. */
+/** The warning for `status`. Empty if all checks are on. */
 export async function uncheckedLines(db: Database, keyspace: string): Promise<string[]> {
   const { isOn, checksNamed, unchecked } = await readChecks(db)
   if (checksNamed) return []
@@ -58,7 +63,10 @@ export async function uncheckedLines(db: Database, keyspace: string): Promise<st
   ]
 }
 
-/** Call it after copies are given up, and before their rows are deleted. No proxy passes an answer that may lack them. */
+/**
+ * Waits until all copy leases have ended. Call it after copies are given up and before their rows are deleted, so that no
+ * proxy forwards a response that lacks those rows.
+ */
 export async function outlastCopyLeases(db: Database): Promise<void> {
   await db.query(`select nextval('meridian.purges')`)
   const isRead = `select is_on and exists (select from pg_locks where classid = ${PROXY_LOCKS} and ${SHARED_LOCKS}) from meridian.read_checks`

@@ -18,21 +18,28 @@ import type {
 } from './state.ts'
 import { oldPosition } from './upgrade/old-position.ts'
 
+// Pure functions over the polled state of a database, with which its agent plans replication and reports on it.
+//
+// A copy records what the database's rows of a range of tenants are: written here (an ownership, `leading` or `retired`),
+// replicated by a stream (a subscription), unchanging (`sealed`, `kept`), or given up (`void`). A position is a point in an
+// owner's writes, and a barrier is one at which it had stopped writing. A mark is a heartbeat row in a stream, and a boot
+// is one run of a server. The quarantine holds what a failover has lost, for an operator to review.
+
 export const hasStream = (copy: Copy): copy is StreamCopy => 'stream' in copy
 
 export const isOwnership = (copy: Copy): copy is Ownership => copy.state === 'leading' || copy.state === 'retired'
 
-/** Whether it is complete, and nothing changes it. */
+/** Whether the copy is complete, and nothing changes it. */
 export const standsStill = (copy: Copy): boolean =>
   copy.state === 'sealed' || copy.state === 'retired' || copy.state === 'kept'
 
-/** Whether an ownership can go on from it as it is. */
+/** Whether an ownership can continue from the copy as it is. */
 export const isAtRest = (copy: Copy): copy is StillCopy | Ownership => copy.state !== 'void' && !hasStream(copy)
 
-/** Whether its rows stay until a person drops the quarantine. */
+/** Whether the copy's rows stay until an operator drops the quarantine. */
 export const isKept = (copy: Copy): boolean => copy.state === 'kept' || (copy.state === 'void' && copy.isKept === true)
 
-/** Whether it gets or sends changes, or may do so again without a new copy. */
+/** Whether the copy receives or sends changes, or may do so again without being copied anew. */
 export const isLive = (copy: Copy): boolean =>
   hasStream(copy) || isOwnership(copy) || (copy.state === 'sealed' && copy.position.barrier !== undefined)
 
@@ -49,7 +56,7 @@ export function markOf(state: Overview, stream: string | undefined): Mark | unde
 
 export const ownMark = (state: Overview): Mark | undefined => state.marks.find(({ id }) => id === '')
 
-/** An agent sends several marks a second, ms. */
+/** An agent sends several marks a second, so it counts as gone after this long without one. */
 const SILENT_MS = 5_000
 
 export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(state)?.wallMs ?? 0) < SILENT_MS
@@ -57,7 +64,7 @@ export const hasAgent = (state: Overview): boolean => state.nowMs - (ownMark(sta
 export const streamOf = (state: Overview, name: string): Stream | undefined =>
   state.streams.find((stream) => stream.name === name)
 
-/** Whether its source has a publication and a filter just for it. */
+/** Whether the stream's source has a publication and a row filter for this stream alone. */
 export const hasOwnFilter = ({ kind, oldPublication }: Stream): boolean =>
   kind !== 'steady' && oldPublication === undefined
 
@@ -86,6 +93,7 @@ export function slotReaching(state: Overview, { lsn = 0, boot }: Position): Slot
   return own.find(({ lost, confirmed }) => !lost && confirmed !== null && confirmed <= lsn)
 }
 
+/** The present position of a copy. While its rows change, the last mark is newer than the stored position. */
 export function positionOf(state: Overview, copy: FilledCopy): Position {
   if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
   const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
@@ -110,7 +118,7 @@ export function stillKnows(
 export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
   typeof owner === 'object' && owner.standing === 'behind' && stillKnows(owner, positionOf(local, copy)) === false
 
-/** Of the source, as far as the stream has come. */
+/** How many schema changes the source had run during a pause of writes (a freeze), as of the stream's last mark. */
 export const freezesOf = (state: Overview, stream: Stream): number =>
   markOf(state, stream.name)?.freezes ?? stream.freezes
 
@@ -126,6 +134,7 @@ export function isSound(state: Overview, name: string): boolean {
   return stream.timeline === state.timeline && subscriptionOf(state, name)?.unready === 0
 }
 
+/** Whether there is a reason to think that the copy differs from its owner's rows. */
 export const isDoubted = (state: Overview, copy: FilledCopy): boolean =>
   hasStream(copy)
     ? copy.unproven?.difference !== undefined || !isSound(state, copy.stream)

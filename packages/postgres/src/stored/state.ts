@@ -3,7 +3,14 @@ import type { KeyType } from '../db/keys.ts'
 import type { FenceRow } from './fence/fence.ts'
 import type { ForcedOrder } from './fence/forced.ts'
 
-// What a database knows about itself. LSNs are counts of bytes. They, generations and epochs stay far below 2^53.
+// The types of a database's replication state: the JSON documents that Meridian stores, and what it reads from the catalog.
+// The agent that manages a database polls this state in every region, and plans its next steps from it.
+//
+// A key identifies a tenant, and a shard is a range of keys. One database (node) owns each shard, and standbys in other
+// regions replicate it. Two kinds of triggers enforce that: the fence refuses writes to keys owned elsewhere, and the guard
+// skips replicated rows from a wrong source. The quarantine holds what a failover has lost, for an operator to review.
+//
+// LSNs are counts of bytes. LSNs, generations and epochs stay far below 2^53.
 
 /** A place in the writes of an ownership: the time in which one database owns some keys without a break. */
 export interface Position {
@@ -11,14 +18,15 @@ export interface Position {
   readonly node: NodeId
   /** The id of the ownership. Stored data and the SQL have this name for it. */
   readonly term: string
+  /** With `epoch`, the owner's fencing token. The generation rises when the range gets another owner or other bounds. */
   readonly generation: number
   readonly epoch: number
-  /** This and the next two are those of the owner's last mark. */
+  /** The number of the owner's last {@link Mark}. `wallMs` and `boot` are from that mark too. */
   readonly n: number
   readonly wallMs: number
   /** Absent in positions that 0.4.0 stored. */
   readonly boot?: string | undefined
-  /** The rows have every commit before this LSN of the owner. Those of a copy that stands still have no other. */
+  /** The rows have every commit before this LSN of the owner. A copy that no longer changes has no later commit. */
   readonly lsn?: number | undefined
   /** Set if the owner had stopped all writes. Copies with the same barrier have the same rows. */
   readonly barrier?: string | undefined
@@ -26,27 +34,30 @@ export interface Position {
   readonly slot?: string | undefined
   /** The copy may lack earlier commits. */
   readonly doubted?: boolean | undefined
-  /** Its rows were found to differ from the owner's. */
+  /** The copy's rows were found to differ from the owner's. */
   readonly differs?: boolean | undefined
   /** At the barrier of a transfer: the global rows that the owner had. */
   readonly home?: HomeProgress | undefined
 }
 
-/** How far the global rows of a database have come, at most. */
+/** An upper bound on how far a database has replicated the global rows, which have no tenant and are written by the home. */
 export interface HomeProgress {
-  /** The home that wrote them. */
+  /** The home that wrote the global rows. */
   readonly node: NodeId
   readonly generation: number
-  /** Its first mark that follows them all. */
+  /** The number of the home's first mark after all these rows. */
   readonly n: number
-  /** None of their commits ends after it. With this, nobody has to wait for that mark. */
+  /** No commit of these rows ends after this LSN. A database that has reached it need not wait for the mark `n`. */
   readonly lsn?: number | undefined
 }
 
 /** For each former owner, how much of its writes the rows contain. */
 export type History = Readonly<Partial<Record<NodeId, Position>>>
 
-/** What the rows of some keys are. Copies do not overlap. A shard may have several, and several shards one. */
+/**
+ * The state of this database's rows in a key range. Copies do not overlap. A shard may have several, and several shards
+ * one.
+ */
 export type Copy = VoidCopy | FilledCopy
 
 export type FilledCopy = StreamCopy | StillCopy | Ownership
@@ -62,7 +73,7 @@ interface Held extends KeyRange {
   readonly ownerAt?: Position | undefined
 }
 
-/** This database has refused a row. */
+/** A replicated row that this database could not apply. Its tenant is set aside, so that the others go on replicating. */
 export interface Refusal {
   readonly tenant: string
   readonly table: string
@@ -78,11 +89,11 @@ export type RefusedCopy = Copy & { readonly refusal: Refusal }
 export interface VoidCopy extends Held {
   readonly state: 'void'
   /**
-   * How far they had come, or how far the rows had that they were given up for. They are deleted only when these writes
-   * are known to be elsewhere, or were saved.
+   * The position that these rows had reached, or that of the rows for which they were given up. They are deleted only when
+   * the writes up to it are known to be elsewhere, or were saved.
    */
   readonly was?: Position | undefined
-  /** They may be the last copy of some writes, and stay until a person drops the quarantine of `shard`. */
+  /** The rows may be the last copy of some writes, and stay until an operator drops the quarantine of `shard`. */
   readonly isKept?: boolean
   /** Only where the global rows belong: they are missing, or half deleted. Without this, tenants still read the old ones. */
   readonly isEmpty?: true
@@ -92,7 +103,7 @@ interface Filled extends Held {
   /** While the rows change, the last mark is newer: see `positionOf`. */
   readonly position: Position
   readonly history: History
-  /** See {@link DatabaseState}. While it has a stream, that of the stream counts. */
+  /** The digest of the names of the tables that the copy has. While it has a stream, the stream's digest counts instead. */
   readonly tables: string
   /**
    * Set if the rows are to be compared with the owner's. `difference` is what the last comparison has found, for people.
@@ -115,6 +126,8 @@ export interface StreamCopy extends Filled {
 }
 
 /**
+ * A copy whose rows do not change.
+ *
  * - `sealed`: it is complete, and nothing changes it.
  * - `kept`: the next owner lacks transactions that cannot be listed. The rows stay until a person drops the quarantine of `shard`.
  */
@@ -130,11 +143,11 @@ export interface StillCopy extends Filled {
  */
 export interface Ownership extends Filled {
   readonly state: 'leading' | 'retired'
-  /** Its commits come after this place, and all other changes of its keys before. */
+  /** The ownership's commits come after this position, and all other changes of its keys before. */
   readonly since: Position
-  /** What it continues. Absent for a new range. */
+  /** The position from which the ownership continues. Absent for a new range. */
   readonly base?: Position | undefined
-  /** It has replaced several ownerships, so some of its keys have commits before `since`. */
+  /** Set if this ownership has replaced several, so that some of its keys have commits before `since`. */
   readonly isMerged?: boolean | undefined
 }
 
@@ -148,60 +161,60 @@ export interface Stream {
    * - `fetch`: it brings rows that stand still.
    */
   readonly kind: 'steady' | 'temporary' | 'fetch'
-  /** Those that its subscription knows. Empty while it learns new ones. */
+  /** The digest of the tables that the subscription knows. Empty while it is refreshed with new ones. */
   readonly tables: string
-  /** Of this database when it began. */
+  /** The timeline of this database when the stream was created. */
   readonly timeline: string
   readonly freezes: number
-  /** By the clock of the source. An earlier state of that database lacks the slot. */
+  /** When the stream was created, by the source's clock. An earlier state of the source lacks the slot. */
   readonly madeMs: number
-  /** Its slot is to survive a failover of the source. */
+  /** Whether the slot is to survive a failover of the source. */
   readonly failover: boolean
-  /** Set if 0.4.0 has made it. */
+  /** The stream's publication, if release 0.4.0 has created it. */
   readonly oldPublication?: string
   /** The agent still copies the global rows. So there is a slot, but no subscription yet. */
   readonly isFilling?: true
 }
 
-/** What a database sends in all its streams, several times a second and with each change of an ownership. */
+/** A numbered heartbeat row. A database sends one in all its streams several times a second, and when an ownership changes. */
 export interface Mark {
   /** The id in the name of the stream that has brought it. Empty for the database's own. */
   readonly id: string
   readonly n: number
   readonly wallMs: number
   readonly boot: string
-  /** The mark commits after it. */
+  /** An LSN of the sender from just before the mark's commit. */
   readonly lsn: number
   /** Set while all writes are paused for a change of the schema. */
   readonly barrier: string | null
-  /** The sender's, see {@link DatabaseState}. */
+  /** With `columns`, the sender's digests: see {@link Overview}. */
   readonly tables: string
   readonly columns: string
   /** The standby that commits wait for. */
   readonly synchronous: NodeId | null
-  /** The sender's, see {@link SchemaState}. */
+  /** With `freezes`, the progress of the sender's schema: see {@link SchemaState}. */
   readonly level: number
   readonly freezes: number
-  /** The barrier at which the last of these changes ran. */
+  /** The barrier at which the last schema change inside a freeze ran. */
   readonly frozenAt: string | null
   /** The last handover: the temporary stream, and the `n` of its mark. */
   readonly handover: { readonly stream: string; readonly n: number } | null
   /** Set at both ends of a stream of 0.4.0, whose marks are those of one ownership and name no boot. */
   readonly oldTerm?: { readonly epoch: number; readonly ended: boolean } | null
-  /** The next two are the receiver's own. Its stream has skipped something after this mark. */
+  /** Set by the subscriber if the stream has skipped transactions after this mark. */
   readonly hasHole?: boolean | null
-  /** Stands for the worker and the publication under which its rows were last compared with the sender's. */
+  /** Set by the subscriber: identifies the apply worker and the publication under which the rows were last compared. */
   readonly compared?: string | null
 }
 
 /** The time from one start of the server to the next, as far as the database has it. A restore cuts it short. */
 export interface Boot {
   readonly id: string
-  /** LSNs of another system mean nothing here. */
+  /** The server's system identifier. LSNs of different systems cannot be compared. */
   readonly system: string | null
-  /** No mark of it is later. Null for the present one. */
+  /** No mark of this boot is later than this time. Null for the present boot. */
   readonly endedMs: number | null
-  /** Nor is any commit. Known only after a recovery. */
+  /** No commit of this boot is after this LSN. Known only after a recovery. */
   readonly endedLsn: number | null
 }
 
@@ -215,11 +228,11 @@ export interface Successor extends Pick<Position, 'node' | 'boot' | 'wallMs' | '
 }
 
 /**
- * A database leads nothing until its present boot is `resumed`.
+ * The state of the check for a restore. A database takes no writes until its present boot is `resumed`.
  *
  * - `unrecorded`: no agent has seen this start of the server.
  * - `started`: it may have been put back from a copy of its disk.
- * - `restored`: it has lost its slots, so it probably was.
+ * - `restored`: it has lost its slots, so it probably was restored.
  * - `behind`: another database has writes that this one made and has no more.
  */
 export type Standing = 'unrecorded' | 'started' | 'restored' | 'behind' | 'resumed'
@@ -227,9 +240,9 @@ export type Standing = 'unrecorded' | 'started' | 'restored' | 'behind' | 'resum
 export interface Slot {
   readonly name: string
   readonly active: boolean
-  /** PostgreSQL has removed WAL that it needs. */
+  /** Whether PostgreSQL has removed WAL that the slot needs. */
   readonly lost: boolean
-  /** Null while it is being created. */
+  /** The slot's `confirmed_flush_lsn`. Null while the slot is being created. */
   readonly confirmed: number | null
   readonly retainedBytes: number
 }
@@ -238,12 +251,12 @@ export interface Slot {
 export interface Writer {
   readonly xid: string
   readonly database: string
-  /** It is one of this database. */
+  /** Whether the transaction runs in this database. */
   readonly isHere: boolean
   /** A prepared transaction has no process, but a name. */
   readonly pid: number | null
   readonly gid: string | null
-  /** At least. If its start is hidden from the agent's role, this counts from its first sight. */
+  /** A lower bound on the age. If the start is hidden from the agent's role, this counts from the first poll that saw it. */
   readonly ageMs: number
 }
 
@@ -252,15 +265,17 @@ export interface Subscription {
   readonly oid: number
   readonly enabled: boolean
   readonly running: boolean
-  /** The process that applies its changes. */
+  /** The process ID of the apply worker. */
   readonly worker?: number | null
-  /** LSNs of the source, while it has a worker. It has applied no commit after the first, and all up to the second. */
+  /** While a worker runs: no commit after this LSN of the source has been applied. */
   readonly receivedLsn?: number | null
+  /** While a worker runs: all commits up to this LSN of the source have been applied. */
   readonly passedLsn?: number | null
-  /** It flushes each commit at once. */
+  /** Whether the worker flushes each commit at once. */
   readonly flushes: boolean
-  /** Tables that it does not know, and those whose first copy has not ended. */
+  /** How many replicated tables the subscription does not know. */
   readonly missing: number
+  /** How many tables have not finished their initial copy. */
   readonly unready: number
   readonly errors: number
   /** Bytes so far of the tables that are being copied, by their oid. */
@@ -269,9 +284,9 @@ export interface Subscription {
 
 export interface Publication {
   readonly name: string
-  /** It has exactly the sharded tables. */
+  /** Whether the publication has exactly the replicated tables. */
   readonly current: boolean
-  /** Each change that is not the agent's gives another. */
+  /** A fingerprint that changes whenever somebody other than the agent alters the publication. */
   readonly version: string
 }
 
@@ -280,7 +295,7 @@ export interface Filter {
   readonly name: string
   readonly reader: NodeId
   readonly keys: readonly KeyRange[]
-  /** Those that it had before any running transaction began. Of others, it may send a part of a transaction. */
+  /** The keys that the filter had before any running transaction began. For other keys, a transaction may be sent in part. */
   readonly settled: readonly KeyRange[]
 }
 
@@ -288,12 +303,12 @@ export interface Filter {
 export const UNFENCED = 'unfenced'
 
 export interface SchemaState {
-  /** The last version whose steps before the gate have all run, with the digest of its manifest. */
+  /** The last schema version that has run all steps before its activation. `digest` is that of its manifest. */
   readonly version: number
   readonly digest: string
   /** Twice that version if its other steps have run too, and else one less. */
   readonly level: number
-  /** How many changes ran inside a freeze. Rows travel only between databases with the same count. */
+  /** How many changes ran inside a freeze, a pause of all writes. Rows travel only between databases with the same count. */
   readonly freezes: number
   /** All shards are to be frozen for such a change. */
   readonly isPaused: boolean
@@ -312,17 +327,17 @@ export interface Forced extends Omit<ForcedOrder, 'endedMs'> {
 
 /** The part of the state that does not grow with the ranges. */
 export interface Overview {
-  /** Whose agent runs here. Null before the first one. */
+  /** The node whose agent manages this database. Null before the first agent has run. */
   readonly node: NodeId | null
   readonly keyspace: string
   readonly keyType: KeyType
-  /** It has a global table, or a tenant column that may be NULL. */
+  /** Whether the database has a global table, or a tenant column that may be NULL. */
   readonly hasGlobalRows?: boolean
   /** False while `install` or `uninstall` runs. */
   readonly installed: boolean
   readonly major: number
   readonly system: string
-  /** A promotion changes it. */
+  /** The WAL timeline, which a promotion changes. */
   readonly timeline: string
   readonly nowMs: number
   readonly lsn: number
@@ -344,24 +359,28 @@ export interface Overview {
   readonly marks: readonly Mark[]
   /** Logical slots of this database, without the spare one. */
   readonly slots: readonly Slot[]
-  /** Nobody reads it. It keeps the WAL that a list of lost transactions may need: a stream also confirms rows that it skips. */
+  /**
+   * A slot that nobody reads. It keeps the WAL for listing lost transactions, because a stream also confirms rows that it
+   * skips.
+   */
   readonly spare: Slot | null
-  /** The oldest of this database, and the oldest of the server's others. The older one comes first. */
+  /** The oldest writer of this database, and the oldest of the server's other databases. The older one comes first. */
   readonly writers: readonly Writer[]
   readonly subscriptions: readonly Subscription[]
   readonly publications: readonly Publication[]
+  /** The keys that no shard has claimed yet, in a database that was adopted with its data. */
   readonly unclaimed: readonly KeyRange[]
   /** The order of `force-open` that runs. */
   readonly forced?: Forced | null
 }
 
-/** Each list stays the same object until it changes. */
+/** The whole state of a database. From poll to poll, each list below stays the same object until it changes. */
 export interface DatabaseState extends Overview {
-  /** Of the last change of a copy or a filter. */
+  /** The version of the last change of a copy or a filter. */
   readonly version: number
   readonly copies: readonly Copy[]
   readonly filters: readonly Filter[]
-  /** This and the next are read only from the agent's own database. */
+  /** The shards in the fence. Like `open`, this is read only from the agent's own database. */
   readonly fenceRows: readonly FenceRow[]
   /** Shards whose fence admits writes, with its token. */
   readonly open: Readonly<Partial<Record<ShardId, string>>>

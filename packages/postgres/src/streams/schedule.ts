@@ -4,8 +4,12 @@ import type { KeyRange } from '@meridian/topology'
 import { overlapping, union } from '../db/key-sets.ts'
 import type { Step } from './plan/step.ts'
 
+// The agent's control loop plans its replication steps anew in every round. Each step works `on` a range of tenant
+// keys, or on a named object such as a subscription. This file picks the steps that start now, and groups them into
+// batches.
+
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
-/** These may take minutes. They have their own limit, so that a freeze never waits for them. */
+/** Steps that may take minutes. They have their own concurrency limit, so that a freeze of writes never waits for them. */
 const LONG: ReadonlySet<Step['kind']> = new Set([
   'claim-keys',
   'copy-rows',
@@ -23,7 +27,7 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
   'create-spare',
   'advance-spare',
 ])
-/** A step is missing from the plan while another database is read again. Its failure is remembered for so long, ms. */
+/** How long a failure is remembered for a step that is missing from the plan, as it is while a peer is read again. */
 const FAILURE_KEPT_MS = 2_000
 const RUNNING_MAX = { long: 6, short: 8 }
 const BATCH_MAX = 4_096
@@ -57,7 +61,7 @@ export type Batch<T = Step> = readonly [T, ...T[]]
 const idOf = ({ kind, on }: Step): string =>
   typeof on === 'string' ? `${kind} ${on}` : `${kind}:${on.start.length}:${on.start}${on.end}`
 
-/** Steps with the same result may share a batch. */
+/** The key by which steps are grouped into batches. */
 function groupOf(step: Step): string {
   if (step.kind === 'narrow-filter') return `narrow ${step.reader}`
   return typeof step.on === 'string' || 'isHome' in step
@@ -69,7 +73,7 @@ function groupOf(step: Step): string {
 const sizeMax = (step: Step, failures: number): number =>
   'peer' in step ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 
-/** What running steps work on. */
+/** The keys, names and kinds that running steps occupy. */
 class Claims {
   readonly #names = new Set<string>()
   readonly #kinds = new Set<Step['kind']>()
@@ -109,7 +113,7 @@ export class Schedule {
     return [...this.#running]
   }
 
-  /** Of the steps that are still planned, those that failed last time. */
+  /** The errors of the steps that are still planned and whose last attempt failed. */
   get failures(): { readonly on: KeyRange | string; readonly obstacle: string }[] {
     return [...this.#pending.values()].flatMap(({ step, failure }) =>
       failure === undefined ? [] : [{ on: step.on, obstacle: `the step "${step.kind}" fails: ${failure}` }],
@@ -156,7 +160,10 @@ export class Schedule {
     return taken
   }
 
-  /** Long steps wait for the batch of their group, so that they gather in the next. Two seals would both stop one stream. */
+  /**
+   * Whether a new batch may start. Long steps wait for the running batch of their group, so that they gather in the
+   * next one. So does `seal-copy`, because two batches would both stop the same subscription.
+   */
   #hasRoom(step: Step, others: readonly Batch[]): boolean {
     const isLong = LONG.has(step.kind)
     if (
@@ -171,7 +178,7 @@ export class Schedule {
 
   ended(batch: Batch, nowMs: number, failure?: string): void {
     this.#running.delete(batch)
-    // All try again at the same time.
+    // One jitter for the whole batch, so that its steps are retried together.
     const chance = this.#random()
     for (const id of batch.map(idOf)) {
       const pending = this.#pending.get(id)

@@ -1,5 +1,12 @@
 import { CHANGES_SQL } from './changes-sql.ts'
 
+// Detects transactions that replication has silently skipped: a hole. Example: a subscriber is restored from a backup, but
+// its replication slot has moved on, and PostgreSQL never sends the transactions in between again.
+//
+// So each database sends numbered heartbeat rows (marks) through its streams, the subscriptions of other regions. Each mark
+// names its boot, one run of the sending server, and the boot of the mark before. A trigger stops the stream at the first
+// mark that does not follow from the last one.
+
 /** What shows that a stream has a hole, or that a database went back in time. It can be applied again. */
 export const PROOF_SQL = `
 -- A row for each start of the server: see Boot in state.ts. The one without an id is the time before the first.
@@ -31,8 +38,8 @@ create table if not exists meridian.proof (
 alter table meridian.lost add if not exists saved_at text;
 create index if not exists lost_saved on meridian.lost (shard) where saved_at is not null;
 
--- Each mark follows from the one before. One that does not is refused, so no barrier arrives over a hole.
--- Triggers run in the order of their names, and this one must be the first.
+-- Fires for a mark that does not follow from the one before. It records the hole, stops the stream and discards the mark,
+-- so no move can complete over a hole. Triggers fire in the order of their names, and this one must be the first.
 create or replace function meridian.after_hole() returns trigger language plpgsql as $$
 begin
   insert into meridian.proof (id, has_hole) values (old.term, true) on conflict (id) do update set has_hole = true;
@@ -44,5 +51,5 @@ create or replace trigger after_hole before update on meridian.mark
 alter table meridian.mark enable replica trigger after_hole;
 ${CHANGES_SQL}`
 
-/** Stands for this start of the server. A dump that is loaded into a running server changes it too. */
+/** SQL for the id of the present boot. Loading a dump into a running server changes it too. */
 export const BOOT_ID_SQL = `(extract(epoch from pg_postmaster_start_time()) || ' ' || 'meridian.boot'::regclass::oid)`

@@ -15,7 +15,12 @@ import { ownRows } from '../verify/compare.ts'
 import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
 import { releaseIfListed } from './quarantine.ts'
 
-/** More rows than this stay in their tables instead, characters. */
+// Protects writes that may exist only in a standby's outdated (`void`) copy of a key range, before that copy is
+// deleted. For example, us fails and eu takes over, but ap had received more of us's commits than eu. While us cannot
+// list them, ap saves its rows that differ from eu's in the quarantine: the table `meridian.lost`, which the operator
+// reviews.
+
+/** If a copy's differing rows have more characters than this, they stay in their tables instead of being saved. */
 const SAVED_CHARS_MAX = 32 * 2 ** 20
 
 interface Kept {
@@ -133,7 +138,10 @@ async function saveCopy(
   await store(context, { copy, successor: ownership, documents, keeps: saved === undefined, at, peerAt })
 }
 
-/** Drops saved rows whose writer has them too. Others stay until a person drops them. */
+/**
+ * Drops saved rows if the database that wrote them has them too (`isKnown`). Otherwise they stay until an operator
+ * drops them.
+ */
 export function settleSaved(db: Database, shard: ShardId, at: string, isKnown: boolean): Promise<void> {
   const change = isKnown ? 'delete from meridian.lost' : 'update meridian.lost set saved_at = null'
   return durably(db, async () => {

@@ -6,12 +6,16 @@ import { observe } from '../../stored/observe.ts'
 import { OUTDATED_PLAN } from '../../stored/sql/copy-sql.ts'
 import type { Copy, DatabaseState, Position, VoidCopy } from '../../stored/state.ts'
 
+// Writes `meridian.copy`. A copy records what this database's rows of a key range are: owned, replicated from
+// somewhere, or given up (`void`). Both the agent's steps and the apply workers change copies, so each write checks a
+// version number.
+
 /** Whether a step has failed only because the state has changed since its plan. */
 export const isOutdatedPlan = (error: unknown): boolean => codeOf(error) === OUTDATED_PLAN
 
 /**
- * Stores copies, and leaves the rest of those that they overlap. A bare range gets no copy. It locks all copies until
- * the commit, so call it last.
+ * Stores copies. Of the existing copies that they overlap, the other keys stay as they are. A bare key range removes
+ * its copy. This locks all copies until the commit, so call it last.
  *
  * @throws if one of these keys has changed since `seen` was read: see {@link isOutdatedPlan}
  */
@@ -30,7 +34,7 @@ export async function storeCopies(
 
 /** As {@link storeCopies}, for a change that is decided by the present state. It needs a transaction. */
 export async function changeCopies(db: Database, change: (state: DatabaseState) => readonly Copy[]): Promise<void> {
-  // The first reading of a connection is long, and needs no lock.
+  // A connection's first read of the state is slow, so do it before taking the lock. The second reads only the changes.
   await observe(db)
   await db.query('select meridian.next_version()')
   const state = await observe(db)

@@ -9,9 +9,14 @@ import type { Copy, DatabaseState, Overview, Position, StillCopy, StreamCopy } f
 import { storeCopies, voided } from './copies.ts'
 import { originProgressSql } from './subscriptions.ts'
 
-// Takes copies off their streams, while those go on for the others.
+// Stops the replication of some key ranges at an exact LSN, while their stream (subscription) goes on for the others.
+// The agent does this for a failover, after a row that cannot be applied, and when a range leaves this standby.
+//
+// A copy is the record of this database's rows of a range. A replica trigger skips incoming rows unless their copy
+// names that stream, so changing the record is enough. A complete copy becomes `sealed`, and an incomplete one `void`,
+// or given up.
 
-/** A worker that stays in one transaction for longer is stopped. */
+/** An apply worker that stays in one transaction for longer than this is stopped. */
 const LOCK_TIMEOUT = '1s'
 
 /** The LSN of the source up to which the stream has applied. The first copy of a table may have gone further than the worker. */
@@ -47,7 +52,7 @@ export const givenUp = (copy: StreamCopy, at: Position): Copy =>
 export const detached = (copy: StreamCopy, at: Position): Copy =>
   copy.state === 'following' ? sealed(copy, at) : givenUp(copy, at)
 
-/** Replaces copies between two transactions of their streams. The commit also flushes what those have applied. */
+/** Replaces copies between two transactions of their apply workers. The commit also flushes what the workers have applied. */
 export async function detach(
   db: Database,
   seen: DatabaseState,
@@ -77,7 +82,7 @@ export async function detach(
   }
 }
 
-/** For a takeover. The streams stay stopped until it is safe that they confirm more. */
+/** Detaches copies for a failover, and disables their subscriptions until it is safe for them to confirm more WAL. */
 export async function seal(db: Database, seen: DatabaseState, copies: readonly StreamCopy[]): Promise<void> {
   for (const stream of new Set(copies.map((copy) => copy.stream))) await stopSubscription(db, stream)
   await detach(db, seen, copies)
