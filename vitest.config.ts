@@ -23,6 +23,8 @@ const LONG_PARTS = {
   kubernetes: ['tests/long/kubernetes/*.test.ts'],
 }
 const UNIT_MS_MAX = 180_000
+/** Simulations and regions in memory create many short-lived objects, which a larger young generation collects less often. */
+const ROOM_FOR_GARBAGE = ['--max-semi-space-size=64', '--min-semi-space-size=64']
 const WITH_SERVERS = { maxWorkers: 1, testTimeout: 120_000, hookTimeout: 120_000 }
 
 const pure = (name: string, include: string[]) => ({
@@ -33,13 +35,12 @@ const pure = (name: string, include: string[]) => ({
     exclude: ['**/*.int.test.ts', ...ALONE, ...LONG],
     testTimeout: UNIT_MS_MAX,
     isolate: false,
-    // Simulations make much short-lived garbage.
-    execArgv: ['--max-semi-space-size=64', '--min-semi-space-size=64'],
+    execArgv: ROOM_FOR_GARBAGE,
   },
 })
-const int = (name: string, include: string[], others: string[]) => ({
+const int = (name: string, include: string[], others: string[], more: object = {}) => ({
   extends: true as const,
-  test: { name, include, exclude: [...others, ...WORLDS, ...LONG], ...WITH_SERVERS },
+  test: { name, include, exclude: [...others, ...WORLDS, ...LONG], ...WITH_SERVERS, ...more },
 })
 const compiled = (name: string, test: object) => ({
   extends: true as const,
@@ -68,6 +69,7 @@ export default defineConfig({
           testTimeout: UNIT_MS_MAX,
           hookTimeout: UNIT_MS_MAX,
           isolate: false,
+          execArgv: ROOM_FOR_GARBAGE,
         },
       },
       {
@@ -76,7 +78,8 @@ export default defineConfig({
       },
       pure('unit-pure', [PURE]),
       pure('unit-sim', SIMULATIONS),
-      int('int', WITH_POSTGRES, []),
+      // One process for all files saves loading and compiling the region server and the agent for each.
+      int('int', WITH_POSTGRES, [], { isolate: false, execArgv: ROOM_FOR_GARBAGE }),
       int('int-other', [`${FOLDERS}/**/*.int.test.ts`, 'tests/int/**/*.test.ts'], WITH_POSTGRES),
       compiled('main', { include: [MAIN_JOB] }),
       compiled('world', { include: WORLDS, exclude: [MAIN_JOB, ...LONG] }),

@@ -3,10 +3,12 @@ import { systemPhysicalClock } from '@meridian/hlc'
 let originMs: number | undefined
 
 /**
- * From now on, only `stepWallClock` steps the wall clock of the servers and agents in this process. The machine's own clock
- * steps when a paused virtual machine resumes. That drops all leases, also in a test that allows no refused write.
+ * Sets the wall clock of the servers and agents in this process to the machine's time. From then on, only `stepWallClock` steps
+ * it. The machine's own clock steps when a paused virtual machine resumes, which drops all leases, also in a test that allows no
+ * refused write.
  */
 export function steadyWallClock(): void {
+  originMs = undefined
   stepWallClock(0)
 }
 

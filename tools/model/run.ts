@@ -22,6 +22,8 @@ const STEP_TIMEOUT_WIDE_MS = 1_800_000
 const MEMORY_MIB_MAX = 1500
 const MEMORY_MIB_WIDE_MAX = 6000
 const DEPTH_MAX = 100_000
+/** Most mutants are refuted sooner than the default table of 128 MB is cleared. The table grows when it is full. */
+const SMALL_HASH_TABLE = '-w20'
 const OUTPUT_BYTES_MAX = 4 * 1024 * 1024
 /** If this macro is 1, the model's bounds are wider. */
 const WIDER = 'WIDER'
@@ -94,7 +96,7 @@ async function check(run: Run, spin: string): Promise<Verdict> {
           'pan.c',
         ],
       ],
-      [join(folder, 'pan'), ['-n', `-m${DEPTH_MAX}`]],
+      [join(folder, 'pan'), ['-n', `-m${DEPTH_MAX}`, ...(run.mutant === undefined ? [] : [SMALL_HASH_TABLE])]],
     ]
     let last: Ended = { ok: true, output: '' }
     for (const [command, args] of steps) {

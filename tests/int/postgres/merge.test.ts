@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { RANGE_CHANGING } from '../../support/command-error.ts'
 import { ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
@@ -37,6 +37,7 @@ it('merges ranges and shards without a copy, and keeps the lists of lost transac
 
   // A region that was powered off sets its clock while it is fenced.
   stepWallClock(1000)
+  onTestFinished(() => stepWallClock(-1000))
   regions.cutOff('us', false)
   const listed = async () =>
     (await regions.lost()).flatMap(({ document }) => document.changes.filter(({ table }) => table.includes('ledger')))

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
@@ -148,6 +149,8 @@ describe.each(findPostgres())('child tables on PostgreSQL $major', (programs) =>
       for (let id = 20_000; !state.isDone; id++) {
         await app.query(`insert into "l""$$" values (${id}, 'a${id % 10}'); insert into parts values (${id}, ${id});
           update "l""$$" set n = n + 1 where id = ${(id * 7919) % 15_000}`)
+        // Without a pause, the writer adds rows nearly as fast as the batches fill them.
+        await delay(20)
       }
     })()
     writing.catch(() => {})
