@@ -24,6 +24,7 @@ import type { World } from './world.ts'
 const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
 const SLOW_STEP_MS = 15_000
+const LOGGED_FIELDS = new Set(['why', 'standing', 'gap', 'lsn', 'names', 'peer'])
 const NONE: ReadonlyMap<never, never> = new Map<never, never>()
 
 const pairOf = memo(({ shard, generation }: Assignment): string => `${shard} ${generation}`)
@@ -189,10 +190,9 @@ export class Agent {
     this.#schedule.ended(batch, this.#db.clock.nowMs, failure === OUTDATED ? undefined : failure)
     for (const step of batch) {
       const on = typeof step.on === 'string' ? step.on : `[${step.on.start},${step.on.end})`
-      const told = Object.entries(step).filter(([field]) =>
-        ['why', 'standing', 'gap', 'lsn', 'names', 'peer'].includes(field),
-      )
-      const how = failure === undefined ? told.map(([, value]) => value as unknown).join(' ') : `FAILED: ${failure}`
+      const fields = Object.keys(step).filter((field) => LOGGED_FIELDS.has(field))
+      const how =
+        failure === undefined ? fields.map((field): unknown => Reflect.get(step, field)).join(' ') : `FAILED: ${failure}`
       this.#world.say(`  ${this.#db.node} ${step.kind} ${on} ${how}`)
     }
   }

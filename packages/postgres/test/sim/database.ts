@@ -77,6 +77,7 @@ export interface Entry {
 }
 
 export const SPARE = 'spare'
+const NO_ROWS: readonly Row[] = []
 const FORM = { tables: 't', columns: 'c' }
 const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
 const UNSET = {
@@ -123,7 +124,6 @@ type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 const publicationsOf = memo((publications: Publications) =>
   Object.keys(publications).map((name) => ({ name, current: true, version: '' })),
 )
-const copiesIn = memo(copiesOf)
 const openOf = memo((fenceRows: readonly FenceRow[]) =>
   Object.fromEntries(fenceRows.filter(({ isOpen }) => isOpen).map(({ shard, token }) => [shard, token])),
 )
@@ -148,6 +148,7 @@ export class Database {
   forgottenMs: number | undefined
   /** Their ends, by fence row. */
   readonly leases = new Map<ShardId, number>()
+  #parsed: { readonly rows: readonly CopyRow[]; readonly copies: readonly Copy[] } | undefined
   #start = { id: 'first', replayed: 0, isPromoted: false }
 
   constructor(node: NodeId, major: number, clock: { nowMs: number }) {
@@ -157,7 +158,9 @@ export class Database {
   }
 
   get copies(): readonly Copy[] {
-    return copiesIn(this.disk.copies)
+    const rows = this.disk.copies
+    if (rows !== this.#parsed?.rows) this.#parsed = { rows, copies: copiesOf(rows) }
+    return this.#parsed.copies
   }
 
   copyOf(row: Row): Copy | undefined {
@@ -169,7 +172,9 @@ export class Database {
   }
 
   rowsOf(keys: KeyRange): Row[] {
-    return [...this.disk.rows].filter((row) => isIn(keys, row))
+    // Comparing keys is slow, so each tenant is tested only once.
+    const isTenantIn: boolean[] = []
+    return [...this.disk.rows].filter((row) => (isTenantIn[row.charCodeAt(0)] ??= isIn(keys, row)))
   }
 
   admits(row: Row): boolean {
@@ -179,8 +184,8 @@ export class Database {
   }
 
   commit({
-    inserted = [],
-    deleted = [],
+    inserted = NO_ROWS,
+    deleted = NO_ROWS,
     isEcho = false,
     mark,
     news,

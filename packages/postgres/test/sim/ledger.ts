@@ -92,10 +92,11 @@ export class Ledger {
 
   /** @returns whether the rows are equal. Only damage from outside may make them differ. */
   compared(db: Database, owner: Database, keys: KeyRange): boolean {
-    const differing = [...new Set(db.rowsOf(keys)).symmetricDifference(new Set(owner.rowsOf(keys)))]
+    const differing = [...db.disk.rows.symmetricDifference(owner.disk.rows)].filter((row) => isIn(keys, row))
     if (this.isIntact && differing.length > 0)
       throw new Violation('complete copy', `${db.node} follows ${owner.node}, and differs in ${differing.join()}`)
-    for (const row of owner.rowsOf(keys)) this.unnoticed.get(db)?.delete(row)
+    const unnoticed = this.unnoticed.get(db)
+    for (const row of unnoticed ?? []) if (owner.disk.rows.has(row) && isIn(keys, row)) unnoticed?.delete(row)
     return differing.length === 0
   }
 

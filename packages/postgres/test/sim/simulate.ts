@@ -2,6 +2,7 @@ import { overlapping } from '../../src/db/key-sets.ts'
 import { isOwnership } from '../../src/stored/state-queries.ts'
 import { whyNoStandbyOfHome } from '../../src/streams/home/home-copy.ts'
 import type { Planned } from '../../src/streams/plan/step.ts'
+import { isIn } from './database.ts'
 import { play } from './events.ts'
 import { Violation } from './ledger.ts'
 import type { Mutant } from './mutants.ts'
@@ -39,8 +40,8 @@ function unrestOf(world: World): string | undefined {
     for (const node of [range.owner, ...range.standbys]) {
       const { installing, losses, behindMs = 0 } = world.position(node, range) ?? {}
       if (installing !== false || losses?.debt || behindMs > 3_000) return `${node} is not in sync`
-      const [own, owners] = [node, range.owner].map((each) => world.database(each).rowsOf(range).toSorted().join())
-      if (own !== owners) return `${node} has other rows than the owner`
+      const differing = world.database(node).disk.rows.symmetricDifference(world.database(range.owner).disk.rows)
+      if (differing.values().some((row) => isIn(range, row))) return `${node} has other rows than the owner`
     }
   }
   return undefined

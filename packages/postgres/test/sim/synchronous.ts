@@ -1,5 +1,6 @@
 import type { SynchronousRecord } from '@meridian/protocol'
 import type { NodeId } from '@meridian/topology'
+import { isIn } from './database.ts'
 import type { Database } from './database.ts'
 import { Violation } from './ledger.ts'
 import type { World } from './world.ts'
@@ -47,14 +48,14 @@ export class SynchronousRecords {
     if (!world.ledger.isIntact) return
     for (const range of world.ranges.all) {
       const { state, standby } = this.get(range.owner)
-      const heir = range.standbys.find((node) => node === standby)
-      if (state !== 'in-step' || heir === undefined) continue
-      const { steady, installing } = world.position(heir, range) ?? {}
-      if (world.mutant.flaw === 'any copy in step' ? installing !== false : steady !== true) continue
-      const { rows } = world.database(heir).disk
-      const isLacked = (row: string) => !rows.has(row) && world.ledger.owed.has(row)
-      const lacked = world.database(range.owner).rowsOf(range).filter(isLacked)
-      if (lacked.length > 0) throw new Violation('in step', `${heir} may take over without ${lacked.join()}`)
+      const candidate = range.standbys.find((node) => node === standby)
+      if (state !== 'in-step' || candidate === undefined) continue
+      const missing = world.database(range.owner).disk.rows.difference(world.database(candidate).disk.rows)
+      const lacked = [...missing].filter((row) => isIn(range, row) && world.ledger.owed.has(row))
+      if (lacked.length === 0) continue
+      const { steady, installing } = world.position(candidate, range) ?? {}
+      if (world.mutant.flaw === 'any copy in step' ? installing === false : steady === true)
+        throw new Violation('in step', `${candidate} may take over without ${lacked.join()}`)
     }
   }
 }
