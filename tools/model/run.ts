@@ -35,7 +35,7 @@ interface Run {
   readonly wide: boolean
 }
 
-interface Verdict extends Run {
+interface RunResult extends Run {
   readonly outcome: 'holds' | 'refuted' | 'unknown'
   readonly expected: boolean
   readonly states: number
@@ -75,7 +75,7 @@ async function runsOf(model: string, wide: boolean): Promise<Run[]> {
   return [undefined, ...named].map((mutant) => ({ model, mutant, wide }))
 }
 
-async function check(run: Run, spin: string): Promise<Verdict> {
+async function check(run: Run, spin: string): Promise<RunResult> {
   const began = performance.now()
   const folder = await mkdtemp(join(tmpdir(), 'meridian-model-'))
   try {
@@ -122,7 +122,7 @@ async function check(run: Run, spin: string): Promise<Verdict> {
   }
 }
 
-function print(verdict: Verdict): void {
+function print(verdict: RunResult): void {
   const name = [verdict.model, verdict.wide ? 'wide' : verdict.mutant].filter((part) => part !== undefined).join(' ')
   const seconds = (verdict.durationMs / 1000).toFixed(1)
   const judged = verdict.expected ? 'as expected' : 'NOT AS EXPECTED'
@@ -168,7 +168,7 @@ async function main(): Promise<number> {
   const wide = values.wide === true
   const runs = (await Promise.all((wanted ?? models).map((model) => runsOf(model, wide)))).flat()
   const queue = runs.toSorted((a, b) => Number(a.mutant !== undefined) - Number(b.mutant !== undefined))
-  const verdicts: Verdict[] = []
+  const verdicts: RunResult[] = []
   const work = async (): Promise<void> => {
     for (let run = queue.shift(); run !== undefined; run = queue.shift()) {
       const verdict = await check(run, spin)

@@ -4,14 +4,14 @@ import { tempDir } from '@meridian/testkit'
 import { expect, it } from 'vitest'
 import { StartPatience } from './start-patience.ts'
 
-interface Course {
+interface StartScenario {
   readonly line?: (second: number) => string | false
   readonly facts?: (second: number) => string[]
   /** Of each second. */
   readonly queuedMs?: number
 }
 
-it.each<[string, Course, number]>([
+it.each<[string, StartScenario, number]>([
   ['nothing happens', {}, 61],
   [
     'an error repeats',

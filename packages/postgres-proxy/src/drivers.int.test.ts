@@ -98,13 +98,13 @@ it('serves node-postgres in every recipe', () =>
 it.each([
   ['at once', [], []],
   ['in place of its password', [packet(OPENING.version3, 'user', 'app', '')], ['R']],
-])('says nothing to a client that sends Terminate %s', async (_, before, told) => {
+])('says nothing to a client that sends Terminate %s', async (_, before, received) => {
   const peer = new Peer(connect(running.port, '127.0.0.1'))
   peer.socket.write(Buffer.concat([...before, message(CLIENT.terminate)]))
-  expect(await answers(peer)).toEqual([...told, 'closed'])
+  expect(await answers(peer)).toEqual([...received, 'closed'])
 })
 
-it('tells a client the process id that its notifications have', async () => {
+it('gives a client the process id that its notifications have', async () => {
   const client = await running.connect()
   const notified = once(client, 'notification')
   await client.query('listen news; notify news')

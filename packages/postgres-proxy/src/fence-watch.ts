@@ -25,7 +25,7 @@ const RENEW_EVERY_MS = READ_LEASE.ms / 4
 /** After this silence, either side closes the connection. That frees the locks of a proxy that is cut off. */
 const SILENT_MS = 5_000
 const AGAIN_MS = 200
-const LOOKS_MAX = 256
+const POLLS_MAX = 256
 /**
  * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
  * trip.
@@ -136,7 +136,7 @@ export class FenceWatch {
   /** Why the watch has ended. It is an SqlError if trying again is of no use. */
   failure: Error | undefined
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
-    if (this.#questions.length < LOOKS_MAX) this.#ask(sql, onRow)
+    if (this.#questions.length < POLLS_MAX) this.#ask(sql, onRow)
   })
   readonly #address: string
   readonly #keyspace: ServedKeyspace
@@ -152,7 +152,7 @@ export class FenceWatch {
   /** When the poll was sent that `#fence` answers. */
   #sentAtMs = -Infinity
   #pausedAtMs = -Infinity
-  #lookedAtMs = -Infinity
+  #polledAtMs = -Infinity
   #confirmed = 0
   /** A recall has named an opening that no poll has shown, so its keys may be under an older lease. */
   #isBehind = false
@@ -214,19 +214,19 @@ export class FenceWatch {
   }
 
   /** Polls for the lease on a key, unless a poll has just been sent. An older poll may be a round trip behind. */
-  look(key: Key): void {
+  poll(key: Key): void {
     const opening = this.leaseOf(key)?.opening ?? 0
     if (this.#releasedAtMs.get(opening) === Infinity) {
       this.#withdraw(opening)
       this.#releasedAtMs.set(opening, systemClock.nowMs())
     }
-    if (this.#questions.length < LOOKS_MAX && systemClock.nowMs() - this.#lookedAtMs >= FENCE_EVERY_MS) {
-      this.#lookedAtMs = systemClock.nowMs()
-      this.#look('a statement waits')
+    if (this.#questions.length < POLLS_MAX && systemClock.nowMs() - this.#polledAtMs >= FENCE_EVERY_MS) {
+      this.#polledAtMs = systemClock.nowMs()
+      this.#poll('a statement waits')
     }
   }
 
-  /** Gives the lease up until the next {@link look} for it, and tells a freeze that it need not wait for this proxy. */
+  /** Gives the lease up until the next {@link poll} for it, and tells a freeze that it need not wait for this proxy. */
   release(lease: ReadLease): void {
     if (lease.state !== 'held' && this.#releasedAtMs.get(lease.opening) !== Infinity) return
     end(lease, 'none')
@@ -254,7 +254,7 @@ export class FenceWatch {
         (row) => this.#check(row),
       )
       this.#ask(READ_LEASE.joinSql)
-      this.#look('renewal')
+      this.#poll('renewal')
       this.copy.renew()
       for (;;) this.#hear(await server.peer.next(MESSAGE_BYTES_MAX, signal))
     } finally {
@@ -278,7 +278,7 @@ export class FenceWatch {
       if (this.#reports.size > REPORTS_MAX / 2 && systemClock.nowMs() - atMs > SILENT_MS) this.#withdraw(opening)
     this.#ping()
     this.copy.renew()
-    this.#look('renewal', () => this.#forgetUnused())
+    this.#poll('renewal', () => this.#forgetUnused())
   }
 
   #ping(): void {
@@ -287,8 +287,8 @@ export class FenceWatch {
   }
 
   /** Polls the fence. @param why a comment that shows in `pg_stat_activity` */
-  #look(why: string, then?: () => void): void {
-    this.#ask(`${READ_LEASE.lookSql} -- ${why}`, ([json = ''], sentAtMs) => {
+  #poll(why: string, then?: () => void): void {
+    this.#ask(`${READ_LEASE.pollSql} -- ${why}`, ([json = ''], sentAtMs) => {
       this.#note(mirrorFence(this.#fence, json), sentAtMs)
       then?.()
     })
@@ -323,8 +323,8 @@ export class FenceWatch {
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'release') this.#recall(Number(number))
-    else if (order === 'changed') this.#look('change')
-    else if (order === 'confirm' && this.#isBehind) this.#look('recall', () => this.#confirm(Number(number)))
+    else if (order === 'changed') this.#poll('change')
+    else if (order === 'confirm' && this.#isBehind) this.#poll('recall', () => this.#confirm(Number(number)))
     else if (order === 'confirm') this.#confirm(Number(number))
   }
 

@@ -227,7 +227,7 @@ it('keeps a transaction when only its own connection is ended', async () => {
   expect([await here(client), (await client.query('commit')).command]).toEqual(['east', 'COMMIT'])
 })
 
-it('tells the truth about every transaction while moves race them', async () => {
+it('reports the true outcome of every transaction while moves race them', async () => {
   const seed = seedOf('racing moves')
   const random = seededRandom(seed)
   const acknowledged: string[] = []

@@ -377,7 +377,7 @@ describe('a move', () => {
       regions.announceOwner('west')
       await regions.openFence()
       expect(await write(await later)).toBe('west')
-      expect(await ended).toMatchObject({ code: '57P01', message: expect.stringContaining('did not tell its state') })
+      expect(await ended).toMatchObject({ code: '57P01', message: expect.stringContaining('did not report its state') })
       await (await later).end()
     } finally {
       regions.east.server.resume()

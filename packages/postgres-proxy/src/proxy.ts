@@ -146,7 +146,7 @@ export class PostgresProxy implements AsyncDisposable {
       client.end(error instanceof SqlError ? fatal(error) : undefined)
       // Load balancers connect and leave all the time.
       if (client.isClosed && !(error instanceof SqlError)) log.debug({ err: error }, 'client left before its login')
-      else this.#tell(log, error, 'login refused')
+      else this.#reportError(log, error, 'login refused')
     }
   }
 
@@ -242,7 +242,7 @@ export class PostgresProxy implements AsyncDisposable {
       onEnd: (error) => {
         this.#sessions.delete(session)
         this.#cancels.remove(cancelKey)
-        if (error !== undefined) this.#tell(log, error, 'session ended')
+        if (error !== undefined) this.#reportError(log, error, 'session ended')
       },
     })
     const cancelKey = this.#cancels.add(session, upstream.server.processId)
@@ -252,7 +252,7 @@ export class PostgresProxy implements AsyncDisposable {
     if (this.#stopping.signal.aborted) session.end(this.#stopping.signal.reason)
   }
 
-  #tell(log: Logger, err: unknown, event: string): void {
+  #reportError(log: Logger, err: unknown, event: string): void {
     this.#options.observer?.onError(err instanceof SqlError ? err.code : SQLSTATE.internal)
     if (err === this.#stopping.signal.reason) log.debug({ err }, event)
     else if (err instanceof SqlError) log.warn({ err }, event)

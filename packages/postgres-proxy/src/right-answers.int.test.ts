@@ -232,13 +232,13 @@ describe('a global write is replayed', () => {
   })
 
   /** Until a proxy has polled the copy, it sends no transaction behind a write. This statement waits for that poll. */
-  async function lookAtCopy(proxy: RunningProxy): Promise<void> {
+  async function pollCopy(proxy: RunningProxy): Promise<void> {
     await one(await proxy.connect({ database: 'shop/100' }), 'select pg_advisory_xact_lock(1)')
   }
 
   it('at the latest in the second attempt, if the next transaction follows at once', async () => {
     await using proxy = await regions.startProxy()
-    await lookAtCopy(proxy)
+    await pollCopy(proxy)
     const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
     await attempt()
     expect([await attempt(), await written()]).toEqual(['D west, Z I', [1, 0]])
@@ -246,7 +246,7 @@ describe('a global write is replayed', () => {
 
   it('but not with the next transaction, once the client knows that it has failed', async () => {
     await using proxy = await regions.startProxy()
-    await lookAtCopy(proxy)
+    await pollCopy(proxy)
     const [second, first] = [write(), write()]
     const peer = await rawSession(proxy.port, 'shop/100')
     onTestFinished(() => peer.end())
@@ -281,7 +281,7 @@ describe('a prepared statement whose replacement the database has skipped', () =
   })
 })
 
-describe('0A000, and no 40001, tells of a transaction that would always fail', () => {
+describe('0A000, and no 40001, reports a transaction that would always fail', () => {
   it.each<[string, string, () => Step[]]>([
     ['a local table before', 'shop/100', () => ['begin', 'delete from jobs', write(), 'commit']],
     ['a local table after', 'shop/100', () => ['begin', write(), 'select from people, public.jobs', 'commit']],
@@ -400,7 +400,7 @@ describe('a session that changes its database', () => {
   const as = (tenant: number, sql: string): Step[] => ['begin', `set local meridian.key = ${tenant}`, sql, 'commit']
   const add = (tenant: number) => as(tenant, `insert into notes values (${tenant})`)
 
-  it('tells no id of an earlier insert', async () => {
+  it('reports no id of an earlier insert', async () => {
     expect(await session('shop', ...add(1), ...add(100), 'select lastval()')).toBe('E 55000, Z I')
   })
 

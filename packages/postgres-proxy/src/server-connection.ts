@@ -64,7 +64,7 @@ function statementIn(portal: string, text: string, runs: readonly (readonly stri
 /**
  * The proxy's connection to a database, logged in as a client's user. The client's messages pass through `peer`. The proxy
  * can put queries of its own between them, whose responses the client never sees: `ask` between transactions, `peek` inside
- * one, and `tell` without waiting.
+ * one, and `sendInBackground` without waiting.
  */
 export class ServerConnection {
   readonly address: string
@@ -78,8 +78,8 @@ export class ServerConnection {
   onNotification: ((whole: Buffer) => void) | undefined
   readonly #way: Way
   #cancelKey: Buffer | undefined
-  /** Pending until the response to the last `tell` is read. It never rejects. */
-  #telling: Promise<void> | undefined
+  /** Pending until the response to the last `sendInBackground` is read. It never rejects. */
+  #backgroundRequest: Promise<void> | undefined
   /** Pending until the database has got all cancel requests. It never rejects. */
   #canceling: Promise<unknown> | undefined
 
@@ -149,22 +149,22 @@ export class ServerConnection {
    * Sends messages of the proxy without waiting for their responses, so that more can follow at once. A failure closes the
    * connection.
    */
-  tell(messages: readonly Buffer[]): void {
+  sendInBackground(messages: readonly Buffer[]): void {
     this.peer.socket.write(Buffer.concat([...messages, SYNC]))
     const read = async (before: Promise<void> | undefined): Promise<void> => {
       await before
       if (this.peer.socket.destroyed) return
       const answer = await this.#answer(new AbortController().signal).catch(() => undefined)
       if (!Array.isArray(answer)) return void this.peer.socket.destroy()
-      if (this.#telling === telling) this.#telling = undefined
+      if (this.#backgroundRequest === backgroundRequest) this.#backgroundRequest = undefined
       this.peer.listener?.onInput()
     }
-    const telling = (this.#telling = read(this.#telling))
+    const backgroundRequest = (this.#backgroundRequest = read(this.#backgroundRequest))
   }
 
-  /** Whether the next messages of the database answer a `tell`. It stays true after a failure. */
-  get isTelling(): boolean {
-    return this.#telling !== undefined
+  /** Whether the next messages of the database answer a `sendInBackground`. It stays true after a failure. */
+  get hasBackgroundRequest(): boolean {
+    return this.#backgroundRequest !== undefined
   }
 
   /** Stops the database's idle timeouts until its next ReadyForQuery, as any message does. Only between two messages. */
@@ -178,8 +178,8 @@ export class ServerConnection {
     if (this.#canceling !== undefined) await this.#canceling
     this.peer.socket.write(messages)
     try {
-      if (this.#telling !== undefined) await unlessAborted(this.#telling, signal)
-      if (this.isTelling) throw new Error('the connection was closed')
+      if (this.#backgroundRequest !== undefined) await unlessAborted(this.#backgroundRequest, signal)
+      if (this.hasBackgroundRequest) throw new Error('the connection was closed')
       const answer = await read()
       this.isAsking = false
       return answer

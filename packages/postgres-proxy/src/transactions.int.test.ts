@@ -257,7 +257,7 @@ describe('a transaction that writes global rows', () => {
   })
 })
 
-it('a session without a tenant writes at the owner of the key that it draws', async () => {
+it('a session without a tenant writes at the owner of the key that it generates', async () => {
   const client = await pooled()
   await client.query('begin')
   const insert = `insert into notes values (100 + floor(random() * 100)) returning tenant, here()`
@@ -270,7 +270,7 @@ it('a session without a tenant writes at the owner of the key that it draws', as
 
 it('a session sees the same OIDs of types in every database', async () => {
   const client = await pooled()
-  const look = async (tenant: number) => {
+  const observe = async (tenant: number) => {
     const comment = `/* meridian.key=${tenant} */`
     const { fields } = await client.query(`select '{sad}'::mood[], 's'::size ${comment}`)
     const oids = fields.map(({ dataTypeID }) => dataTypeID)
@@ -286,9 +286,9 @@ it('a session sees the same OIDs of types in every database', async () => {
   }
   const own = ({ agent }: typeof regions.east) => one(agent, `select 'public.mood'::regtype::oid`)
   expect(await own(regions.east)).not.toBe(await own(regions.west))
-  const east = await look(1)
+  const east = await observe(1)
   expect(east.found[0]).toMatchObject([{ typname: '_mood', typelem: await own(regions.east) }, { typname: 'size' }])
-  expect(await look(100)).toEqual(east)
+  expect(await observe(100)).toEqual(east)
   await client.end()
 })
 

@@ -49,7 +49,7 @@ export class UnusedLeases {
   #takeBack(start: Key): void {
     const watch = this.#released.get(start)
     this.#released.delete(start)
-    watch?.look(start)
+    watch?.poll(start)
     watch?.copy.doubt()
   }
 }

@@ -63,7 +63,7 @@ export * from './agent/index.ts'
 export { PAUSE_CHANNEL } from './stored/pause.ts'
 export { check } from './setup/check/check.ts'
 /** @internal */
-export { checkReach } from './setup/check/reach.ts'
+export { checkConnectivity } from './setup/check/reach.ts'
 /** @internal */
 export { distrustText } from './db/distrust.ts'
 export type { Checked } from './setup/check/check.ts'

@@ -7,11 +7,11 @@
  * - `harmless`: it runs, and nothing else happens.
  * - `refused`: it fails, by the guard, the fence or PostgreSQL.
  * - `compared`: it runs. No copy can take over until it has been compared.
- * - `mended`: it runs, and the agent restores what it has changed.
+ * - `repaired`: it runs, and the agent restores what it has changed.
  * - `reported`: it runs, and `status` names the table and the remedy.
  */
-type Effect = 'harmless' | 'refused' | 'compared' | 'mended' | 'reported'
-export type Outcome = Effect | `${'mended' | 'reported' | 'mended reported'} compared`
+type Effect = 'harmless' | 'refused' | 'compared' | 'repaired' | 'reported'
+export type Outcome = Effect | `${'repaired' | 'reported' | 'repaired reported'} compared`
 
 export const SCHEMA = `
 create type mood as enum ('ok', 'sad');
@@ -161,15 +161,15 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
   ],
   [
     'compared',
-    'mended compared',
+    'repaired compared',
     'alter table orders disable trigger user; alter table orders enable trigger user',
     'alter table orders enable trigger meridian_guard_write',
     'alter table events1 disable trigger meridian_guard_delete',
   ],
-  ['harmless', 'mended', 'alter table meridian.signal disable trigger user'],
+  ['harmless', 'repaired', 'alter table meridian.signal disable trigger user'],
   [
-    'mended compared',
-    'mended compared',
+    'repaired compared',
+    'repaired compared',
     'alter table orders disable trigger user',
     'alter table orders disable trigger all',
     'alter table events disable trigger user',
@@ -182,10 +182,15 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
     `alter publication meridian_all set (publish = 'insert')`,
     'alter publication meridian_all drop table users',
   ],
-  ['refused', 'mended compared', 'drop trigger meridian_write on orders', 'drop trigger meridian_guard_write on users'],
   [
-    'mended',
-    'mended',
+    'refused',
+    'repaired compared',
+    'drop trigger meridian_write on orders',
+    'drop trigger meridian_guard_write on users',
+  ],
+  [
+    'repaired',
+    'repaired',
     'drop trigger meridian_truncate on orders',
     `select setval('orders_id_seq', 50)`,
     `select setval('orders_id_seq', 1, false)`,
@@ -196,7 +201,7 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
   ],
   [
     'refused',
-    'mended',
+    'repaired',
     'drop index orders_tenant_identity',
     'drop index concurrently orders_tenant_identity',
     'alter table orders replica identity default',
@@ -227,7 +232,7 @@ export const COMMANDS: readonly (readonly [Outcome, Outcome, ...(string | readon
     'create table child () inherits (users)',
     'alter table orders rename tenant to account',
   ],
-  ['refused', 'mended reported compared', 'drop table users'],
+  ['refused', 'repaired reported compared', 'drop table users'],
   [
     'refused',
     'refused',

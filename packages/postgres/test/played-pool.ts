@@ -77,14 +77,14 @@ export async function startPool(
     })
     const session = await Session.open(database.address(), self, signal)
     const note = (fields: object, event: string): void => void lines.push(`${self} ${event} ${JSON.stringify(fields)}`)
-    const told = { assignments: [] as Assignment[] }
+    const assigned = { assignments: [] as Assignment[] }
     const reconciler = new Reconciler({
       self,
       connections: session.forSteps,
       observe: session.observe,
       observed: () => session.state,
       peers: new Map(await Promise.all(peers)),
-      assignments: () => told.assignments,
+      assignments: () => assigned.assignments,
       synchronousStandby: undefined,
       limits: { ...AGENT_LIMITS, idleMs: 2_000, settleMs: 60_000, ...limits },
       leaseLeft: () => 3_600_000,
@@ -99,10 +99,10 @@ export async function startPool(
       loop.catch((error: unknown) => broken.push(messageOf(error)))
     const app = await database.session()
     stack.defer(() => app.end())
-    const facts = () => reconciler.factsOf(session.state, told.assignments)
+    const facts = () => reconciler.factsOf(session.state, assigned.assignments)
     return {
       self,
-      told,
+      assigned,
       database,
       reconciler,
       facts,
@@ -126,9 +126,9 @@ export async function startPool(
   let [ranges, ids] = [[] as PlayedRange[], 0]
 
   /** Sends the present assignments to these nodes. */
-  function tell(nodes = NODES): void {
-    for (const { self, told, reconciler } of nodes.map(siteOf)) {
-      told.assignments = ranges
+  function sendAssignments(nodes = NODES): void {
+    for (const { self, assigned, reconciler } of nodes.map(siteOf)) {
+      assigned.assignments = ranges
         .filter(({ holders }) => holders.includes(self))
         .map((range) => ({
           ...range,
@@ -174,7 +174,7 @@ export async function startPool(
   /** Stops the writes of these ranges, and waits until the target has reached their barriers. */
   async function freeze(some: readonly PlayedRange[], target: NodeId): Promise<void> {
     for (const range of some) range.freeze = FREEZE
-    tell([...new Set(some.map(({ owner }) => owner))])
+    sendAssignments([...new Set(some.map(({ owner }) => owner))])
     await until('the target has the barriers', () => {
       const barriers = new Map(
         sites.flatMap((site) => barriersOf(site.facts(), FREEZE)).map(({ shardId, index }) => [shardId, index]),
@@ -201,7 +201,7 @@ export async function startPool(
     sites,
     lines,
     until,
-    tell,
+    sendAssignments,
     settled,
     freeze,
     give,
@@ -225,7 +225,7 @@ export async function startPool(
     async move(some: readonly PlayedRange[], target: NodeId): Promise<void> {
       await freeze(some, target)
       give(some, target)
-      tell()
+      sendAssignments()
     },
     /** Cuts or restores the network link by which `reader` reaches the database of `source`. */
     link(source: NodeId, reader: NodeId, isUp: boolean): void {

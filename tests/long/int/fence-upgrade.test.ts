@@ -30,7 +30,7 @@ it.skipIf(skipped)(
     const [app, slow] = [await database.session(), await database.session()]
     const tables = present.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] })
     const look = async (): Promise<unknown> =>
-      present.mirrorFence(undefined, JSON.stringify(await value(newProxy, READ_LEASE.lookSql))).shards
+      present.mirrorFence(undefined, JSON.stringify(await value(newProxy, READ_LEASE.pollSql))).shards
     const openToken = (): Promise<unknown> => value(oldProxy, `select meridian.open_token('1')`)
 
     await previous.install(agent, tables, { keyType: 'bigint' })

@@ -84,7 +84,7 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
   it('tells a person the values in an error, and not the tool, which may store it', async () => {
     const { stderr } = await shop.psql('alter table notes alter text type int using text::int')
     expect(stderr).toMatch(/ERROR: +invalid input syntax for type integer: "\.\.\."/)
-    expect(stderr).toMatch(/The tool is not told these values.*integer: "\w/)
+    expect(stderr).toMatch(/The tool is not given these values.*integer: "\w/)
   })
 
   it('refuses to make global rows of the rows of tenants', async () => {

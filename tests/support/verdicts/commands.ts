@@ -3,7 +3,7 @@ import type { Question, Unasked } from './question.ts'
 
 const SILENT = 'ap-southeast is silent'
 const NO_MAP = 'the map of ap-southeast has not arrived'
-const NO_NODES = 'ap-southeast has not told which nodes it has'
+const NO_NODES = 'ap-southeast has not reported which nodes it has'
 const NO_ANSWER = ['exit 1', /UNAVAILABLE.*ap-southeast/]
 const NO_DATABASE = ['exit 1', 'cannot connect to postgres']
 const NOT_REACHED = ['exit 6', 'ap-southeast did not answer']

@@ -7,7 +7,7 @@ const dry = (line: string, body?: object): string => `${line}?validateOnly=true 
 const SILENT = '"silent_regions":["ap-southeast"]'
 const UNREACHABLE = ['"unreachable":["ap-southeast"]']
 const NO_MAP = ['status 503', 'the map of ap-southeast has not arrived']
-const NO_NODES = ['ap-southeast has not told which nodes it has']
+const NO_NODES = ['ap-southeast has not reported which nodes it has']
 const NO_COUNTS = /"unknown":\[.*\{"region":"ap-southeast"[^}]*"ongoing":true/
 const ONE_REPLICA = ['status 400', 'keep one replica']
 const STOPPED = ['"obstacles":["the copy in eu-west has stopped', /"lagMs":\d{4}/]

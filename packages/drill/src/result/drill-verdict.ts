@@ -1,5 +1,5 @@
-import { changesOf, changesSomething } from './course.ts'
-import type { Course } from './course.ts'
+import { changesOf, changesSomething } from './drill-timeline.ts'
+import type { DrillTimeline } from './drill-timeline.ts'
 import type { DrillResult, Objective } from './drill-result.ts'
 import { tenantMeasures } from './real-tenants.ts'
 import { counted, MEASURE_TITLES, objectiveTexts, sentence, timeText } from './words.ts'
@@ -10,12 +10,12 @@ type Decision = Pick<DrillResult, 'verdict' | 'why'>
 const decided = (verdict: Decision['verdict'], why: string): Decision => ({ verdict, why: sentence(why) })
 
 /** The first rule that applies decides. */
-export function decide(course: Course, findings: Findings): Decision {
-  const { ended } = course
+export function decide(timeline: DrillTimeline, findings: Findings): Decision {
+  const { ended } = timeline
   const { claims, objectives, faults, steps, pairs } = findings
   if (ended === undefined)
     return decided('stopped', 'the history ends before the drill does: the runner was killed, or still runs')
-  if (course.cutShort) {
+  if (timeline.cutShort) {
     const before = ended.why === '' ? '' : `${ended.why}; then `
     return decided(
       'stopped',
@@ -52,7 +52,7 @@ export function decide(course: Course, findings: Findings): Decision {
 
   if (idle !== undefined)
     return decided('void', `nothing shows that the fault "${idle.says}" had an effect, so the drill proves nothing`)
-  if (faults.length === 0 && !changedWithoutFault(course))
+  if (faults.length === 0 && !changedWithoutFault(timeline))
     return decided('void', 'the drill had no fault and nothing moved, so it proves nothing')
 
   const unknown = claims.find(({ verdict }) => verdict === 'unknown')
@@ -64,13 +64,13 @@ export function decide(course: Course, findings: Findings): Decision {
 }
 
 /** A planned move is a rehearsal too. So is a wait in which something happened that a person caused by hand. */
-function changedWithoutFault(course: Course): boolean {
-  const kinds = course.steps.some(changesSomething)
+function changedWithoutFault(timeline: DrillTimeline): boolean {
+  const kinds = timeline.steps.some(changesSomething)
     ? (['owner'] as const)
     : (['owner', 'region', 'global-leader'] as const)
   return (
-    course.steps.some(({ name, status }) => (name === 'split' || name === 'merge') && status === 'done') ||
-    kinds.some((what) => changesOf(course, what).some(({ t }) => t >= course.measured.from))
+    timeline.steps.some(({ name, status }) => (name === 'split' || name === 'merge') && status === 'done') ||
+    kinds.some((what) => changesOf(timeline, what).some(({ t }) => t >= timeline.measured.from))
   )
 }
 

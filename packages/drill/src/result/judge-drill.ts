@@ -5,8 +5,8 @@ import { judgeWorkload } from '../workload/judge-workload.ts'
 import type { LostWrite } from '../workload/judge-workload.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
 import { NO_LOSS } from '../workload/workload-claim.ts'
-import { changesOf, courseOf, overlap } from './course.ts'
-import type { Course } from './course.ts'
+import { changesOf, timelineOf, overlap } from './drill-timeline.ts'
+import type { DrillTimeline } from './drill-timeline.ts'
 import { RESULT_FORMAT, RESULT_VERSION } from './drill-result.ts'
 import type { DrillResult, FaultResult, LostWriteResult, Pause, Recovery, StepResult } from './drill-result.ts'
 import { decide } from './drill-verdict.ts'
@@ -32,20 +32,20 @@ const UNREAD = { claim: 'no-loss', says: NO_LOSS, why: 'without the table meridi
  * @throws MeridianError INVALID_ARGUMENT if the history is not that of one drill
  */
 export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
-  const course = courseOf(history)
-  const { begun, baseline, measured, msAt } = course
+  const timeline = timelineOf(history)
+  const { begun, baseline, measured, msAt } = timeline
   const { id, region, regions, setting, cluster, startedAt, requester, reason, versions, seed, command, witnessed } =
     begun
-  const pauses = pausesOf(course)
+  const pauses = pausesOf(timeline)
   const workload = judgeWorkload(history)
-  const stores = storeClaims(course)
+  const stores = storeClaims(timeline)
   const wasRead =
     workload.lost.length > 0 ||
     workload.claims.some(({ claim, verdict }) => claim === 'no-loss' && verdict !== 'unknown')
-  const recovery = recoveryOf(course, pauses)
-  const lost = wasRead ? lostOf(course, workload.lost) : null
-  const writes = countWrites(course, pauses)
-  const outages = course.cutShort && begun.drill.workload.kind === 'postgres' ? null : outagesOf(history)
+  const recovery = recoveryOf(timeline, pauses)
+  const lost = wasRead ? lostOf(timeline, workload.lost) : null
+  const writes = countWrites(timeline, pauses)
+  const outages = timeline.cutShort && begun.drill.workload.kind === 'postgres' ? null : outagesOf(history)
   const moves = movesOf(history)
   const probed = eventsOf(history, 'drill.workload')[0]?.probes === true
   const findings = {
@@ -66,9 +66,9 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
       witnessed,
     },
     drill: begun.drill,
-    objectives: objectivesOf(course, pauses, { recovery, lost, writes, outages, moves, probed }),
+    objectives: objectivesOf(timeline, pauses, { recovery, lost, writes, outages, moves, probed }),
     recovery,
-    pairs: pairsOf(course, pauses),
+    pairs: pairsOf(timeline, pauses),
     baseline: {
       ms: msAt(baseline.to) - msAt(baseline.from),
       gapMs: pauses.baselineGapMs === null ? null : Math.round(pauses.baselineGapMs),
@@ -78,43 +78,43 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     outages,
     moves,
     probed,
-    faults: faultsOf(course, pauses),
-    steps: stepsOf(course),
+    faults: faultsOf(timeline, pauses),
+    steps: stepsOf(timeline),
     claims: [...workload.claims, ...stores.claims],
     notJudged: [...(probed ? [UNREAD] : []), ...stores.notJudged],
-    changes: course.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
-    load: loadOf(course, pauses),
+    changes: timeline.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
+    load: loadOf(timeline, pauses),
   }
   const head = { format: RESULT_FORMAT, version: RESULT_VERSION } as const
-  return { ...head, ...decide(course, { ...head, ...findings }), ...findings }
+  return { ...head, ...decide(timeline, { ...head, ...findings }), ...findings }
 }
 
-function pauseOf({ msAt }: Course, { from, to, open }: Gap): Pause {
+function pauseOf({ msAt }: DrillTimeline, { from, to, open }: Gap): Pause {
   return { fromMs: msAt(from), toMs: msAt(to), ms: msAt(to) - msAt(from), open }
 }
 
-function recoveryOf(course: Course, { pairs }: Pauses): Recovery | null {
+function recoveryOf(timeline: DrillTimeline, { pairs }: Pauses): Recovery | null {
   const gap = worstOf(pairs.flat(), 'outage')
   // The loss of a region is measured only by a client elsewhere that writes to its range.
-  const watched = course.faults.every(
-    ({ whole, region }) => !whole || course.writes.some(({ client, range }) => range === region && client !== region),
+  const watched = timeline.faults.every(
+    ({ whole, region }) => !whole || timeline.writes.some(({ client, range }) => range === region && client !== region),
   )
-  if (gap === undefined || !watched || course.ended === undefined) return null
-  return { client: gap.client, range: gap.range, ...pauseOf(course, gap), phases: phasesOf(course, gap) }
+  if (gap === undefined || !watched || timeline.ended === undefined) return null
+  return { client: gap.client, range: gap.range, ...pauseOf(timeline, gap), phases: phasesOf(timeline, gap) }
 }
 
-function pairsOf(course: Course, { pairs }: Pauses): DrillResult['pairs'] {
+function pairsOf(timeline: DrillTimeline, { pairs }: Pauses): DrillResult['pairs'] {
   return pairs
     .flatMap((gaps) => {
       const [outage = null, failback = null, excused = null] = (['outage', 'failback', 'excused'] as const)
         .map((kind) => worstOf(gaps, kind))
-        .map((gap) => gap && pauseOf(course, gap))
+        .map((gap) => gap && pauseOf(timeline, gap))
       return gaps.slice(0, 1).map(({ client, range }) => ({ client, range, outage, failback, excused }))
     })
     .toSorted((a, b) => (`${a.range} ${a.client}` < `${b.range} ${b.client}` ? -1 : 1))
 }
 
-function countWrites({ writes, faults }: Course, { pairs }: Pauses): DrillResult['writes'] {
+function countWrites({ writes, faults }: DrillTimeline, { pairs }: Pauses): DrillResult['writes'] {
   const counts = { acknowledged: 0, failed: 0, unknown: 0, excused: 0 }
   // A region needs some time to come back after its fault has ended.
   const returning = pairs
@@ -136,32 +136,32 @@ function countWrites({ writes, faults }: Course, { pairs }: Pauses): DrillResult
 }
 
 /** A region that is cut off acknowledges writes for some seconds more. So ages count back from its last one, if that is later. */
-function lostOf(course: Course, lost: readonly LostWrite[]): readonly LostWriteResult[] {
-  const moves = changesOf(course, 'owner')
+function lostOf(timeline: DrillTimeline, lost: readonly LostWrite[]): readonly LostWriteResult[] {
+  const moves = changesOf(timeline, 'owner')
   const moveAfter = ({ range, t }: LostWrite) => moves.find((move) => move.subject === range && move.t > t)
   // The writes are in the order of time, so the last of each takeover stays.
   const newest = new Map(lost.map((write) => [moveAfter(write), write.t]))
   return lost.map((write) => {
     const { key, client, range, t, declared } = write
     const moved = moveAfter(write)
-    const before = course.faults.filter(({ t0 }) => t0 < (moved?.t ?? Infinity))
+    const before = timeline.faults.filter(({ t0 }) => t0 < (moved?.t ?? Infinity))
     // The fault that took its owner away, rather than one that only made the standby lag.
     const fault = before.findLast(({ whole, region }) => whole && region === moved?.from) ?? before.at(-1)
-    const end = Math.max(fault?.on ?? course.measured.from, newest.get(moved) ?? t)
-    return { key, client, range, atMs: course.msAt(t), ageMs: course.msAt(end) - course.msAt(t), declared }
+    const end = Math.max(fault?.on ?? timeline.measured.from, newest.get(moved) ?? t)
+    return { key, client, range, atMs: timeline.msAt(t), ageMs: timeline.msAt(end) - timeline.msAt(t), declared }
   })
 }
 
-function faultsOf(course: Course, pauses: Pauses): readonly FaultResult[] {
-  return course.faults.map((event) => {
+function faultsOf(timeline: DrillTimeline, pauses: Pauses): readonly FaultResult[] {
+  return timeline.faults.map((event) => {
     const { fault, says, region, whole, hit, note, lag = null } = event
-    const signs = signsOf(event, course, pauses)
-    const span = { fromMs: course.msAt(event.on), toMs: course.msAt(event.t) }
+    const signs = signsOf(event, timeline, pauses)
+    const span = { fromMs: timeline.msAt(event.on), toMs: timeline.msAt(event.t) }
     return { fault, says, region, whole, ...span, hit, note, lag, bit: signs.length > 0, signs }
   })
 }
 
-function stepsOf({ begun, steps, msAt }: Course): readonly StepResult[] {
+function stepsOf({ begun, steps, msAt }: DrillTimeline): readonly StepResult[] {
   return begun.drill.steps.map((written, at) => {
     const { name } = written
     const step = steps.find(({ number }) => number === at + 1)
@@ -176,7 +176,7 @@ function stepsOf({ begun, steps, msAt }: Course): readonly StepResult[] {
   })
 }
 
-function loadOf({ writes, baseline, measured, msAt }: Course, { pairs, noiseMs }: Pauses): DrillResult['load'] {
+function loadOf({ writes, baseline, measured, msAt }: DrillTimeline, { pairs, noiseMs }: Pauses): DrillResult['load'] {
   const usual = writes
     .filter(({ status, t }) => status === 'ok' && t <= baseline.to)
     .map(({ t0, t }) => (t - t0) / NS_PER_MS)

@@ -1,6 +1,6 @@
 import { eventsOf } from '@meridian/history'
-import { takeoversOf } from './course.ts'
-import type { Course } from './course.ts'
+import { takeoversOf } from './drill-timeline.ts'
+import type { DrillTimeline } from './drill-timeline.ts'
 import type { DrillResult, MeasureName, Objective } from './drill-result.ts'
 import { longestOf } from './gaps.ts'
 import { controlGaps, worstOf } from './pauses.ts'
@@ -11,15 +11,16 @@ type Findings = Pick<DrillResult, 'recovery' | 'lost' | 'writes' | 'outages' | '
 
 /** Each measure beside its objective, if the drill has one, and beside what `region what-if` predicted. */
 export function objectivesOf(
-  course: Course,
+  timeline: DrillTimeline,
   { pairs }: Pauses,
   { recovery, lost, writes, outages, moves, probed }: Findings,
 ): readonly Objective[] {
-  const { objectives: wanted } = course.begun.drill
-  const takeovers = takeoversOf(course)
+  const { objectives: wanted } = timeline.begun.drill
+  const takeovers = takeoversOf(timeline)
   // The prediction is about the loss of the region under test.
-  const lostRegion = takeovers > 0 || course.faults.some(({ whole, region }) => whole && region === course.begun.region)
-  const predicted = lostRegion ? eventsOf(course.history, 'drill.predicted')[0] : undefined
+  const lostRegion =
+    takeovers > 0 || timeline.faults.some(({ whole, region }) => whole && region === timeline.begun.region)
+  const predicted = lostRegion ? eventsOf(timeline.history, 'drill.predicted')[0] : undefined
 
   const row = (
     name: MeasureName,
@@ -29,7 +30,7 @@ export function objectivesOf(
     prediction: number | null = null,
     atLeast = false,
   ): Objective => {
-    const measured = found === null || course.ended === undefined ? null : Math.round(found)
+    const measured = found === null || timeline.ended === undefined ? null : Math.round(found)
     const missed =
       limit === 'declared' ? lost?.some(({ declared }) => !declared) : atLeast || (measured ?? 0) > (limit ?? 0)
     const status = limit === undefined ? 'none' : measured === null ? 'unknown' : missed === true ? 'missed' : 'met'
@@ -43,7 +44,7 @@ export function objectivesOf(
   ): Objective => row(name, 'ms', limit, gap?.ms ?? null, prediction, gap?.open)
 
   const failback = worstOf(pairs.flat(), 'failback')
-  const control = controlGaps(course)?.gaps
+  const control = controlGaps(timeline)?.gaps
   const oldestMs = lost?.reduce((most, { ageMs }) => Math.max(most, ageMs), 0) ?? null
   const tenants = tenantMeasures(outages)
   const isHit = outages?.length !== 0

@@ -1,7 +1,7 @@
 import { eventsOf } from '@meridian/history'
 import type { TimedWrite } from '../workload/timed-write.ts'
-import { changesSomething, overlap, within } from './course.ts'
-import type { Course } from './course.ts'
+import { changesSomething, overlap, within } from './drill-timeline.ts'
+import type { DrillTimeline } from './drill-timeline.ts'
 import { gapsByPair, longestGaps, longestOf, NS_PER_MS } from './gaps.ts'
 import type { Gap } from './gaps.ts'
 
@@ -29,8 +29,8 @@ export const byPair = (writes: readonly TimedWrite[]): Map<string, TimedWrite[]>
 
 export const noiseBeyond = (usualMs: number): number => Math.max(NOISE_MS_MIN, NOISE_FACTOR * usualMs)
 
-export function pausesOf(course: Course): Pauses {
-  const { writes, baseline, measured } = course
+export function pausesOf(timeline: DrillTimeline): Pauses {
+  const { writes, baseline, measured } = timeline
   const baselineGapMs =
     baseline.to > baseline.from ? (longestGaps(writes, baseline.from, baseline.to)[0]?.ms ?? null) : null
   // What the rate alone explains. A restless baseline must not hide that writes have stopped.
@@ -46,7 +46,7 @@ export function pausesOf(course: Course): Pauses {
       : { ...gap, to, ms: (to - gap.from) / NS_PER_MS, open: false }
   }
   const pairs = gapsByPair(writes, measured.from, measured.to).map((gaps) =>
-    gaps.map(closed).map((gap) => ({ ...gap, kind: kindOf(gap, course, idleMs) })),
+    gaps.map(closed).map((gap) => ({ ...gap, kind: kindOf(gap, timeline, idleMs) })),
   )
   return { pairs, baselineGapMs, noiseMs }
 }
@@ -65,7 +65,7 @@ export function sendingIntervalMs(writes: readonly TimedWrite[]): number {
   return Math.max(0, ...usual) / NS_PER_MS
 }
 
-function kindOf(gap: Gap, { faults, steps }: Course, idleMs: number): SortedGap['kind'] {
+function kindOf(gap: Gap, { faults, steps }: DrillTimeline, idleMs: number): SortedGap['kind'] {
   if (faults.some(({ whole, region, t0, t }) => whole && region === gap.client && overlap(gap, { from: t0, to: t })))
     return 'excused'
   // The last thing that the drill did before the gap ended explains it, unless the gap is older.
@@ -85,7 +85,7 @@ export function controlGaps({
   history,
   baseline,
   measured,
-}: Course): { gaps: readonly Gap[]; noiseMs: number } | undefined {
+}: DrillTimeline): { gaps: readonly Gap[]; noiseMs: number } | undefined {
   const commits = eventsOf(history, 'drill.commit').map(({ t0, t, ok }): TimedWrite => ({
     client: '',
     range: '',

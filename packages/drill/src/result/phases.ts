@@ -1,6 +1,6 @@
 import type { EventOf } from '@meridian/history'
-import { within } from './course.ts'
-import type { Course } from './course.ts'
+import { within } from './drill-timeline.ts'
+import type { DrillTimeline } from './drill-timeline.ts'
 import type { Phase } from './drill-result.ts'
 import { NS_PER_MS } from './gaps.ts'
 import type { Gap } from './gaps.ts'
@@ -9,7 +9,7 @@ import type { Gap } from './gaps.ts'
 const SEEN_LATE_NS = 2000 * NS_PER_MS
 
 /** Divides a gap at the changes that the runner saw. The phases add up to its length. */
-export function phasesOf({ seen, msAt }: Course, gap: Gap): readonly Phase[] {
+export function phasesOf({ seen, msAt }: DrillTimeline, gap: Gap): readonly Phase[] {
   const changes = seen.filter(({ from, t }) => from !== '' && within(t, { from: gap.from, to: gap.to + SEEN_LATE_NS }))
   const ofRange = (kind: string): EventOf<'drill.seen'>[] =>
     changes.filter(({ what, subject }) => what === kind && subject === gap.range)

@@ -2,8 +2,8 @@ import { eventsOf } from '@meridian/history'
 import type { EventOf } from '@meridian/history'
 import type { StepName } from '../file/drill-file.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
-import { changesOf, changesSomething, overlap, within } from './course.ts'
-import type { Course, Interval } from './course.ts'
+import { changesOf, changesSomething, overlap, within } from './drill-timeline.ts'
+import type { DrillTimeline, Interval } from './drill-timeline.ts'
 import { longestOf, NS_PER_MS } from './gaps.ts'
 import { byPair, controlGaps, quantile } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
@@ -30,37 +30,39 @@ interface Move extends Interval {
 }
 
 /** What showed that a fault bit, while it was in force or just after. Empty if nothing did. */
-export function signsOf(fault: Fault, course: Course, pauses: Pauses): readonly string[] {
-  const next = course.steps.find((step) => changesSomething(step) && step.from > fault.t)
+export function signsOf(fault: Fault, timeline: DrillTimeline, pauses: Pauses): readonly string[] {
+  const next = timeline.steps.find((step) => changesSomething(step) && step.from > fault.t)
   const during = { from: fault.t0, to: Math.min(fault.t + AFTER_NS, next?.from ?? Infinity) }
-  const moves = movesOf(course, fault)
+  const moves = movesOf(timeline, fault)
   return [
     ...(fault.proof === undefined ? [] : [fault.proof]),
-    ...changeSigns(fault, course, during, moves),
-    ...gapSigns(course, pauses, during, moves),
-    ...errorSigns(course, during, moves),
-    ...latencySigns(fault, course),
+    ...changeSigns(fault, timeline, during, moves),
+    ...gapSigns(timeline, pauses, during, moves),
+    ...errorSigns(timeline, during, moves),
+    ...latencySigns(fault, timeline),
   ]
 }
 
 /** An evacuation is a fault and a move. Its own effects count. */
-function movesOf(course: Course, fault: Fault): readonly Move[] {
-  const operations = course.seen.filter(({ what, subject }) => what === 'operation' && !subject.startsWith('takeover '))
-  return course.steps
+function movesOf(timeline: DrillTimeline, fault: Fault): readonly Move[] {
+  const operations = timeline.seen.filter(
+    ({ what, subject }) => what === 'operation' && !subject.startsWith('takeover '),
+  )
+  return timeline.steps
     .filter((step) => PLANNED.includes(step.name) && !(step.name === fault.fault && within(fault.t0, step)))
     .map((step) => {
       // The operation may outlast the step that began it.
       const own = new Set(operations.filter(({ t }) => within(t, step)).map(({ subject }) => subject))
       const last = operations.findLast(({ subject }) => own.has(subject))?.t ?? step.to
       const move = { from: step.from, to: Math.max(step.to, last) + AFTER_NS }
-      const moved = changesOf(course, 'owner').filter(({ t }) => within(t, move))
-      return { ...move, ranges: [course.begun.region, ...moved.map(({ subject }) => subject)] }
+      const moved = changesOf(timeline, 'owner').filter(({ t }) => within(t, move))
+      return { ...move, ranges: [timeline.begun.region, ...moved.map(({ subject }) => subject)] }
     })
 }
 
 /** The first change of each kind. */
-function changeSigns(fault: Fault, course: Course, during: Interval, moves: readonly Move[]): string[] {
-  const { seen, baseline } = course
+function changeSigns(fault: Fault, timeline: DrillTimeline, during: Interval, moves: readonly Move[]): string[] {
+  const { seen, baseline } = timeline
   const shows = ({ what, subject, to, t }: EventOf<'drill.seen'>): boolean => {
     const planned = moves.some((move) => within(t, move) && move.ranges.includes(subject))
     const same = seen.filter((other) => other.subject === subject)
@@ -90,23 +92,30 @@ function changeSigns(fault: Fault, course: Course, during: Interval, moves: read
     }
   }
   return (['region', 'owner', 'leader', 'global-leader', 'health'] as const).flatMap((what) => {
-    const change = changesOf(course, what).find((each) => within(each.t, during) && shows(each))
+    const change = changesOf(timeline, what).find((each) => within(each.t, during) && shows(each))
     return change === undefined ? [] : [changeText(change)]
   })
 }
 
-function gapSigns(course: Course, { pairs, noiseMs }: Pauses, during: Interval, moves: readonly Move[]): string[] {
+function gapSigns(
+  timeline: DrillTimeline,
+  { pairs, noiseMs }: Pauses,
+  during: Interval,
+  moves: readonly Move[],
+): string[] {
   const long = pairs
     .flat()
     .filter((gap) => gap.ms > noiseMs && overlap(gap, during) && gap.from > during.from - noiseMs * NS_PER_MS)
     .filter((gap) => !moves.some((move) => overlap(gap, move) && move.ranges.includes(gap.range)))
-    .filter((gap) => gap.ms - standstillMs(course.writes, gap) > noiseMs)
+    .filter((gap) => gap.ms - standstillMs(timeline.writes, gap) > noiseMs)
   const write = longestOf(long.filter(({ kind }) => kind !== 'excused')) ?? longestOf(long)
-  const control = controlGaps(course)
+  const control = controlGaps(timeline)
   const commit = longestOf(
     control?.gaps.filter(
       (gap) =>
-        gap.ms > control.noiseMs && overlap(gap, during) && gap.ms - standstillMs(course.writes, gap) > control.noiseMs,
+        gap.ms > control.noiseMs &&
+        overlap(gap, during) &&
+        gap.ms - standstillMs(timeline.writes, gap) > control.noiseMs,
     ) ?? [],
   )
   return [
@@ -128,7 +137,7 @@ function standstillMs(writes: readonly TimedWrite[], interval: Interval): number
 }
 
 function errorSigns(
-  { history, writes, baseline, measured }: Course,
+  { history, writes, baseline, measured }: DrillTimeline,
   during: Interval,
   moves: readonly Move[],
 ): string[] {
@@ -152,18 +161,18 @@ function errorSigns(
 }
 
 /** A busy machine slows some writes of all pairs. A slow link or node slows nearly all writes of some pairs. */
-function latencySigns(fault: Fault, course: Course): string[] {
+function latencySigns(fault: Fault, timeline: DrillTimeline): string[] {
   const moved = new Set(
-    changesOf(course, 'owner').flatMap(({ subject, t }) => (t < fault.t + AFTER_NS ? [subject] : [])),
+    changesOf(timeline, 'owner').flatMap(({ subject, t }) => (t < fault.t + AFTER_NS ? [subject] : [])),
   )
   const rises = [
-    ...byPair(course.writes.filter(({ status, range }) => status === 'ok' && !moved.has(range))).values(),
+    ...byPair(timeline.writes.filter(({ status, range }) => status === 'ok' && !moved.has(range))).values(),
   ].flatMap((writes) => {
     const latencyMs = (interval: Interval, share: number): number | undefined => {
       const own = writes.filter(({ t0 }) => within(t0, interval)).map(({ t0, t }) => (t - t0) / NS_PER_MS)
       return own.length < LATENCIES_MIN ? undefined : quantile(own, share)
     }
-    const [usual, fastest] = [latencyMs(course.baseline, 0.5), latencyMs({ from: fault.on, to: fault.t }, 0.1)]
+    const [usual, fastest] = [latencyMs(timeline.baseline, 0.5), latencyMs({ from: fault.on, to: fault.t }, 0.1)]
     const [write] = writes
     return write === undefined || usual === undefined || fastest === undefined
       ? []

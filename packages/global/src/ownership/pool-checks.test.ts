@@ -11,7 +11,7 @@ test.each<[string, object, NodeRecord[] | undefined, string | undefined]>([
   ['a node of the pool that is down', shop, [node({ ...shop, status: 'down' })], undefined],
   ['only reference nodes', shop, [node()], 'us has no node of pool shop'],
   ['a decommissioned node', shop, [node({ ...shop, duty: 'decommissioned' })], 'us has no node of pool shop'],
-  ['nodes that are not known', shop, undefined, 'us has not told which nodes it has'],
+  ['nodes that are not known', shop, undefined, 'us has not reported which nodes it has'],
   ['no nodes yet, for the default pool', {}, [], undefined],
   ['only nodes of a named pool, for the default pool', {}, [node(shop)], 'us has no node of the default pool'],
 ])('a region with %s', (_, range, nodes, refusal) => {

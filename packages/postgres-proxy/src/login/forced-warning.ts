@@ -8,7 +8,7 @@ import { errorResponse } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /** How long the first login to a database waits for a poll of its fence, ms. Its first statement would wait for that anyway. */
-const LOOK_MS_MAX = 2_000
+const POLL_MS_MAX = 2_000
 
 /** Returns the warning for a new client, or undefined if its database is not forced open or the fence cannot be read. */
 export async function forcedWarning(
@@ -18,7 +18,7 @@ export async function forcedWarning(
   signal: AbortSignal,
 ): Promise<Buffer | undefined> {
   const watch = destinations.watch(address, login)
-  const endMs = systemClock.nowMs() + LOOK_MS_MAX
+  const endMs = systemClock.nowMs() + POLL_MS_MAX
   while (watch.isUnread && systemClock.nowMs() < endMs && !signal.aborted)
     await destinations.changed(endMs - systemClock.nowMs(), signal)
   const { forced } = watch

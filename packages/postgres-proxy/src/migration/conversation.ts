@@ -45,7 +45,7 @@ export class Conversation {
   readonly #session: ToolSession
   readonly #statements = new Map<string, Prepared>()
   readonly #portals = new Map<string, Portal>()
-  readonly #told = new Map<string, string>()
+  readonly #reported = new Map<string, string>()
   #out: Buffer[] = []
   /** A portal whose description comes with its rows, if it is run next. */
   #described: Portal | undefined
@@ -239,8 +239,8 @@ export class Conversation {
     if (session.parameters.get('client_encoding') !== 'UTF8')
       throw new SqlError(SQLSTATE.notSupported, 'meridian: the migration login needs the client_encoding UTF8')
     for (const [name, text] of session.parameters) {
-      if (this.#told.get(name) !== text) this.#add([message(SERVER.parameter, asBytes(name), asBytes(text))])
-      this.#told.set(name, text)
+      if (this.#reported.get(name) !== text) this.#add([message(SERVER.parameter, asBytes(name), asBytes(text))])
+      this.#reported.set(name, text)
     }
     if (session.status === 'I') this.#portals.clear()
     this.#add([ready(session.status.charCodeAt(0))])

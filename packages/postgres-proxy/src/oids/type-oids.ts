@@ -4,11 +4,11 @@ import type { TypeList } from './type-lists.ts'
 const SPARE_OIDS = 2 ** 31 - 1
 
 /** The OID under which a session knows each type, by the name of the type. */
-type Told = ReadonlyMap<string, number>
+type ReportedOids = ReadonlyMap<string, number>
 
-const NOTHING_TOLD: Told = new Map()
+const NOTHING_REPORTED: ReportedOids = new Map()
 const NO_TYPES: TypeList = new Map()
-const made = new WeakMap<Told, WeakMap<TypeList, TypeOids>>()
+const made = new WeakMap<ReportedOids, WeakMap<TypeList, TypeOids>>()
 
 /**
  * Maps the OIDs of user-defined types between a client and the database to which its session has moved, by the types' names.
@@ -17,30 +17,30 @@ const made = new WeakMap<Told, WeakMap<TypeList, TypeOids>>()
  */
 export class TypeOids {
   /** The mapping for the database of the login, which changes nothing. */
-  static readonly NONE: TypeOids = new TypeOids(NOTHING_TOLD, NO_TYPES)
+  static readonly NONE: TypeOids = new TypeOids(NOTHING_REPORTED, NO_TYPES)
 
   /** The user-defined types of the present database. */
   readonly types: TypeList
-  readonly #told: Told
+  readonly #reported: ReportedOids
   readonly #toClient = new Map<number, number>()
   readonly #toServer = new Map<number, number>()
-  readonly #toldBy = new WeakMap<TypeList, Told>()
+  readonly #reportedBy = new WeakMap<TypeList, ReportedOids>()
 
-  private constructor(told: Told, types: TypeList) {
+  private constructor(reported: ReportedOids, types: TypeList) {
     this.types = types
-    this.#told = told
+    this.#reported = reported
     // This also covers types that only one side has, and those that the database gets later.
-    for (const oid of told.values()) {
+    for (const oid of reported.values()) {
       this.#toClient.set(oid, SPARE_OIDS - oid)
       this.#toServer.set(SPARE_OIDS - oid, oid).set(oid, SPARE_OIDS - oid)
     }
     for (const [oid, { name }] of types) {
-      const known = told.get(name)
+      const known = reported.get(name)
       if (known === undefined) continue
       this.#toClient.set(oid, known)
       this.#toServer.set(known, oid)
     }
-    for (const [name, oid] of told)
+    for (const [name, oid] of reported)
       if (types.get(oid)?.name === name) for (const map of [this.#toClient, this.#toServer]) map.delete(oid)
   }
 
@@ -55,11 +55,11 @@ export class TypeOids {
    * @param left the types of the present one, as they are now
    */
   next(left: TypeList = NO_TYPES, entered: TypeList = NO_TYPES): TypeOids {
-    const told = this.#toldBy.get(left) ?? this.#seen(left)
-    this.#toldBy.set(left, told)
-    const known = made.get(told) ?? new WeakMap<TypeList, TypeOids>()
-    const oids = known.get(entered) ?? new TypeOids(told, entered)
-    made.set(told, known.set(entered, oids))
+    const reported = this.#reportedBy.get(left) ?? this.#seen(left)
+    this.#reportedBy.set(left, reported)
+    const known = made.get(reported) ?? new WeakMap<TypeList, TypeOids>()
+    const oids = known.get(entered) ?? new TypeOids(reported, entered)
+    made.set(reported, known.set(entered, oids))
     return oids
   }
 
@@ -69,9 +69,9 @@ export class TypeOids {
   /** Returns the database's OID for a type of the client. The argument must be known to be a type's OID. */
   readonly toServer = (oid: number): number => this.#toServer.get(oid) ?? oid
 
-  #seen(types: TypeList): Told {
+  #seen(types: TypeList): ReportedOids {
     const seen = Array.from(types, ([oid, { name }]) => [name, this.toClient(oid)] as const)
-    const isSame = seen.length === this.#told.size && seen.every(([name, oid]) => this.#told.get(name) === oid)
-    return isSame ? this.#told : new Map(seen)
+    const isSame = seen.length === this.#reported.size && seen.every(([name, oid]) => this.#reported.get(name) === oid)
+    return isSame ? this.#reported : new Map(seen)
   }
 }

@@ -2,8 +2,14 @@
 // catalog from the reading database, where sessions without a tenant run, and loads it again when its fingerprint changes.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
-import { Analyzer, CATALOG_SQL, CATALOG_STAMP_SQL, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
-import type { Analysis, SeenStatements } from '@meridian/postgres/statements'
+import {
+  Analyzer,
+  CATALOG_SQL,
+  CATALOG_FINGERPRINT_SQL,
+  parseCatalog,
+  MAY_NEED_HOME,
+} from '@meridian/postgres/statements'
+import type { AnalyzedText, SeenStatements } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { ownLogin } from '../fence-watch.ts'
@@ -51,7 +57,7 @@ export class SharedCatalog {
   #analyzer: Analyzer | undefined
   #fingerprint: CatalogFingerprint | undefined
   /** The cached analyses of prepared statements. */
-  #known = new WeakMap<Statement, Analysis>()
+  #known = new WeakMap<Statement, AnalyzedText>()
   #nextLoadMs = -Infinity
   #second = 0
   #samples = 0
@@ -94,23 +100,23 @@ export class SharedCatalog {
    *
    * @param server the connection whose settings tell how to read the text
    */
-  analyze(prepared: Statement, { parameters }: ServerConnection): Analysis | undefined {
+  analyze(prepared: Statement, { parameters }: ServerConnection): AnalyzedText | undefined {
     const { scanned } = prepared
-    if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analysis
+    if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analyzed
     const isPrepared = prepared.types.length > 0 || prepared.sql?.includes('$1') === true
-    let analysis = isPrepared ? this.#known.get(prepared) : undefined
-    if (analysis !== undefined) return analysis
+    let analyzed = isPrepared ? this.#known.get(prepared) : undefined
+    if (analyzed !== undefined) return analyzed
     const { sql = UNREADABLE } = prepared
     const text = decodeSql(sql, parameters.get('client_encoding'))
-    analysis = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
-    if (analysis !== undefined && isPrepared) this.#known.set(prepared, analysis)
-    return analysis
+    analyzed = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
+    if (analyzed !== undefined && isPrepared) this.#known.set(prepared, analyzed)
+    return analyzed
   }
 
   /** False if the statement surely uses no advisory lock, row lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
   mayNeedHome({ sql = '', scanned }: Statement): boolean {
     return (
-      this.#analyzer?.hasCodeOfHome === true || (scanned?.sql === sql ? scanned.hasWordOfHome : WORD_OF_HOME.test(sql))
+      this.#analyzer?.hasCodeOfHome === true || (scanned?.sql === sql ? scanned.hasWordOfHome : MAY_NEED_HOME.test(sql))
     )
   }
 
@@ -124,9 +130,9 @@ export class SharedCatalog {
   /** Counts a statement, as soon as there is a catalog. */
   count(prepared: Statement, server: ServerConnection): void {
     const { sql = '' } = prepared
-    if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analysis === undefined) return
-    const analysis = this.analyze(prepared, server)
-    if (analysis !== undefined) this.seen.note(analysis.verdict)
+    if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return
+    const analyzed = this.analyze(prepared, server)
+    if (analyzed !== undefined) this.seen.note(analyzed.analysis)
     else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
   }
 
@@ -148,14 +154,14 @@ export class SharedCatalog {
         const ask = async (sql: string): Promise<string> =>
           (await server.ask([statement(asBytes(sql), [])], signal))[0]?.[0] ?? ''
         // A database without Meridian's schema has no fingerprint. A session's first statement reports that problem.
-        const text = (await ask(CATALOG_STAMP_SQL).catch(unlessRefused)) ?? ''
+        const text = (await ask(CATALOG_FINGERPRINT_SQL).catch(unlessRefused)) ?? ''
         await this.forSessions.read(server, signal)
         const json = decoded(await ask(CATALOG_SQL))
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
         if (json !== this.json) this.json = json
         this.#fingerprint = { text, atMs }
         this.#known = new WeakMap()
-        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
+        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).analysis)
       } finally {
         server.close()
       }

@@ -5,7 +5,7 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { CopyStatus } from '@meridian/postgres'
-import { CATALOG_STAMP_SQL } from '@meridian/postgres/statements'
+import { CATALOG_FINGERPRINT_SQL } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 
 /** The clocks of the proxy and of the database may each be wrong by 1 %. */
@@ -186,7 +186,7 @@ export class CopyWatch {
   #poll(mayReadFingerprint: boolean): void {
     this.#askedAtMs = systemClock.nowMs()
     if (mayReadFingerprint) this.#readFingerprint()
-    this.#ask(COPY_LEASE.lookSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
+    this.#ask(COPY_LEASE.pollSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
       this.#note(JSON.parse(json) as CopyStatus, sentAtMs),
     )
     this.#unchecked = 0
@@ -197,7 +197,7 @@ export class CopyWatch {
     this.#askedAtMs = systemClock.nowMs()
     this.#needsFingerprint = false
     if (this.#askedAtMs - this.#fingerprintWantedAtMs < FINGERPRINT.wantedMs)
-      this.#ask(CATALOG_STAMP_SQL, ([text = ''], atMs) => void (this.#fingerprint = { text, atMs }))
+      this.#ask(CATALOG_FINGERPRINT_SQL, ([text = ''], atMs) => void (this.#fingerprint = { text, atMs }))
   }
 
   #note(status: CopyStatus, sentAtMs: number): void {

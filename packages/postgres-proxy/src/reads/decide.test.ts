@@ -172,31 +172,31 @@ describe('the decision', () => {
 
 describe('what is announced', () => {
   /** Where the proxy leads the first statement of a transaction, whose tenant is in the database `owner`. */
-  function isRefused(verdict, { owner, home, isComplete }): boolean {
+  function isRefused(analysis, { owner, home, isComplete }): boolean {
     let [database, mayLeave, isFound] = ['reading', true, false]
     for (;;) {
       const copy = isComplete || database !== 'reading' ? 'current' : 'absent'
-      const isLost = verdict.reach === 'keyed' && database !== owner && copy === 'absent'
+      const isLost = analysis.reach === 'keyed' && database !== owner && copy === 'absent'
       const known = isLost ? 'missing' : database === owner ? 'here' : 'elsewhere'
       const at = {
-        owner: verdict.reach === 'open' ? 'unknown' : verdict.reach === 'keyed' && !isFound ? 'unasked' : known,
+        owner: analysis.reach === 'open' ? 'unknown' : analysis.reach === 'keyed' && !isFound ? 'unasked' : known,
         copy,
         mayLeave,
         isAtHome: database === home,
         isAway: database !== 'reading',
       }
-      const kind = outcome(verdict, at)
+      const kind = outcome(analysis, at)
       const place = { isHome: database === home, ownsRows: false, regional: [], isOverdue: false }
-      if (kind === 'run') return decideUses(verdict.perDatabase, place) !== 'run'
+      if (kind === 'run') return decideUses(analysis.perDatabase, place) !== 'run'
       if (kind === '0A000') return true
       if (kind === 'look-up') isFound = true
       else [database, mayLeave] = [{ 'go-home': home, 'go-to-owner': owner }[kind] ?? expect.fail(kind), false]
     }
   }
-  const isMet = (need: string, verdict, { owner, home, isComplete }): boolean =>
+  const isMet = (need: string, analysis, { owner, home, isComplete }): boolean =>
     ({
       'one-owner': false,
-      'tenant-at-home': owner === 'reading' && (home === 'reading' || !verdict.locks.has('global')),
+      'tenant-at-home': owner === 'reading' && (home === 'reading' || !analysis.locks.has('global')),
       'rows-of-one-owner': isComplete,
       'complete-copy': isComplete,
       'row-in-copy': isComplete || owner === 'reading',
@@ -222,22 +222,22 @@ describe('what is announced', () => {
   const shown = (...all): string => JSON.stringify(all, (_, each) => (each instanceof Set ? [...each] : each))
 
   it('has each statement that is refused', () => {
-    const unannounced = verdicts.flatMap((verdict) =>
+    const unannounced = verdicts.flatMap((analysis) =>
       worlds
         .filter(
-          (world) => isRefused(verdict, world) && needsOf(verdict).every(({ need }) => isMet(need, verdict, world)),
+          (world) => isRefused(analysis, world) && needsOf(analysis).every(({ need }) => isMet(need, analysis, world)),
         )
-        .map((world) => shown(verdict, world)),
+        .map((world) => shown(analysis, world)),
     )
     expect(unannounced.slice(0, 3)).toEqual([])
   })
 
   it('has no statement that runs everywhere, but for global writes, which the fence judges', () => {
     const needless = verdicts.filter(
-      (verdict) =>
-        needsOf(verdict).length > 0 &&
-        !verdict.writes.has('global') &&
-        !worlds.some((world) => isRefused(verdict, world)),
+      (analysis) =>
+        needsOf(analysis).length > 0 &&
+        !analysis.writes.has('global') &&
+        !worlds.some((world) => isRefused(analysis, world)),
     )
     expect(needless.slice(0, 3).map((each) => shown(each))).toEqual([])
   })
@@ -245,7 +245,7 @@ describe('what is announced', () => {
 
 describe('a copy lease', () => {
   const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
-  const look = {
+  const polled = {
     isOn: true,
     state: 'complete',
     ageMs: 500,
@@ -254,10 +254,10 @@ describe('a copy lease', () => {
     purges: 0,
     receipts: {},
   } as const
-  const leased = viewAfter(NEVER, look, 10_000)
-  const moving = viewAfter(leased, { ...look, state: 'coming', ageMs: null, isLeased: false }, 10_500)
-  const outdated = viewAfter(NEVER, { ...look, isLeased: false }, 10_000)
-  const old = viewAfter(leased, { ...look, ageMs: 60_000, isLeased: false }, 69_500)
+  const leased = viewAfter(NEVER, polled, 10_000)
+  const moving = viewAfter(leased, { ...polled, state: 'coming', ageMs: null, isLeased: false }, 10_500)
+  const outdated = viewAfter(NEVER, { ...polled, isLeased: false }, 10_000)
+  const old = viewAfter(leased, { ...polled, ageMs: 60_000, isLeased: false }, 69_500)
 
   it.each([
     ['counts from the echo', leased, 11_400, 2_000, -Infinity, true],
@@ -267,7 +267,7 @@ describe('a copy lease', () => {
     ['is stricter for a role that asks for it', leased, 10_000, 100, -Infinity, false],
     ['lasts for a role that allows old rows', old, 70_000, 3_600_000, -Infinity, true],
     ['but not without its own write', old, 70_000, 3_600_000, 20_000, false],
-    ['nor without a recent look at a complete copy', moving, 12_000, 3_600_000, -Infinity, false],
+    ['nor without a recent poll of a complete copy', moving, 12_000, 3_600_000, -Infinity, false],
   ])('%s', (_, view, nowMs, maxAgeMs, floorMs, wanted) => {
     expect(isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs, floorMs })).toBe(wanted)
   })

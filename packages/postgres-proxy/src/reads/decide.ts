@@ -7,7 +7,7 @@
 // uses no tenant table. A look-up finds the tenant of a row that the statement names only by a key.
 
 import { COPY_LEASE } from '@meridian/postgres'
-import type { Verdict } from '@meridian/postgres/statements'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 
 /**
@@ -60,7 +60,7 @@ export type Decision =
   | { readonly kind: 'refuse'; readonly error: SqlError }
 
 export type Judged = Pick<
-  Verdict,
+  StatementAnalysis,
   | 'reach'
   | 'writes'
   | 'locks'

@@ -44,7 +44,7 @@ function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
     return new SqlError(
       SQLSTATE.notSupported,
       `meridian: this statement ${USES.ids}, which could be lower than the ids of a tenant in another region`,
-      `Draw it in the INSERT, or name the tenant first. If ids need only be unique: ${allow}`,
+      `Generate it in the INSERT, or name the tenant first. If ids need only be unique: ${allow}`,
     )
   return new SqlError(
     SQLSTATE.notSupported,

@@ -9,7 +9,7 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import { namedBy, partsOf, usesOf } from '@meridian/postgres/statements'
-import type { Analysis, Named, PerDatabase } from '@meridian/postgres/statements'
+import type { AnalyzedText, Named, PerDatabase } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { statement as question } from '../server-connection.ts'
@@ -61,9 +61,9 @@ function unanswered(error: unknown): never {
 const FIRST_SEEN_MS = new WeakMap<object, number>()
 
 /** Returns when a statement of this shape first arrived, since the catalog was loaded. */
-function firstSeenMs({ verdict }: Analysis, arrivedAtMs: number): number {
-  if (!FIRST_SEEN_MS.has(verdict)) FIRST_SEEN_MS.set(verdict, arrivedAtMs)
-  return FIRST_SEEN_MS.get(verdict) ?? arrivedAtMs
+function firstSeenMs({ analysis }: AnalyzedText, arrivedAtMs: number): number {
+  if (!FIRST_SEEN_MS.has(analysis)) FIRST_SEEN_MS.set(analysis, arrivedAtMs)
+  return FIRST_SEEN_MS.get(analysis) ?? arrivedAtMs
 }
 
 /** Whether a database has a copy lease of the default age, so that it follows all other databases. */
@@ -107,10 +107,10 @@ interface Pending {
   isHomeCurrent?: boolean
   /** The statement uses no other tenant than the one that its session has named. */
   isOwn?: boolean
-  analysis?: Analysis | undefined
+  analyzed?: AnalyzedText | undefined
   named?: Named | undefined
   /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
-  perDatabase?: Analysis | undefined
+  perDatabase?: AnalyzedText | undefined
   /** What keeps the session in its database. */
   obstacles?: readonly string[]
   /** The checks are off, and would have stepped in. */
@@ -146,13 +146,13 @@ export class ReadCheck {
     const { reader } = this.#session.client
     // The proxy asks at the first message of a batch, which may be the Parse before the Bind.
     const { statement, bind } = firstStatement(reader, watch)
-    const analysis = statement && destinations.catalog.analyze(statement, server)
-    if (statement === undefined || analysis === undefined) return false
-    const { verdict } = analysis
-    if (usesOf(verdict, true).some((use) => use !== 'ids') || verdict.localNames?.length) return false
-    if (verdict.homeOnly !== undefined || verdict.searchesGlobal === true) return false
+    const analyzed = statement && destinations.catalog.analyze(statement, server)
+    if (statement === undefined || analyzed === undefined) return false
+    const { analysis } = analyzed
+    if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
+    if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
-    return namesOnly(namedBy(analysis, bound), tenancy.current, destinations)
+    return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
   }
 
   /** Decides what becomes of the client's current statement. The session calls this again after each wait. */
@@ -174,20 +174,20 @@ export class ReadCheck {
     const session = this.#session
     const { tenancy, destinations, upstream, server, exchange } = session
     const { catalog } = destinations
-    let analysis = this.#pending?.analysis
+    let analyzed = this.#pending?.analyzed
     const { localTables } = catalog.forSessions
     const hasOtherTables =
       tenancy.current !== undefined && localTables.size > 0 && server.address !== destinations.reading.address
-    if (analysis === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
-    analysis ??= catalog.analyze(statement, server)
-    let uses: readonly PerDatabase[] | undefined = analysis && usesOf(analysis.verdict, tenancy.current !== undefined)
-    if (hasOtherTables && analysis?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
+    if (analyzed === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
+    analyzed ??= catalog.analyze(statement, server)
+    let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.analysis, tenancy.current !== undefined)
+    if (hasOtherTables && analyzed?.analysis.localNames?.some((name) => localTables.has(asBytes(name))))
       uses = [...(uses ?? []), 'tables']
     if (uses?.length === 0 || (session.hasFailed && exchange.isAnswered && statement.shape.isAtomic)) return RUN
 
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
-    pending.perDatabase = analysis
+    pending.perDatabase = analyzed
     const { copy } = destinations.watch(server.address, upstream.options.login)
     const { view } = copy
     const isOverdue = nowMs - pending.sinceMs > upstream.options.holdMs
@@ -231,32 +231,32 @@ export class ReadCheck {
   sent(statement: Statement, isRefused: boolean): void {
     const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
-    const verdict = pending?.analysis?.verdict
+    const analysis = pending?.analyzed?.analysis
     const hasTenant = session.tenancy.current !== undefined
     if (!isRefused) {
-      this.#settings.sent(statement, verdict?.changesSettings)
-      this.#values.sent(statement, verdict)
+      this.#settings.sent(statement, analysis?.changesSettings)
+      this.#values.sent(statement, analysis)
       this.#prepared.sent(statement)
     }
     const { destinations, server } = session
     const { regional } = this.#settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
     if (!session.isReplaying && !this.#settings.keepsToOwned) {
-      const counted = verdict ?? pending?.perDatabase?.verdict
+      const counted = analysis ?? pending?.perDatabase?.analysis
       if (counted === undefined) this.#sample(this.#prepared.expand(statement), hasTenant)
       else destinations.catalog.seen.note(counted, hasTenant, regional)
     }
     const copy = destinations.copyAt(server.address)
-    if (verdict === undefined || copy?.view === undefined || isRefused) return
-    if (statement.shape.isAtomic || verdict.reach !== 'none') this.#noteSnapshot(copy.view)
-    transaction.isSnapshotFinal ||= statement.shape.isAtomic || verdict.reach !== 'none'
-    transaction.regional ??= verdict.regional
-    transaction.hasLocked ||= verdict.locks.size > 0
-    if (this.#write.note(verdict)) {
+    if (analysis === undefined || copy?.view === undefined || isRefused) return
+    if (statement.shape.isAtomic || analysis.reach !== 'none') this.#noteSnapshot(copy.view)
+    transaction.isSnapshotFinal ||= statement.shape.isAtomic || analysis.reach !== 'none'
+    transaction.regional ??= analysis.regional
+    transaction.hasLocked ||= analysis.locks.size > 0
+    if (this.#write.note(analysis)) {
       const { tenants, lookUps } = pending?.named ?? {}
       transaction.writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)
     }
-    if (verdict.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true)
+    if (analysis.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true)
       session.transaction.permit?.reads(copy.era)
   }
 
@@ -298,8 +298,8 @@ export class ReadCheck {
     const { destinations, server } = this.#session
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
     if (hasTenant) {
-      const verdict = destinations.catalog.analyze(statement, server)?.verdict
-      return verdict && destinations.catalog.seen.note(verdict, true, this.#settings.regional)
+      const analysis = destinations.catalog.analyze(statement, server)?.analysis
+      return analysis && destinations.catalog.seen.note(analysis, true, this.#settings.regional)
     }
     isCatalogFresh(this.#session)
     destinations.catalog.count(statement, server)
@@ -313,21 +313,21 @@ export class ReadCheck {
     const pending = (this.#pending ??= { sinceMs: nowMs })
     this.#arrive(pending)
     const { view } = copy
-    const analysis = (pending.analysis = destinations.catalog.analyze(statement, server))
+    const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
     const isOff = view !== undefined && !this.#isOn(view)
-    if (isOff && analysis === undefined && session.tenancy.current !== undefined) return RUN
-    const hasUnknownName = analysis?.verdict.hasUnknownName === true
+    if (isOff && analyzed === undefined && session.tenancy.current !== undefined) return RUN
+    const hasUnknownName = analyzed?.analysis.hasUnknownName === true
     const isFresh = isCatalogFresh(session, hasUnknownName ? pending.sinceMs : undefined)
-    const own = analysis && this.#runIfOwn(statement, analysis, pending, view)
+    const own = analyzed && this.#runIfOwn(statement, analyzed, pending, view)
     if (own !== undefined) return own
     destinations.unused.usedAll()
-    if (view !== undefined && analysis !== undefined) {
-      const hasRows = statement.shape.isAtomic || analysis.verdict.reach !== 'none'
+    if (view !== undefined && analyzed !== undefined) {
+      const hasRows = statement.shape.isAtomic || analyzed.analysis.reach !== 'none'
       const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
       // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks.
-      const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(session, firstSeenMs(analysis, pending.sinceMs))
+      const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(session, firstSeenMs(analyzed, pending.sinceMs))
       if (isFresh || !needsFresh || (this.#isCurrent(view, nowMs, pending.sinceMs) && !mayBeNew()))
-        return this.#checkParts(analysis, { statement, copy, view, pending })
+        return this.#checkParts(analyzed, { statement, copy, view, pending })
     }
     if (isOff || (session.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
     if (nowMs - pending.sinceMs > upstream.options.holdMs)
@@ -348,9 +348,9 @@ export class ReadCheck {
   }
 
   /** Whether a statement may have to go to the home, although it locks nothing. */
-  #mayNeedHome({ verdict }: Analysis, view: CopyView | undefined): boolean {
+  #mayNeedHome({ analysis }: AnalyzedText, view: CopyView | undefined): boolean {
     return (
-      (verdict.homeOnly !== undefined || (verdict.searchesGlobal === true && !hasCopyLease(view))) && !this.#isAtHome
+      (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !this.#isAtHome
     )
   }
 
@@ -360,63 +360,63 @@ export class ReadCheck {
    */
   #runIfOwn(
     statement: Statement,
-    analysis: Analysis,
+    analyzed: AnalyzedText,
     pending: Pending,
     view: CopyView | undefined,
   ): Admission | undefined {
     const { tenancy, destinations, recorder, isReplaying } = this.#session
     pending.isOwn = false
-    if (tenancy.current === undefined || this.#mayNeedHome(analysis, view)) return undefined
+    if (tenancy.current === undefined || this.#mayNeedHome(analyzed, view)) return undefined
     if (tenancy.isVisiting) {
       // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
-      const { writes, ownerOnly, unproven } = analysis.verdict
+      const { writes, ownerOnly, unproven } = analyzed.analysis
       const wasLed = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
       const isWriting = isReplaying || this.#session.transaction.globalWrite.table !== undefined
       if (!wasLed || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
     }
-    const named = this.#namedBy(statement, analysis)
+    const named = this.#namedBy(statement, analyzed)
     if (named === 'incomplete') return { kind: 'incomplete' }
     pending.isOwn = namesOnly(named, tenancy.current, destinations)
     return pending.isOwn ? RUN : undefined
   }
 
   /** Narrows the statement by the session's settings, and checks each of its parts. See `partsOf`. */
-  #checkParts(given: Analysis, facts: Facts): Admission {
+  #checkParts(given: AnalyzedText, facts: Facts): Admission {
     const [session, { statement, copy, view, pending }] = [this.#session, facts]
     // The statement's Parse may have taken the snapshot.
     if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
-    const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
-    const analysis = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
-    if (Array.isArray(analysis))
-      return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analysis)], (rows) => {
-        for (const [at, sql] of analysis.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
+    const maySettingsConfine = given.analysis.bySettings !== undefined && view.isOn && !session.hasFailed
+    const analyzed = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
+    if (Array.isArray(analyzed))
+      return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analyzed)], (rows) => {
+        for (const [at, sql] of analyzed.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
       })
-    for (const verdict of partsOf(analysis.verdict)) {
-      const part = { ...analysis, verdict }
-      const own = verdict === given.verdict ? undefined : this.#runIfOwn(statement, part, pending, view)
+    for (const analysis of partsOf(analyzed.analysis)) {
+      const part = { ...analyzed, analysis }
+      const own = analysis === given.analysis ? undefined : this.#runIfOwn(statement, part, pending, view)
       const outcome = own ?? this.#check(part, facts)
       if (outcome.kind !== 'run') return outcome
     }
     return RUN
   }
 
-  #check(analysis: Analysis, facts: Facts): Admission {
+  #check(analyzed: AnalyzedText, facts: Facts): Admission {
     const session = this.#session
     const { destinations, server, exchange } = session
-    const [{ verdict }, { statement, view, pending }] = [analysis, facts]
+    const [{ analysis }, { statement, view, pending }] = [analyzed, facts]
     const isOn = this.#isOn(view)
     const needsSettings =
-      verdict.reach !== 'none' || verdict.unproven !== undefined || this.#mayNeedHome(analysis, view)
-    if (!needsSettings && verdict.locks.size === 0 && verdict.regional === undefined) return RUN
+      analysis.reach !== 'none' || analysis.unproven !== undefined || this.#mayNeedHome(analyzed, view)
+    if (!needsSettings && analysis.locks.size === 0 && analysis.regional === undefined) return RUN
 
     const { maxAgeMs, isKnown } = this.#settings
     if (!isKnown && isOn && needsSettings && !session.hasFailed) return this.#askSettings(view)
-    if (maxAgeMs instanceof SqlError && isOn && verdict.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
-    const general = this.#situation(analysis, facts)
+    if (maxAgeMs instanceof SqlError && isOn && analysis.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
+    const general = this.#situation(analyzed, facts)
     // Most reads run whoever owns their rows.
-    const onlyReads = !verdict.writes.has('tenant') && verdict.unproven === undefined && verdict.needsLatest !== true
-    if (onlyReads && decide(verdict, general).kind === 'run') return RUN
-    const named = this.#namedBy(statement, analysis)
+    const onlyReads = !analysis.writes.has('tenant') && analysis.unproven === undefined && analysis.needsLatest !== true
+    if (onlyReads && decide(analysis, general).kind === 'run') return RUN
+    const named = this.#namedBy(statement, analyzed)
     if (named === 'incomplete') return { kind: 'incomplete' }
     pending.named = named
     // A row that an earlier look-up missed may have arrived since.
@@ -432,16 +432,16 @@ export class ReadCheck {
       ...general,
       owner: owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owner,
     }
-    const decision = decide(verdict, situation)
+    const decision = decide(analysis, situation)
     if (!isOn) {
       // The fence leads such a write to its owner without the checks too.
       const isLed = decision.kind === 'go-to-owner' || (decision.kind === 'look-up' && hasCopyLease(view))
-      pending.isUnchecked ||= decision.kind !== 'run' && !(isLed && verdict.writes.has('tenant'))
+      pending.isUnchecked ||= decision.kind !== 'run' && !(isLed && analysis.writes.has('tenant'))
       return RUN
     }
     if (decision.kind === 'run') {
       const isOnCopy = owner !== 'here' && owner !== 'frozen' && situation.hasLatest && !situation.keepsToOwned
-      return isOnCopy && needsLatest(verdict, situation) ? this.#renewSnapshot(pending) : RUN
+      return isOnCopy && needsLatest(analysis, situation) ? this.#renewSnapshot(pending) : RUN
     }
     // Earlier responses may end the transaction, or show that it has written.
     if (!exchange.isAnswered) return AGAIN
@@ -454,7 +454,7 @@ export class ReadCheck {
       return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, session.watch)))
     if (obstacles.length === 0) return this.#carryOut(decision, facts, key, hasLease)
     // The statement's table may be a temporary one of the same name. If not, the fence refuses the write.
-    const staying = decide(verdict, { ...situation, mayLeave: false })
+    const staying = decide(analysis, { ...situation, mayLeave: false })
     if (staying.kind === 'refuse') return { kind: 'refuse', error: cannotLeave(obstacles) }
     return this.#carryOut(staying, facts, key, hasLease)
   }
@@ -478,7 +478,7 @@ export class ReadCheck {
   #goHome(pending: Pending): Admission {
     const session = this.#session
     const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
-    if (pending.analysis?.verdict.searchesGlobal !== true) return route
+    if (pending.analyzed?.analysis.searchesGlobal !== true) return route
     session.meter?.writesGlobalRows()
     this.#transaction.wasSentHome = !session.exchange.isIdle
     // A replay waits by itself.
@@ -544,7 +544,7 @@ export class ReadCheck {
   }
 
   /** Returns the situation of a statement as long as the owner of its rows is not known. */
-  #situation({ verdict }: Analysis, { statement, view, pending: { sinceMs } }: Facts): Situation {
+  #situation({ analysis }: AnalyzedText, { statement, view, pending: { sinceMs } }: Facts): Situation {
     const { destinations, server, tenancy, recorder, isReplaying, upstream } = this.#session
     const [transaction, settings, nowMs] = [this.#transaction, this.#settings, systemClock.nowMs()]
     const { snapshot } = transaction
@@ -554,7 +554,7 @@ export class ReadCheck {
       (this.#session.transaction.hasSent && recorder.hasWritten) ||
       this.#session.transaction.globalWrite.table !== undefined
     const { isSerializable, keepsToOwned } = settings.during(statement)
-    const usesHome = verdict.locks.has('global') || verdict.homeOnly !== undefined || verdict.searchesGlobal === true
+    const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
     return {
       owner: 'unknown',
       hasLatest: this.#hasLatest(view),
@@ -568,7 +568,7 @@ export class ReadCheck {
       isAtHome: usesHome && this.#isAtHome,
       isAway: tenancy.isVisiting,
       mayLeave: !isHeld && !wasLed && !(isReplaying && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
-      regional: transaction.regional ?? verdict.regional,
+      regional: transaction.regional ?? analysis.regional,
       isSerializable,
       hasOldSnapshot:
         settings.keepsSnapshot &&
@@ -600,15 +600,15 @@ export class ReadCheck {
     this.#transaction.snapshot ??= { view, atMs: systemClock.nowMs() }
   }
 
-  #namedBy({ types }: Statement, analysis: Analysis): Named | 'incomplete' | undefined {
+  #namedBy({ types }: Statement, analyzed: AnalyzedText): Named | 'incomplete' | undefined {
     const { client, server } = this.#session
     const { reader } = client
-    if (reader.type !== CLIENT.bind || analysis.verdict.pins.length === 0)
-      return namedBy(analysis, [], this.#values.answers)
+    if (reader.type !== CLIENT.bind || analyzed.analysis.pins.length === 0)
+      return namedBy(analyzed, [], this.#values.answers)
     const start = reader.peek(Math.min(reader.size, STATEMENT_BYTES_MAX))
     return start === undefined
       ? 'incomplete'
-      : namedBy(analysis, boundOf(start, types, isUtf8(server.parameters)), this.#values.answers)
+      : namedBy(analyzed, boundOf(start, types, isUtf8(server.parameters)), this.#values.answers)
   }
 
   /**

@@ -96,13 +96,13 @@ describe('what each database has for itself', () => {
     expect(await failure(app, 'table kept')).toMatch(/^0A000 .* keeps no copy/)
   })
 
-  it('has ids that are drawn beforehand only at the owner of a named tenant', async () => {
-    const [app, draw] = [await connect(), `select nextval('notes_id_seq')`]
-    const error = await app.query(draw).catch((each) => each)
+  it('has ids that are generated in advance only at the owner of a named tenant', async () => {
+    const [app, generate] = [await connect(), `select nextval('notes_id_seq')`]
+    const error = await app.query(generate).catch((each) => each)
     expect(error).toMatchObject({ code: '0A000', message: expect.stringContaining('nextval') })
-    expect(await failure(await away(), draw)).toBe('none')
+    expect(await failure(await away(), generate)).toBe('none')
     await app.query(/SET .*/.exec(error.hint)[0])
-    expect(await failure(app, draw)).toBe('none')
+    expect(await failure(app, generate)).toBe('none')
   })
 
   it('is counted for the preview of a move', async () => {
@@ -254,10 +254,10 @@ describe('without a complete copy, a session without a tenant', () => {
 
   it('is refused a write that the fence leads from a complete copy to such an owner, and goes on', async () => {
     // The east now claims a complete copy.
-    const look = { isOn: true, state: 'complete', ageMs: 0, isLeased: true, isUnread: false, purges: 0, receipts: {} }
+    const polled = { isOn: true, state: 'complete', ageMs: 0, isLeased: true, isUnread: false, purges: 0, receipts: {} }
     const admin = await regions.east.database.connect('postgres')
     await admin.query(`set session_replication_role = replica; insert into public.notes values (100, 2, 'west');
-      create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb return '${JSON.stringify(look)}'::jsonb`)
+      create or replace function meridian.watch_copy(has_writer boolean, unchecked bigint) returns jsonb return '${JSON.stringify(polled)}'::jsonb`)
     const app = await connect()
     await waitFor('the copy lease', async () => (await failure(app, 'table notes')) === 'none')
     for (const values of [[], ['west']]) {

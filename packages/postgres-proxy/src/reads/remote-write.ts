@@ -4,7 +4,7 @@
 
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
-import type { Verdict } from '@meridian/postgres/statements'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 import type { Statement } from '../sql/statements.ts'
 import { IDLE, SERVER } from '../wire/messages.ts'
@@ -39,10 +39,10 @@ export class RemoteWrite {
    * Notes a statement by its analysis, which is undefined if there is none. Returns whether the statement may write tenant
    * rows.
    */
-  note(verdict: Verdict | undefined): boolean {
-    const mayWrite = verdict === undefined || verdict.isOpaque || verdict.writes.has('tenant')
+  note(analysis: StatementAnalysis | undefined): boolean {
+    const mayWrite = analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant')
     this.#mayHaveWritten ||= mayWrite
-    this.#writesGlobal ||= verdict?.writes.has('global') === true
+    this.#writesGlobal ||= analysis?.writes.has('global') === true
     return mayWrite
   }
 
@@ -52,7 +52,7 @@ export class RemoteWrite {
     const isOn = destinations.copyAt(server.address)?.view?.isOn
     if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
     if (isOn === true && upstream.isSettled) isCatalogFresh(session)
-    this.note(destinations.catalog.analyze(prepared, server)?.verdict)
+    this.note(destinations.catalog.analyze(prepared, server)?.analysis)
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */

@@ -1,5 +1,5 @@
 import { settingQueries } from '@meridian/postgres/statements'
-import type { Analysis, Verdict } from '@meridian/postgres/statements'
+import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 
 const VALUES_MAX = 1_000
@@ -21,25 +21,25 @@ export class SettingValues {
    *
    * @param catalogFingerprint changes with the policies
    */
-  apply(analysis: Analysis, catalogFingerprint: string | undefined): Analysis | string[] {
-    const { verdict, literals } = analysis
-    const { bySettings } = verdict
-    if (bySettings === undefined) return analysis
+  apply(analyzed: AnalyzedText, catalogFingerprint: string | undefined): AnalyzedText | string[] {
+    const { analysis, literals } = analyzed
+    const { bySettings } = analysis
+    if (bySettings === undefined) return analyzed
     const pins = bySettings.targetPins ?? bySettings.pins
     const queries = [...new Set(pins.flatMap((pin) => settingQueries(pin, literals))), ...(bySettings.conditions ?? [])]
     if (catalogFingerprint !== undefined && catalogFingerprint !== this.#catalogFingerprint) this.answers.clear()
     this.#catalogFingerprint = catalogFingerprint ?? this.#catalogFingerprint
     if (queries.some((sql) => !this.answers.has(sql))) return queries
     const holds = queries.every((sql) => this.answers.get(sql) !== undefined)
-    return holds ? { verdict: { ...verdict, ...bySettings }, literals } : analysis
+    return holds ? { analysis: { ...analysis, ...bySettings }, literals } : analyzed
   }
 
-  /** Notes a statement that goes to the database. @param verdict undefined if the statement was not analyzed */
-  sent({ shape }: Statement, verdict: Verdict | undefined): void {
+  /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */
+  sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
     // A definition may change whether a name means a temporary table.
-    const mayDefine = verdict?.regional !== undefined && (!shape.isAtomic || verdict.writes.has('local'))
+    const mayDefine = analysis?.regional !== undefined && (!shape.isAtomic || analysis.writes.has('local'))
     const mayChange =
-      verdict === undefined || mayDefine || verdict.changesSettings === true || verdict.isUnparsed === true
+      analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true
     this.#hasChanged ||= mayChange
     if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
   }

@@ -1,4 +1,4 @@
-import { WORD_OF_HOME } from '@meridian/postgres/statements'
+import { MAY_NEED_HOME } from '@meridian/postgres/statements'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 import { sqlTokens } from '../sql/tokens.ts'
@@ -34,7 +34,7 @@ export class SqlPrepared {
     for (const name of deallocates === true ? this.#texts.keys() : deallocates === undefined ? [] : [deallocates])
       if (this.#texts.has(name)) this.#dropping.set(name, this.#texts.get(name)?.length ?? 0)
     const names = scanned?.prepares ?? namesAfter('prepare', sql)
-    const mayNeedHome = names.length > 0 && (scanned?.hasWordOfHome ?? WORD_OF_HOME.test(sql))
+    const mayNeedHome = names.length > 0 && (scanned?.hasWordOfHome ?? MAY_NEED_HOME.test(sql))
     for (const name of names) this.#add(name, sql, mayNeedHome)
   }
 

@@ -1,7 +1,7 @@
 // The messages between the proxy and its worker threads. A worker scans a long SQL text once, and returns everything that
 // routing needs, so that the main thread, which all sessions share, does not have to parse it.
 
-import type { Analysis } from '@meridian/postgres/statements'
+import type { AnalyzedText } from '@meridian/postgres/statements'
 import type { KeyNames } from '../login/key-names.ts'
 import type { SettingChanges } from '../reads/settings.ts'
 import type { Ending, KeyFunctions, SqlEffects } from '../sql/effects.ts'
@@ -36,7 +36,7 @@ export interface Scan {
   readonly executes: readonly string[]
   readonly settingChanges: SettingChanges
   /** Which tables and tenants the text reads and writes. Undefined while no catalog is loaded. */
-  readonly analysis: Analysis | undefined
+  readonly analyzed: AnalyzedText | undefined
 }
 
 /** A long text with the result of its scan. */

@@ -2,7 +2,7 @@
 // sessions. It answers each `ScanRequest` with a `Scan`, using the same functions that read short texts.
 
 import { parentPort } from 'node:worker_threads'
-import { Analyzer, parseCatalog, WORD_OF_HOME } from '@meridian/postgres/statements'
+import { Analyzer, parseCatalog, MAY_NEED_HOME } from '@meridian/postgres/statements'
 import { isAboutTypes } from '../oids/type-query.ts'
 import { settingChangesIn } from '../reads/settings.ts'
 import { namesAfter } from '../reads/sql-prepared.ts'
@@ -27,11 +27,11 @@ function scan(request: ScanRequest): Scan {
     localUse: localUse({ ...UNKNOWN, sql }, request.localTables),
     isAboutTypes: isAboutTypes(sql),
     makesObstacle: MAKES_OBSTACLE.test(sql),
-    hasWordOfHome: WORD_OF_HOME.test(sql),
+    hasWordOfHome: MAY_NEED_HOME.test(sql),
     prepares: namesAfter('prepare', sql),
     executes: namesAfter('execute', sql),
     settingChanges: settingChangesIn(sql),
-    analysis: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.mayParse ? undefined : 0),
+    analyzed: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.mayParse ? undefined : 0),
   }
 }
 

@@ -45,11 +45,11 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   }
   const replay = phase.name === 'replaying' ? phase.replay : undefined
   const wasChecking = replay?.isChecking === true
-  const isTold = isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
-  if (isTold === undefined) return false
+  const clientHasIt = isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
+  if (clientHasIt === undefined) return false
   const isGlobalWrite = session.transaction.globalWrite.heard(reader, detail)
   const passes =
-    !isTold && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
+    !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
   if (replay !== undefined) leaveReplay(session, replay)
   else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {

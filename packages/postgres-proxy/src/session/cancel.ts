@@ -57,7 +57,7 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
     const isSending = phase.name === 'passing' || phase.name === 'replaying'
     // An error among the statements whose responses a replay compares fails the whole transaction.
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
-    const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.isTelling)
+    const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.hasBackgroundRequest)
     session.interruptWait()
     if (isOverdue) session.interruptHold(CANCELED)
     // The request is forwarded a second time, because the first may have overtaken a statement that was only just sent.

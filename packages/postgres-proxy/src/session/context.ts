@@ -313,10 +313,10 @@ export class SessionContext implements CheckedSession {
     }
   }
 
-  /** Sends the client a ParameterStatus for each parameter of the database that differs from `told`. */
-  reportParameters(told: ReadonlyMap<string, string>): void {
+  /** Sends the client a ParameterStatus for each parameter of the database that differs from `reported`. */
+  reportParameters(reported: ReadonlyMap<string, string>): void {
     for (const [name, value] of this.server.parameters)
-      if (told.get(name) !== value) this.toClient.add(message(SERVER.parameter, name, value))
+      if (reported.get(name) !== value) this.toClient.add(message(SERVER.parameter, name, value))
   }
 
   /** Runs one round trip to the database under a time limit. */

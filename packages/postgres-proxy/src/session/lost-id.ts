@@ -7,7 +7,7 @@ const LOST_ID = errorResponse(
   'ERROR',
   new SqlError(
     NOT_DEFINED,
-    'meridian: the last id is not yet defined in this session, or was drawn in the database of another region',
+    'meridian: the last id is not yet defined in this session, or was generated in the database of another region',
     'Use INSERT ... RETURNING, or ask for the id in the transaction of the INSERT.',
   ),
 )

@@ -99,7 +99,7 @@ export async function followSessionTenant(session: SessionContext): Promise<void
 }
 
 function tenantUnreadable(error: unknown): never {
-  throw new SqlError(SQLSTATE.connectionFailure, `the database did not tell the tenant: ${messageOf(error)}`)
+  throw new SqlError(SQLSTATE.connectionFailure, `the database did not report the tenant: ${messageOf(error)}`)
 }
 
 /**

@@ -86,7 +86,7 @@ export class Permit implements Running {
       if (next === undefined || !isValid(next)) {
         if (systemClock.nowMs() - (this.#lapsedAtMs ?? Infinity) > holdMs)
           return this.lose(`this database has not shown for ${formatMs(holdMs)} that it owns the tenant`)
-        watch.look(this.#key)
+        watch.poll(this.#key)
         return void this.#wait()
       }
       if (!continues(this.#lease, next, this.#key)) return this.lose(MOVED)

@@ -309,7 +309,7 @@ function mayNameTenant({ tenancy, stopReason, phase, exchange, prelude }: Sessio
 function keepBegin(session: SessionContext, begun: Recording): true {
   session.enter({ name: 'begun', begun })
   session.client.reader.pass(undefined)
-  session.client.socket.write(Buffer.concat(begun.told))
+  session.client.socket.write(Buffer.concat(begun.received))
   return true
 }
 

@@ -217,7 +217,8 @@ export class Session {
     // Every buffered response arrived before this check of the lease, so one check covers them all.
     const isCovered = context.transaction.permit?.mayAnswer() !== false
     this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
-    const mayRead = (): boolean => !server.isAsking && !server.isTelling && !this.#isWithheld && !context.hasEnded
+    const mayRead = (): boolean =>
+      !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
     while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(context, isCovered));
     const { phase } = context
     if (phase.name === 'rerouting') {
@@ -236,7 +237,7 @@ export class Session {
     this.#noteWait()
     if (!keepsAnswers(context.phase) && !toClient.isEmpty) {
       const bytes = toClient.take()
-      context.recorder.told(bytes)
+      context.recorder.received(bytes)
       context.client.socket.write(bytes)
     }
     if (!isBusy(context.phase) && context.phase.name !== 'replaying' && context.isIdle) finish(context)

@@ -224,7 +224,7 @@ export class Upstream {
       if (destination.frozen === true) return this.#waitOutFreeze(journey, destination, step)
       const key = destinations.routedKey(this.#key)
       const fence = destinations.watch(destination.clientAddress, login)
-      if (destinations.openLease(destination, key) === undefined) fence.look(key)
+      if (destinations.openLease(destination, key) === undefined) fence.poll(key)
       if (destination.clientAddress !== this.server.address) {
         await this.#moveTo(journey, destination.clientAddress, step)
         if (await this.#sendAhead(journey, destination, fence, key)) return this.server
@@ -298,7 +298,7 @@ export class Upstream {
    */
   #leave(left: Spare, state: SessionState, step: Step): Promise<Spare> {
     if (hasShortTimeout(state)) return this.#reset(left, state, undefined, step)
-    left.server.tell(resetTo(left.server, state))
+    left.server.sendInBackground(resetTo(left.server, state))
     left.server.keepAwake()
     return Promise.resolve(left)
   }
@@ -311,10 +311,10 @@ export class Upstream {
     key: Key,
   ): Promise<boolean> {
     if (ahead === undefined || mayReturn || this.isSettled || fence.failure !== undefined) return false
-    if (this.server.isTelling) return false
+    if (this.server.hasBackgroundRequest) return false
     const { destinations, holdMs } = this.#options
     // The response needs a read lease, so that must not come a round trip later.
-    using _ = setInterval(() => fence.look(key), FENCE_EVERY_MS)
+    using _ = setInterval(() => fence.poll(key), FENCE_EVERY_MS)
     const wait = fenceWait(this.server, destinations.keyspace.keyType, key, token, holdMs)
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))
   }
@@ -342,7 +342,7 @@ export class Upstream {
     const rows =
       stateRows ??
       (await step(ask).catch((error: unknown) => {
-        throw cannotMove(`its database did not tell its state: ${messageOf(error)}`)
+        throw cannotMove(`its database did not report its state: ${messageOf(error)}`)
       }))
     typeLists.note(server.address, rows)
     server.keepAwake()

@@ -212,7 +212,7 @@ export class AgentRun {
     const sum = (bytes: Map<string, number>): number => bytes.values().reduce((a, b) => a + b, 0)
     return {
       ...this.reconciler.factsOf(local, this.assignments ?? []),
-      obstacles: this.stalls.among(this.reconciler.obstacles),
+      obstacles: this.stalls.mergeInto(this.reconciler.obstacles),
       lost: this.#lost,
       copiedBytes: new Map([...this.#copied].map(([stream, bytes]) => [stream, sum(bytes)])),
     }
@@ -232,7 +232,7 @@ export class AgentRun {
 
   async #observe(): Promise<DatabaseState> {
     const state = await this.session.observe()
-    this.stalls.look(state)
+    this.stalls.poll(state)
     const before = new Map(this.#copied)
     this.#copied.clear()
     for (const { name, copying, unready } of state.subscriptions) {

@@ -4,7 +4,7 @@ import { endLeases } from '../stored/fence/fence.ts'
 import { announceAgent } from '../stored/read-checks.ts'
 import { isSynchronous } from '../streams/plan/synchronous.ts'
 import type { Session } from '../streams/session.ts'
-import { beat } from '../streams/steps/marks.ts'
+import { sendHeartbeat } from '../streams/steps/marks.ts'
 
 // Writes marks: numbered, timestamped heartbeat rows that logical replication carries to the other regions in commit
 // order. The last mark that a standby has applied shows which commits it has, and how far it lags.
@@ -17,7 +17,7 @@ const MARK_EVERY_MS = 200
 export async function stopWrites(session: Session): Promise<void> {
   await session.forSteps.use(async (db) => {
     await endLeases(db)
-    await beat(db)
+    await sendHeartbeat(db)
   })
 }
 
@@ -38,6 +38,6 @@ export async function writeMarks(
     if (state.standing !== 'resumed' || state.copies.length + state.slots.length === 0) continue
     const { tables, columns, schema } = state
     const synchronous = isSynchronous(state) ? (synchronousStandby ?? null) : null
-    await session.connections.use((db) => beat(db, { tables, columns, level: schema.level, synchronous }))
+    await session.connections.use((db) => sendHeartbeat(db, { tables, columns, level: schema.level, synchronous }))
   }
 }

@@ -57,15 +57,15 @@ async function startTrials(server: PostgresServer) {
     await db.query(`delete from meridian.seen; delete from meridian.stamp; delete from meridian.filter;
       insert into meridian.filter values ('meridian_all', 'eu', '[{"start": "", "end": ""}]', '[]', 1)`)
     await publish(db, 'meridian_all', [{ start: '', end: '' }] as never)
-    const mended: object[] = []
-    const log = { ...silentLogger, warn: (fields: object) => void mended.push(fields) }
+    const repaired: object[] = []
+    const log = { ...silentLogger, warn: (fields: object) => void repaired.push(fields) }
     const peers = new Map([[nodeId('eu'), { address: database.address(), state: undefined }]])
     const watches = [new AssumptionWatch({ session, clock, log }), new SequenceWatch({ session, peers, clock, log })]
-    const look = async () => {
-      for (const watch of watches) await watch.look(signal)
+    const poll = async () => {
+      for (const watch of watches) await watch.poll(signal)
       return watches.flatMap(({ notes }) => notes)
     }
-    expect([await look(), await isInDoubt(), await isInDoubt(), await isInDoubt(), mended]).toEqual([
+    expect([await poll(), await isInDoubt(), await isInDoubt(), await isInDoubt(), repaired]).toEqual([
       [],
       false,
       false,
@@ -81,10 +81,10 @@ async function startTrials(server: PostgresServer) {
     expect(error?.code ?? '', error?.message).not.toBe('42601')
     const isCompared = await isInDoubt()
     const notes = await waitFor('no index is being built', async () => {
-      const found = await look()
+      const found = await poll()
       return !found.some((note) => note.includes('builds')) && found
     })
-    const effects = [error && 'refused', mended.length > 0 && 'mended', notes.length > 0 && 'reported']
+    const effects = [error && 'refused', repaired.length > 0 && 'repaired', notes.length > 0 && 'reported']
     const outcome = [...effects, isCompared && 'compared'].filter(Boolean).join(' ') || 'harmless'
     if (notes.length === 0) {
       await owner.query(WRITES)
@@ -99,7 +99,7 @@ async function startTrials(server: PostgresServer) {
       await isInDoubt()
       expect(await isInDoubt()).toBe(false)
     }
-    return { outcome, details: [error?.message, ...notes, JSON.stringify(mended)].join('\n') }
+    return { outcome, details: [error?.message, ...notes, JSON.stringify(repaired)].join('\n') }
   }
 }
 

@@ -75,8 +75,8 @@ export class DriftWatch {
 
   async run(signal: AbortSignal): Promise<void> {
     for (;;) {
-      const isCalm = this.#refused.length === 0 && this.#found.values().every(({ last }) => last.length === 0)
-      await this.#options.clock.sleep(POLL_EVERY_MS[isCalm ? 'calm' : 'troubled'], signal)
+      const hasNoFindings = this.#refused.length === 0 && this.#found.values().every(({ last }) => last.length === 0)
+      await this.#options.clock.sleep(POLL_EVERY_MS[hasNoFindings ? 'calm' : 'troubled'], signal)
       await this.poll(signal)
     }
   }

@@ -7,12 +7,12 @@ import type { ShardedTable } from '../db/tables-file.ts'
 import { readRelations } from '../setup/catalog.ts'
 import { identityFindings } from '../setup/check/identity-findings.ts'
 import { readPublications } from '../setup/check/publications.ts'
-import { findCopied, findSharded } from '../setup/check/table-findings.ts'
-import { briefly } from '../stored/table-locks.ts'
+import { findReplicatedTable, findSharded } from '../setup/check/table-findings.ts'
+import { withShortLockWait } from '../stored/table-locks.ts'
 
 // Restores a table's replica identity after a manual change, such as dropping its index. Meridian's publications filter
 // rows by the tenant column, and PostgreSQL refuses updates and deletes unless that column is in the replica identity.
-// The agent's `AssumptionWatch` calls this. `briefly` runs a transaction that waits only a moment for its table locks.
+// The agent's `AssumptionWatch` calls this. `withShortLockWait` runs a transaction that waits only a moment for its table locks.
 
 /**
  * Whether a table can use `REPLICA IDENTITY FULL`. With a column list or a generated column, updates would still fail.
@@ -25,7 +25,7 @@ const isBuild = (sql: string): boolean => !sql.startsWith('alter table')
 /** Returns the statements that `meridian postgres check` prints to fix the table's replica identity. */
 async function fixOf(db: Database, table: ShardedTable): Promise<string[]> {
   const relations = await readRelations(db, [table])
-  const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
+  const found = table.column === NO_TENANT ? findReplicatedTable(relations, table) : findSharded(relations, table)
   if ('severity' in found) throw new MeridianError('CONFIG_INVALID', found.message)
   const findings = await identityFindings(db, found, await readPublications(db, found), true)
   const refusals = findings.filter(({ severity }) => severity === 'refused')
@@ -52,7 +52,7 @@ export async function repairIdentity(db: Database, table: ShardedTable): Promise
       await db.query(`alter table ${quoteTable(table)} replica identity full`)
     return fix
   }
-  return briefly(db, [table], repair, 'access exclusive')
+  return withShortLockWait(db, [table], repair, 'access exclusive')
 }
 
 /**
@@ -63,7 +63,7 @@ export async function repairIdentity(db: Database, table: ShardedTable): Promise
 export async function buildIdentity(db: Database, table: ShardedTable, statements: string[]): Promise<void> {
   for (let sql = statements[0]; sql !== undefined; sql = statements[0]) {
     const next = sql
-    await (isBuild(next) ? db.query(next) : briefly(db, [table], () => db.query(next), 'access exclusive'))
+    await (isBuild(next) ? db.query(next) : withShortLockWait(db, [table], () => db.query(next), 'access exclusive'))
     statements.shift()
   }
 }

@@ -6,7 +6,7 @@ import { formatTable, quoteTable } from '../db/quoting.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import { hasTenantIdentity } from '../stored/assumptions.ts'
 import { UNFENCED } from '../stored/state.ts'
-import { briefly } from '../stored/table-locks.ts'
+import { withShortLockWait } from '../stored/table-locks.ts'
 import type { Session } from '../streams/session.ts'
 
 const POLL_EVERY_MS = 250
@@ -49,7 +49,7 @@ export async function watchPartitions(session: Session, clock: Clock, log: Logge
     for (const part of await rows<QualifiedName & { identity: string }>(db, LACKING)) {
       const table = formatTable(part)
       const alter = `alter table ${quoteTable(part)} replica identity ${part.identity}`
-      await briefly(db, [part], () => db.query(alter), 'access exclusive').then(
+      await withShortLockWait(db, [part], () => db.query(alter), 'access exclusive').then(
         () => log.info({ table }, 'a new partition has got its replica identity'),
         (error: unknown) => failed(error, table),
       )

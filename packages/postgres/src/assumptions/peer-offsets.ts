@@ -83,8 +83,10 @@ export class PeerOffsets {
     const own = JSON.stringify(known.map(({ name, step, remainder, strayed }) => [name, step, remainder, strayed]))
     for (const [node, { address, state }] of peers) {
       const last = this.#exchanges.get(node)
-      const isCalm = known.every(({ name, step, remainder }) => this.#overlapsAt(node, name, step, remainder) === false)
-      const isFresh = last?.own === own && clock.nowMs() < last.atMs + ageMsMax[isCalm ? 'calm' : 'troubled']
+      const hasNoOverlap = known.every(
+        ({ name, step, remainder }) => this.#overlapsAt(node, name, step, remainder) === false,
+      )
+      const isFresh = last?.own === own && clock.nowMs() < last.atMs + ageMsMax[hasNoOverlap ? 'calm' : 'troubled']
       if (known.length === 0 || isFresh || typeof state !== 'object' || this.#asking.has(node)) continue
       const keep = (theirs: Exchange['offsets'] | undefined): void => {
         const offsets = theirs ?? last?.offsets ?? new Map<string, Progression>()

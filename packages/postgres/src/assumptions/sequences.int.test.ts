@@ -32,7 +32,7 @@ async function startTwins() {
     const peers = new Map([[nodeId('other'), { address: other.address(), state: {} }]])
     const session = { forSteps: { use: (work) => work(db) } }
     const watch = new SequenceWatch({ session, peers, clock: systemClock, log: silentLogger })
-    const poll = () => watch.look(stop.signal).then(() => watch.notes.join())
+    const poll = () => watch.poll(stop.signal).then(() => watch.notes.join())
     /** @returns the offset after the next poll */
     const setTo = async (last: number) => {
       await db.query(`select setval('public.notes_id_seq', $1)`, [last])

@@ -114,14 +114,14 @@ export class SequenceWatch {
 
   run(signal: AbortSignal): Promise<void> {
     return paced(this.#options.clock, signal, () =>
-      this.look(signal).catch((error: unknown) => {
+      this.poll(signal).catch((error: unknown) => {
         signal.throwIfAborted()
         if (!isLockFailure(error)) this.notes = [`the sequences cannot be checked: ${messageOf(error)}`]
       }),
     )
   }
 
-  async look(signal: AbortSignal): Promise<void> {
+  async poll(signal: AbortSignal): Promise<void> {
     const { session, peers, log } = this.#options
     const { rows: sequences } = await session.forSteps.use((db) =>
       transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: POLL }), { lock_timeout: '1s' }),
@@ -150,13 +150,13 @@ export class SequenceWatch {
           .use((db) => repair(db, name))
           .then(
             () => log.warn({ sequence: shown }, 'a sequence was moved on, past the values of other regions'),
-            (error: unknown) => note(SEQUENCE_ASSUMPTIONS.onCourse(messageOf(error))),
+            (error: unknown) => note(SEQUENCE_ASSUMPTIONS.noOverlap(messageOf(error))),
           )
       }
     }
     this.#offsets.ask(sequences, signal)
     if (sequences.length > 0 && peers.size > 0)
-      notes.push(...(await session.forSteps.use((db) => this.#follower.look(db))))
+      notes.push(...(await session.forSteps.use((db) => this.#follower.poll(db))))
     this.notes = notes
   }
 

@@ -12,7 +12,7 @@ import { findInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
 import { compileChildSql, ORIGINAL_NAME } from '../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql } from '../stored/sql/child-sql.ts'
-import { briefly } from '../stored/table-locks.ts'
+import { withShortLockWait } from '../stored/table-locks.ts'
 
 // Restores Meridian's triggers after someone has disabled, renamed, replaced or dropped them. After `ALTER TABLE orders
 // DISABLE TRIGGER ALL`, for example, nothing would refuse writes to tenants that another region owns. The agent's
@@ -101,7 +101,7 @@ export async function fencedTables(db: Database): Promise<[Installation, Sharded
  * @param mayCreate if false, existing triggers are enabled, but missing ones are not created
  * @returns whether something was wrong
  */
-export async function mendTriggers(
+export async function repairTriggers(
   db: Database,
   installation: Installation,
   table: ShardedTable,
@@ -116,7 +116,7 @@ export async function mendTriggers(
     if (now && same) await db.query((await repairsOf(db, now, same, mayCreate)).join(';\n'))
   }
   const drops = repairs.some((sql) => sql.startsWith('drop trigger'))
-  await briefly(db, [table], repair, drops ? 'access exclusive' : 'share row exclusive')
+  await withShortLockWait(db, [table], repair, drops ? 'access exclusive' : 'share row exclusive')
   return true
 }
 
@@ -127,6 +127,6 @@ export async function repairOwnTriggers(db: Database): Promise<boolean> {
   const own = `${TRIGGERS} where tgrelid = any(array(select objid from pg_depend
     where refclassid = 'pg_namespace'::regclass and refobjid = 'meridian'::regnamespace and classid = 'pg_class'::regclass))`
   const repairs = modeRepairs(await rows<Trigger>(db, own), OWN_MODES)
-  for (const sql of repairs) await briefly(db, [], () => db.query(sql))
+  for (const sql of repairs) await withShortLockWait(db, [], () => db.query(sql))
   return repairs.length > 0
 }

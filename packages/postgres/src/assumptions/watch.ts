@@ -19,7 +19,7 @@ import type { Session } from '../streams/session.ts'
 import { buildIdentity, repairIdentity } from './identity.ts'
 import { paced } from './pace.ts'
 import { repairPublications } from './publications.ts'
-import { fencedTables, repairOwnTriggers, mendTriggers } from './triggers.ts'
+import { fencedTables, repairOwnTriggers, repairTriggers } from './triggers.ts'
 
 /** The pause before a failed repair is retried. Each wait for a lock delays the application a little. */
 const RETRY_MS = 1_000
@@ -50,8 +50,8 @@ const BREACHES = `select array_remove(array[${DATABASE_ASSUMPTIONS.map(breachSql
 const has = (parts: readonly Part[], name: Name): boolean => parts.some(({ broken }) => broken.includes(name))
 
 function textOf({ root, name, quoted }: Part, broken: Name): string {
-  const says = TABLE_ASSUMPTIONS[broken].says.replace('%s', () => quoted)
-  return `${root === null ? 'a listed table' : `the table ${name}`} ${says}`
+  const message = TABLE_ASSUMPTIONS[broken].message.replace('%s', () => quoted)
+  return `${root === null ? 'a listed table' : `the table ${name}`} ${message}`
 }
 
 export interface WatchOptions {
@@ -86,14 +86,14 @@ export class AssumptionWatch {
 
   run(signal: AbortSignal): Promise<void> {
     return paced(this.#options.clock, signal, () =>
-      this.look(signal).catch((error: unknown) => {
+      this.poll(signal).catch((error: unknown) => {
         signal.throwIfAborted()
         this.notes = [`the tables cannot be checked: ${messageOf(error)}`]
       }),
     )
   }
 
-  async look(signal: AbortSignal): Promise<void> {
+  async poll(signal: AbortSignal): Promise<void> {
     const { forSteps } = this.#options.session
     const read = (): Promise<Part[]> =>
       forSteps.use(async (db) => (await db.query<Part>({ name: 'meridian assumptions', text: POLL })).rows)
@@ -117,7 +117,7 @@ export class AssumptionWatch {
       if (installation === undefined || table === undefined) continue
       await repair(`the triggers of Meridian on ${root}`, async (db) => {
         const mayCreate = !has(some, 'tenantColumn') && !has(some, 'tenantRequired')
-        const wasWrong = await mendTriggers(db, installation, table, mayCreate)
+        const wasWrong = await repairTriggers(db, installation, table, mayCreate)
         if (!wasWrong && mayCreate) this.#correctTriggers.set(root, triggers)
         return wasWrong
       })

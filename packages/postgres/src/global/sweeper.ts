@@ -6,7 +6,7 @@ import pg from 'pg'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
-import { failureOf, HOME_UNHEARD, passes, storeStuck, withoutAction } from '../stored/global/stuck-cascades.ts'
+import { failureOf, HOME_STREAM_STALE, passes, storeStuck, withoutAction } from '../stored/global/stuck-cascades.ts'
 import type { Failure, Stuck } from '../stored/global/stuck-cascades.ts'
 import type { Peer } from '../stored/peers.ts'
 import type { Session } from '../streams/session.ts'
@@ -103,7 +103,9 @@ export class Sweeper {
     }
     const nowMs = clock.nowMs()
     const sinceMs = (tenant: string | null): number => this.#failingSinceMs.get(tenant) ?? nowMs
-    const lasting = failures.filter(({ tenant, mayPass }) => !mayPass || nowMs - sinceMs(tenant) > PATIENCE_MS)
+    const lasting = failures.filter(
+      ({ tenant, mayBeTransient }) => !mayBeTransient || nowMs - sinceMs(tenant) > PATIENCE_MS,
+    )
     this.#failingSinceMs = new Map(failures.map(({ tenant }) => [tenant, sinceMs(tenant)]))
     const stuck = [...new Map(lasting.map((each) => [each.whole, each])).values()]
     if (!isDeepStrictEqual(stuck, this.#stuck)) await session.forSteps.use((db) => storeStuck(db, stuck))
@@ -196,7 +198,7 @@ async function sweepTenant(db: Database, tenant: string | null, due: readonly st
     const isDone = await value(db, 'select meridian.sweep($1, $2)', [`[${due.join()}]`, tenant])
     // The application's deferred triggers run at the commit, and need its search path.
     await db.query(`select set_config('search_path', meridian.application_path(), true)`)
-    return isDone === true ? [] : [failureOf(tenant, HOME_UNHEARD)]
+    return isDone === true ? [] : [failureOf(tenant, HOME_STREAM_STALE)]
   }
   try {
     return await transaction(db, sweep, BRIEFLY)
@@ -204,7 +206,7 @@ async function sweepTenant(db: Database, tenant: string | null, due: readonly st
     // An error that the server did not send means that the connection is lost.
     if (!(error instanceof pg.DatabaseError)) throw error
     const failure = failureOf(tenant, error)
-    if (failure.mayPass || due.length === 1) return [failure]
+    if (failure.mayBeTransient || due.length === 1) return [failure]
     const half = due.length >> 1
     return [...(await sweepTenant(db, tenant, due.slice(0, half))), ...(await sweepTenant(db, tenant, due.slice(half)))]
   }

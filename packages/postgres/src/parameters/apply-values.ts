@@ -3,8 +3,8 @@ import type { Version } from '@meridian/topology'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
-import { isApplied, readHeld, serverOf, storeHeld } from '../stored/held-parameters.ts'
-import type { Held, Touched } from '../stored/held-parameters.ts'
+import { isApplied, readParameterRecord, serverOf, storeParameterRecord } from '../stored/held-parameters.ts'
+import type { ParameterRecord, ManagedParameter } from '../stored/held-parameters.ts'
 import { readFiles } from './catalog.ts'
 import type { ByName } from './catalog.ts'
 import { valueSql } from './value-syntax.ts'
@@ -13,14 +13,14 @@ import { valueSql } from './value-syntax.ts'
 // agent, the process that manages this database, calls it during a rollout and at its start.
 //
 // ALTER SYSTEM is not transactional. If the agent crashed after setting `work_mem` but before `jit`, the next reload would
-// activate half of a version. So the database stores a record, `Held`: the last complete version, and each parameter that
+// activate half of a version. So the database stores a record, `ParameterRecord`: the last complete version, and each parameter that
 // the agent has ever set (`touched`) with its earlier value. `isSettled` is false while postgresql.auto.conf is being
 // changed.
 
 /** How many of its latest values the agent remembers for each parameter, to recognize them on a promoted standby. */
 const WRITTEN_MAX = 16
 const RELOAD_POLLS_MAX = 1_000
-const NOTHING: Held = { version: NO_VERSION, values: [], touched: [], server: '', isSettled: true }
+const NOTHING: ParameterRecord = { version: NO_VERSION, values: [], touched: [], server: '', isSettled: true }
 
 /**
  * Gives the server these values, and undoes those of earlier versions. If PostgreSQL refuses a value, the server keeps the
@@ -28,7 +28,7 @@ const NOTHING: Held = { version: NO_VERSION, values: [], touched: [], server: ''
  */
 export async function applyValues(db: Database, version: Version, values: ByName<string>): Promise<void> {
   try {
-    await converge(db, (await readHeld(db)) ?? NOTHING, version, values)
+    await converge(db, (await readParameterRecord(db)) ?? NOTHING, version, values)
   } catch (error) {
     // A later reload must not find half of a version. If the restore fails too, the agent's next session repeats it.
     await restoreValues(db).catch(() => {})
@@ -38,23 +38,23 @@ export async function applyValues(db: Database, version: Version, values: ByName
 
 /** Applies the last version again after a promotion, a restore or a crash. Otherwise it leaves changes by hand alone. */
 export async function restoreValues(db: Database): Promise<void> {
-  const held = await readHeld(db)
+  const held = await readParameterRecord(db)
   if (held === undefined || (await isApplied(db, held))) return
   await converge(db, held, held.version, new Map(held.values))
 }
 
-async function converge(db: Database, held: Held, version: Version, values: ByName<string>): Promise<void> {
+async function converge(db: Database, held: ParameterRecord, version: Version, values: ByName<string>): Promise<void> {
   const server = await serverOf(db)
   const reached = { version, values: [...values], server, isSettled: true }
   // With nothing to set or reset, the agent needs no privileges on the configuration.
-  if (values.size + held.touched.length === 0) return storeHeld(db, { ...reached, touched: [] })
+  if (values.size + held.touched.length === 0) return storeParameterRecord(db, { ...reached, touched: [] })
   const { altered, fault } = await readFiles(db)
   if (fault !== undefined)
     throw new MeridianError('CONFIG_INVALID', `PostgreSQL cannot reload its configuration. Correct ${fault}`)
   const known = held.server === server ? held.touched : held.touched.map((each) => onNewServer(each, altered))
   const touched = claim(known, values, altered)
   // `ALTER SYSTEM` cannot be rolled back, so the values that undo it are stored first.
-  await storeHeld(db, { ...held, touched, server, isSettled: false })
+  await storeParameterRecord(db, { ...held, touched, server, isSettled: false })
   for (const { name, before } of touched.filter(({ isOurs }) => isOurs)) {
     const wanted = sqlOf(name, values.get(name) ?? before)
     if (wanted === sqlOf(name, altered.get(name))) continue
@@ -64,7 +64,10 @@ async function converge(db: Database, held: Held, version: Version, values: ByNa
     })
   }
   await reload(db)
-  await storeHeld(db, { ...reached, touched: touched.map((each) => ({ ...each, isOurs: values.has(each.name) })) })
+  await storeParameterRecord(db, {
+    ...reached,
+    touched: touched.map((each) => ({ ...each, isOurs: values.has(each.name) })),
+  })
 }
 
 const sqlOf = (name: string, text: string | null | undefined): string | undefined =>
@@ -74,13 +77,17 @@ const sqlOf = (name: string, text: string | null | undefined): string | undefine
  * Decides whether a promoted standby's value of a parameter came from the agent. Its postgresql.auto.conf is not
  * replicated: the file is as it was when the standby was cloned, with the standby's own changes since.
  */
-function onNewServer(touched: Touched, altered: ByName<string>): Touched {
+function onNewServer(touched: ManagedParameter, altered: ByName<string>): ManagedParameter {
   const found = sqlOf(touched.name, altered.get(touched.name))
   return { ...touched, isOurs: found !== undefined && touched.written.includes(found) }
 }
 
 /** Marks the parameters in `values` as set by the agent, and remembers the value that each had before. */
-function claim(known: readonly Touched[], values: ByName<string>, altered: ByName<string>): Touched[] {
+function claim(
+  known: readonly ManagedParameter[],
+  values: ByName<string>,
+  altered: ByName<string>,
+): ManagedParameter[] {
   const all = new Map(known.map((each) => [each.name, each]))
   for (const [name, text] of values) {
     const old = all.get(name)

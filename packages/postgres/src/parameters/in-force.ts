@@ -1,7 +1,7 @@
 import type { ValueInForce } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import type { Held } from '../stored/held-parameters.ts'
+import type { ParameterRecord } from '../stored/held-parameters.ts'
 import { readFiles, readOverrides } from './catalog.ts'
 import { valueSql } from './value-syntax.ts'
 
@@ -26,7 +26,7 @@ const HIDING = ['user', 'database user', 'client', 'session']
  *
  * @param db a new session without options of its own
  */
-export async function valuesInForce(db: Database, held: Held): Promise<ValueInForce[]> {
+export async function valuesInForce(db: Database, held: ParameterRecord): Promise<ValueInForce[]> {
   if (held.touched.length === 0) return []
   const found = await rows<Shown>(
     db,

@@ -15,7 +15,7 @@ import type { DatabaseAddress } from '../db/address.ts'
 import { value, withDatabase } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import type { Connections } from '../db/connections.ts'
-import { isApplied, readHeld } from '../stored/held-parameters.ts'
+import { isApplied, readParameterRecord } from '../stored/held-parameters.ts'
 import { applyValues, restoreValues } from './apply-values.ts'
 import type { ByName } from './catalog.ts'
 import { checkValues } from './check-values.ts'
@@ -82,7 +82,7 @@ export class ParameterHandler implements SubjectHandler {
 
   async reach(order: Order, signal: AbortSignal): Promise<void> {
     const { version, subject } = order
-    const held = subject === this.#subject ? await this.#enqueue(readHeld) : undefined
+    const held = subject === this.#subject ? await this.#enqueue(readParameterRecord) : undefined
     if ((held?.version ?? NO_VERSION).digest === version.digest) return held && this.#enqueue(restoreValues)
     const values = await this.#valuesOf(order, signal)
     await this.#enqueue(async (db) => {
@@ -96,7 +96,7 @@ export class ParameterHandler implements SubjectHandler {
   async observe(subject: string): Promise<Observation> {
     if (subject !== this.#subject) return { has: NO_VERSION }
     return this.#enqueue(async (db) => {
-      const held = await readHeld(db)
+      const held = await readParameterRecord(db)
       const has = held?.version ?? NO_VERSION
       if (held === undefined || held.touched.length === 0) return { has, details: { ...this.#findings, values: '[]' } }
       this.#hasValues.resolve()
@@ -115,7 +115,7 @@ export class ParameterHandler implements SubjectHandler {
   }
 
   async #check(db: Database, { version }: Order, values: ByName<string>): Promise<void> {
-    const checked = await checkValues(db, values, new Map((await readHeld(db))?.values))
+    const checked = await checkValues(db, values, new Map((await readParameterRecord(db))?.values))
     const lines = (of: keyof Checked): string => checked[of].slice(0, FINDINGS_MAX).join('\n').slice(0, 4_000)
     this.#findings = { checked: version.digest, problems: lines('problems'), warnings: lines('warnings') }
     if (checked.problems.length > 0) throw new MeridianError('CONFIG_INVALID', checked.problems.join('; '))

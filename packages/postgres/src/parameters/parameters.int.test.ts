@@ -7,7 +7,7 @@ import { parameterGrants } from '../db/providers.ts'
 import { tablesFile } from '../db/tables-file.ts'
 import { install } from '../setup/install/install.ts'
 import { uninstall } from '../setup/install/uninstall.ts'
-import { readHeld } from '../stored/held-parameters.ts'
+import { readParameterRecord } from '../stored/held-parameters.ts'
 import { startPostgres } from '../testing/index.ts'
 import type { PostgresServer } from '../testing/index.ts'
 import { applyValues, restoreValues } from './apply-values.ts'
@@ -57,7 +57,7 @@ const altered = async (on = admin) => Object.fromEntries((await readFiles(on)).a
 const shown = async (name: string, on = server) =>
   value(await on.database('shop').session(), 'select current_setting($1)', [name])
 async function inForce(): Promise<Record<string, string>> {
-  const held = (await readHeld(db)) ?? expect.unreachable()
+  const held = (await readParameterRecord(db)) ?? expect.unreachable()
   const found = await withDatabase(server.database('shop').address(), (plain) => valuesInForce(plain, held), {
     plain: true,
   })
@@ -152,7 +152,7 @@ it('leaves no part of a version that PostgreSQL refuses, or that a crash cuts sh
   await apply({ work_mem: '6MB' }, 'first')
   const next = { work_mem: '7MB', random_page_cost: '2', log_destination: 'nowhere' }
   await expect(apply(next, 'second')).rejects.toThrow('log_destination: invalid value')
-  expect([await altered(), (await readHeld(db))?.version.digest]).toEqual([{ work_mem: '6MB' }, 'first'])
+  expect([await altered(), (await readParameterRecord(db))?.version.digest]).toEqual([{ work_mem: '6MB' }, 'first'])
 
   const dying = await server.database('shop').connect()
   const query = dying.query.bind(dying) as (...args: unknown[]) => unknown

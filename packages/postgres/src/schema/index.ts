@@ -22,6 +22,6 @@ export { MigrationLogin } from './run/login/login.ts'
 /** @internal */
 export type { ToolSession } from './run/login/tool-session.ts'
 /** @internal */
-export type { Wishes } from './run/login/kinds.ts'
+export type { ChosenKinds } from './run/login/kinds.ts'
 /** @internal */
 export type { Decision } from './run/settle.ts'

@@ -99,7 +99,7 @@ export interface Via {
 }
 
 /** A tenant table or global table that can be fenced and replicated. */
-export interface Copied extends Relation {
+export interface ReplicatedTable extends Relation {
   /** The tenant column. A global table has none. */
   readonly tenant?: Column
   readonly via?: Via
@@ -108,7 +108,7 @@ export interface Copied extends Relation {
 }
 
 /** A listed table that can be sharded. */
-export interface Sharded extends Copied {
+export interface Sharded extends ReplicatedTable {
   readonly tenant: Column
   readonly keyType: KeyType
 }

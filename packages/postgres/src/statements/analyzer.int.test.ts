@@ -10,7 +10,7 @@ import type { PostgresServer } from '../testing/index.ts'
 import { randomStatement } from '../testing/random-statements.ts'
 import { classOfFunction, SYSTEM_COLUMNS } from './allow-list.ts'
 import { Analyzer } from './analyzer.ts'
-import { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
+import { CATALOG_SQL, CATALOG_FINGERPRINT_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
 import type { Catalog } from './catalog.ts'
 import { needsOf } from './need.ts'
@@ -289,26 +289,26 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   afterAll(() => server[Symbol.asyncDispose]())
 
   function outcome(sql: string, parameters?: Bound[]): string {
-    const analysis = analyzer.analyze(sql)
-    const { reach } = analysis.verdict
-    const named = namedBy(analysis, parameters)
+    const analyzed = analyzer.analyze(sql)
+    const { reach } = analyzed.analysis
+    const named = namedBy(analyzed, parameters)
     if (named === undefined) return reach === 'open' ? reach : `${reach} unreadable`
     const keys = named.lookUps.map((each) => each.replace(/.*"(\w+)" where "(\w+)".*'(.*)'.*/, '$1.$2=$3'))
     return [reach, ...named.tenants.toSorted(), ...keys].join(' ')
   }
 
-  it('tells which tenants a statement can reach', () => {
+  it('reports which tenants a statement can reach', () => {
     expect(CASES.map(([sql]) => `${sql} => ${outcome(sql)}`)).toEqual(CASES.map((each) => each.join(' => ')))
   })
 
   it('takes as open what it cannot read for sure', () => {
     expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('pinned 12')
     expect(outcome(`select 1${'+1'.repeat(8_000)}`)).toBe('open')
-    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).verdict.why).toContain(
+    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).analysis.why).toContain(
       'more than 1048576 characters',
     )
     expect(outcome(`select '${'x'.repeat(100_000)}' from a where t = 1`)).toBe('pinned 1')
-    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).verdict.reach).toBe(
+    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).analysis.reach).toBe(
       'open',
     )
     expect(outcome('-- nothing')).toBe('none')
@@ -361,13 +361,13 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['insert into compared default values', 'writes local, uses the local table compared, complete-copy'],
     [`select x, '###' from a where t = 1`, ''],
   ])('knows what else this does: %s', (sql, expected) => {
-    const { verdict } = analyzer.analyze(sql)
+    const { analysis } = analyzer.analyze(sql)
     const facts = [
-      ...[...verdict.writes].map((kind) => `writes ${kind}`),
-      ...[...verdict.locks].map((kind) => `locks ${kind}`),
-      verdict.regional,
-      verdict.setsTenant && 'sets the tenant',
-      ...needsOf(verdict).map(({ need }) => need),
+      ...[...analysis.writes].map((kind) => `writes ${kind}`),
+      ...[...analysis.locks].map((kind) => `locks ${kind}`),
+      analysis.regional,
+      analysis.setsTenant && 'sets the tenant',
+      ...needsOf(analysis).map(({ need }) => need),
     ]
     expect(facts.filter(Boolean).join(', ')).toBe(expected)
   })
@@ -418,7 +418,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       `do language plperl ''`,
     ].map((sql) => [sql, 'unproven']),
   ])('allows on a copy only what is listed: %s', (sql, expected) => {
-    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).verdict
+    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).analysis
     const found = [
       locks.size > 0 && `locks ${[...locks].join()}`,
       ownerOnly && 'owner',
@@ -464,14 +464,14 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['postgres', `select from a where t = current_setting('app.tenant')::int`, '7'],
     ['postgres', `select from a where t = current_setting('app.tenant')::int + 1`, undefined],
   ])('finds the tenant in a setting, for the role %s: %s', async (role, sql, expected) => {
-    const { verdict, literals } = analyzer.analyze(sql)
-    const narrowed = { ...verdict, ...verdict.bySettings }
+    const { analysis, literals } = analyzer.analyze(sql)
+    const narrowed = { ...analysis, ...analysis.bySettings }
     const settings = new Map<string, string | undefined>()
     await owner.query(`begin; set local role ${role}; set local app.tenant = 7`)
     for (const query of narrowed.pins.flatMap((pin) => settingQueries(pin, literals)))
       settings.set(query, await value<string>(owner, query))
     await owner.query('rollback')
-    expect(namedBy({ verdict: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
+    expect(namedBy({ analysis: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
   })
 
   it('gives SQL that finds the tenant of a key', async () => {
@@ -479,18 +479,18 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     expect([await value(owner, lookUps[0] ?? ''), await value(owner, lookUps[1] ?? '')]).toEqual(['2', undefined])
   })
 
-  it('keeps one verdict for a shape, until newer ones need the room', () => {
+  it('keeps one analysis for a shape, until newer ones need the room', () => {
     const small = new Analyzer(catalog, 10_000)
-    const { verdict } = small.analyze(`select 'a' from a where t = 1 /* one */`)
-    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).verdict).toBe(verdict)
+    const { analysis } = small.analyze(`select 'a' from a where t = 1 /* one */`)
+    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).analysis).toBe(analysis)
     for (let n = 0; n < 10; n += 1) small.analyze(`select x${n}`)
-    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).verdict).not.toBe(verdict)
+    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).analysis).not.toBe(analysis)
   })
 
   it('counts statements without their literals and comments, and no flood hides a row lock', () => {
     let nowMs = 0
     const seen = new SeenStatements(() => nowMs)
-    const note = (sql: string): void => seen.note(analyzer.analyze(sql).verdict)
+    const note = (sql: string): void => seen.note(analyzer.analyze(sql).analysis)
     note(`select from a where x in (7, 8) /* secret */ for update`)
     note(`select from a where x in ('9')  for update`)
     note('select from a where t = 1')
@@ -508,7 +508,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   })
 
   it('notices DDL by the stamp, and doubts all expressions once a domain reads tenant rows', async () => {
-    const stamps = [await value(weak, CATALOG_STAMP_SQL)]
+    const stamps = [await value(weak, CATALOG_FINGERPRINT_SQL)]
     for (const change of [
       'create temp table scratch (id serial primary key)',
       'alter table jobs rename id to number',
@@ -516,14 +516,14 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       'create domain checked as int check (value < f())',
     ]) {
       await owner.query(change)
-      stamps.push(await value(weak, CATALOG_STAMP_SQL))
+      stamps.push(await value(weak, CATALOG_FINGERPRINT_SQL))
     }
     expect(stamps.map((stamp) => stamps.indexOf(stamp))).toEqual([0, 0, 2, 3, 4])
     const doubting = new Analyzer(await read())
-    expect(doubting.analyze('select 1').verdict.why).toBe('may run the domain checked, which may use a')
+    expect(doubting.analyze('select 1').analysis.why).toBe('may run the domain checked, which may use a')
     await owner.query('create domain locking as int check (take(value) > 0)')
-    expect([...new Analyzer(await read()).analyze('select 1::locking').verdict.locks]).toEqual(['tenant'])
-    expect(doubting.analyze('commit').verdict.reach).toBe('none')
+    expect([...new Analyzer(await read()).analyze('select 1::locking').analysis.locks]).toEqual(['tenant'])
+    expect(doubting.analyze('commit').analysis.reach).toBe('none')
   })
 
   it('confines only statements whose answer stays when the rows of other tenants are gone', async () => {

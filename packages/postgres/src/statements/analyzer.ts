@@ -4,18 +4,18 @@ import { isTooDeep, keywordsUsedAsNames, withQuotedNames } from './grammar.ts'
 import { scanLiterals, shapeOf } from './shape.ts'
 import type { Shaped } from './shape.ts'
 import { judgeByWords, ROW_LOCK } from './unparsed.ts'
-import { doubtOf, judge, withCode } from './verdict.ts'
-import type { Verdict } from './verdict.ts'
+import { doubtOf, judge, withCode } from './analysis.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
 // The entry point of the statement analyzer. Tenants live in different regions, so the proxy must know whose rows a
 // statement can reach before it picks a database: `select * from orders where tenant_id = 42` reaches only tenant 42.
 //
-// The result, the verdict, is cached by shape: the text with placeholders for its literals. Its pins say which literals
+// The analysis is cached by shape: the text with placeholders for its literals. Its pins say which literals
 // or parameters (slots) name the tenants. A statement that may reach any tenant is called open.
 
-export interface Analysis {
+export interface AnalyzedText {
   /** The analysis of the shape. All short statements of one shape share this object while it is cached. */
-  readonly verdict: Verdict
+  readonly analysis: StatementAnalysis
   readonly literals: readonly (string | undefined)[]
 }
 
@@ -26,8 +26,8 @@ const SHORT_CHARS_MAX = 16 * 1024
 /** The parse tree of a longer shape can take several hundred megabytes. The 65,535 parameters that PostgreSQL allows fit. */
 const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
-/** The estimated memory of a cached verdict without its text, of each pin, and of each slot. */
-const [VERDICT_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
+/** The estimated memory of a cached analysis without its text, of each pin, and of each slot. */
+const [ANALYSIS_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
 const SHOWN_CHARS = 200
 const HAS_DO = /(?:^|;)\s*do\b/i
 const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
@@ -35,20 +35,20 @@ const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
  * Matches any text that may itself use an advisory lock, a row lock, LISTEN or NOTIFY. Each database has these for
  * itself, so such a statement may have to run in one agreed region, the home.
  */
-export const WORD_OF_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
+export const MAY_NEED_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
 
-const bytesOf = ({ shape, pins }: Verdict): number =>
-  pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, VERDICT_BYTES + 2 * shape.length)
+const bytesOf = ({ shape, pins }: StatementAnalysis): number =>
+  pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, ANALYSIS_BYTES + 2 * shape.length)
 
 /** Analyzes statements against one snapshot of a database's schema. */
 export class Analyzer {
-  /** Some function, view or policy has a {@link WORD_OF_HOME}. */
+  /** Some function, view or policy matches {@link MAY_NEED_HOME}. */
   readonly hasCodeOfHome: boolean
   readonly #catalog: Catalog
   readonly #standingDoubt: string | undefined
   readonly #keywordNames: readonly string[]
   readonly #cacheBytes: number
-  readonly #verdicts = new Map<string, Verdict>()
+  readonly #verdicts = new Map<string, StatementAnalysis>()
   #bytes = 0
 
   constructor(catalog: Catalog, cacheBytes = CACHE_BYTES) {
@@ -59,68 +59,73 @@ export class Analyzer {
     const tables = [...catalog.tables.values()].flat()
     const code = [...[...catalog.routines.values()].flat(), ...tables.flatMap(({ hooks }) => hooks)]
     const sources = [...code.map(({ source }) => source), ...tables.map(({ stored }) => stored.view)]
-    this.hasCodeOfHome = sources.some((source) => WORD_OF_HOME.test(source ?? ''))
+    this.hasCodeOfHome = sources.some((source) => MAY_NEED_HOME.test(source ?? ''))
   }
 
   /**
-   * Returns the verdict of a text, and never throws. A text that cannot be parsed is open, and is judged by its words. A text of
+   * Returns the analysis of a text, and never throws. A text that cannot be parsed is open, and is judged by its words. A text of
    * megabytes takes seconds, so a server must not analyze it in its main thread.
    *
    * @param sql one statement or several. A lone surrogate stands for a byte that could not be decoded.
    * @param hasStandardStrings the session's `standard_conforming_strings`
    * @param shapeCharsMax the length of the longest shape that is parsed
    */
-  analyze(sql: string, hasStandardStrings = true, shapeCharsMax: number = SHAPE_CHARS_MAX): Analysis {
+  analyze(sql: string, hasStandardStrings = true, shapeCharsMax: number = SHAPE_CHARS_MAX): AnalyzedText {
     if (sql.includes('\0')) return this.#withoutShape(sql, 'has a text that the proxy does not know')
     const isLong = sql.length > SHORT_CHARS_MAX
     const folded = isLong ? fold(sql, hasStandardStrings) : undefined
     const shaped = isLong ? folded : shapeOf(sql, hasStandardStrings)
     if (shaped === undefined) return this.#withoutShape(sql, 'has a quote or comment that cannot be read')
     const { shape, literals } = shaped
-    let verdict = this.#verdicts.get(shape)
-    if (verdict === undefined) {
+    let analysis = this.#verdicts.get(shape)
+    if (analysis === undefined) {
       // The cache gets a copy, because a part of a string keeps all of it alive.
-      verdict = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
-      if (HAS_PREPARE.test(shape) && verdict.isUnparsed !== true) verdict = withCode(verdict, [shape], this.#catalog)
-      // The code of DO is a literal, so its verdict holds for no other statement of the shape.
-      if (HAS_DO.test(shape)) verdict = this.#withCodeOfDo(verdict, sql, hasStandardStrings, shapeCharsMax)
-      else if (shape.length <= shapeCharsMax) this.#keep(verdict)
+      analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
+      if (HAS_PREPARE.test(shape) && analysis.isUnparsed !== true) analysis = withCode(analysis, [shape], this.#catalog)
+      // The code of DO is a literal, so its analysis holds for no other statement of the shape.
+      if (HAS_DO.test(shape)) analysis = this.#withCodeOfDo(analysis, sql, hasStandardStrings, shapeCharsMax)
+      else if (shape.length <= shapeCharsMax) this.#keep(analysis)
     }
-    if (folded === undefined) return { verdict, literals }
-    if (shape.length > SHORT_CHARS_MAX) verdict = { ...verdict, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
-    return unfold(verdict, folded, sql, hasStandardStrings)
+    if (folded === undefined) return { analysis, literals }
+    if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
+    return unfold(analysis, folded, sql, hasStandardStrings)
   }
 
-  #withoutShape(sql: string, why: string): Analysis {
-    return { verdict: judgeByWords(sql, '', why, this.#catalog), literals: [] }
+  #withoutShape(sql: string, why: string): AnalyzedText {
+    return { analysis: judgeByWords(sql, '', why, this.#catalog), literals: [] }
   }
 
-  #judge(shaped: Shaped, shapeCharsMax: number): Verdict {
+  #judge(shaped: Shaped, shapeCharsMax: number): StatementAnalysis {
     const { shape } = shaped
-    const byWords = (why: string): Verdict => judgeByWords(shape, shape, why, this.#catalog)
+    const byWords = (why: string): StatementAnalysis => judgeByWords(shape, shape, why, this.#catalog)
     if (shape.length > shapeCharsMax)
       return byWords(`has more than ${shapeCharsMax} characters beside its literals and repetitions`)
     if (!shape.isWellFormed()) return byWords('has a name that is not in UTF-8')
     if (isTooDeep(shape)) return byWords('is nested too deeply')
     for (const candidate of [withQuotedNames(shaped, this.#keywordNames), shaped]) {
-      const verdict = candidate && judge(candidate, this.#catalog, this.#standingDoubt)
-      if (verdict !== undefined && verdict.isUnparsed !== true) return { ...verdict, shape }
+      const analysis = candidate && judge(candidate, this.#catalog, this.#standingDoubt)
+      if (analysis !== undefined && analysis.isUnparsed !== true) return { ...analysis, shape }
     }
     return byWords('has a syntax error, or is nested too deeply')
   }
 
-  #withCodeOfDo(verdict: Verdict, sql: string, hasStandardStrings: boolean, charsMax: number): Verdict {
+  #withCodeOfDo(
+    analysis: StatementAnalysis,
+    sql: string,
+    hasStandardStrings: boolean,
+    charsMax: number,
+  ): StatementAnalysis {
     const sources = new Set<string | undefined>()
     if (sql.length <= charsMax) scanLiterals(sql, hasStandardStrings, (value) => sources.add(value))
-    if (sources.size > 0 && !sources.has(undefined)) return withCode(verdict, [...sources], this.#catalog)
+    if (sources.size > 0 && !sources.has(undefined)) return withCode(analysis, [...sources], this.#catalog)
     // In a string with escapes, `\n` separates two words.
     const words = sql.replaceAll(/\\[nrtf]/g, ' ')
-    return judgeByWords(words, verdict.shape, 'runs code that may use any table', this.#catalog)
+    return judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
   }
 
-  #keep(verdict: Verdict): void {
-    this.#verdicts.set(verdict.shape, verdict)
-    this.#bytes += bytesOf(verdict)
+  #keep(analysis: StatementAnalysis): void {
+    this.#verdicts.set(analysis.shape, analysis)
+    this.#bytes += bytesOf(analysis)
     for (const [shape, oldest] of this.#verdicts) {
       if (this.#bytes <= this.#cacheBytes) return
       this.#verdicts.delete(shape)

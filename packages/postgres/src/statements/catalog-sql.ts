@@ -46,7 +46,7 @@ export interface StoredColumn {
   readonly type: KeyType | null
   readonly notNull: boolean
   /** The column's default comes from a sequence, or is a new UUID. */
-  readonly isDrawn: boolean
+  readonly hasGeneratedId: boolean
 }
 
 export interface StoredRelation extends QualifiedName {
@@ -54,7 +54,7 @@ export interface StoredRelation extends QualifiedName {
   /** The OID of the root of the partition tree, or the relation's own if it is not a partition. */
   readonly root: string
   /** The tables that inherit from this one, other than partitions. */
-  readonly heirs?: readonly QualifiedName[]
+  readonly inheritors?: readonly QualifiedName[]
   readonly view: string | null
   /** The view has `security_invoker`, so the policies of its reader apply to its tables. */
   readonly isSecurityInvoker?: boolean
@@ -124,7 +124,7 @@ const COLUMNS = `
     case when base in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when base = 'uuid'::regtype then 'uuid'
       when base in ('text'::regtype, 'varchar'::regtype) and (select collisdeterministic from pg_collation where oid = attcollation) then 'text' end as type,
     attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum
-      and case when attgenerated = '' then pg_get_expr(adbin, 0) ~ '^nextval[(][^()]*[)]$|(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "isDrawn"
+      and case when attgenerated = '' then pg_get_expr(adbin, 0) ~ '^nextval[(][^()]*[)]$|(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "hasGeneratedId"
   from pg_attribute, lateral (select coalesce(nullif(typbasetype, 0), oid) as base from pg_type where oid = atttypid) b
   where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum`
 const UNIQUES = `
@@ -154,7 +154,7 @@ const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule" from (
 const POLICIES = `
   select polname as name, pg_get_expr(polqual, polrelid) as condition
   from pg_policy where polrelid = c.oid and c.relrowsecurity and polqual is not null order by polname`
-const HEIRS = `
+const INHERITORS = `
   select s.nspname as schema, h.relname as name from pg_inherits join pg_class h on h.oid = inhrelid
     join pg_namespace s on s.oid = h.relnamespace where inhparent = c.oid and c.relkind = 'r'`
 const PARAMETERS = `
@@ -168,7 +168,7 @@ const MUTABLE_FUNCTIONS = `
     and oid not in (select oprcode::oid from pg_operator where oid < ${FIRST_OID} union all select typsend::oid from pg_type)`
 const RELATIONS = `
   select c.oid as id, nspname as schema, relname as name, coalesce(pg_partition_root(c.oid)::oid, c.oid) as root,
-    ${list(HEIRS)} as heirs, ${list(POLICIES)} as policies, case when relkind = 'm' then pg_get_viewdef(c.oid) end as materialized,
+    ${list(INHERITORS)} as inheritors, ${list(POLICIES)} as policies, case when relkind = 'm' then pg_get_viewdef(c.oid) end as materialized,
     coalesce(reloptions && '{security_invoker=true,security_invoker=on,security_invoker=1}', false) as "isSecurityInvoker",
     case when relkind = 'v' then pg_get_viewdef(c.oid) end as view,
     exists (select from pg_trigger where tgrelid = c.oid and tgname = 'zz_meridian_via') as "followsParent",
@@ -242,6 +242,6 @@ const VERSIONED = [
 /**
  * Returns a fingerprint that changes whenever the result of {@link CATALOG_SQL} may. It is far cheaper. Read it first.
  */
-export const CATALOG_STAMP_SQL = `select concat_ws(' ', ${VERSIONED.map(
+export const CATALOG_FINGERPRINT_SQL = `select concat_ws(' ', ${VERSIONED.map(
   (rows) => `(select count(*) || ':' || coalesce(sum(xmin::text::int8), 0) from ${rows})`,
 ).join(', ')})`

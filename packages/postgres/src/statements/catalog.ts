@@ -73,7 +73,7 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
     stored.uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
   // Any other unique value, such as a name, can pass to another tenant's row.
   const keys = stored.columns.filter(
-    ({ name, type, isDrawn }) => (type === 'uuid' || (type !== null && isDrawn)) && isUnique(name),
+    ({ name, type, hasGeneratedId }) => (type === 'uuid' || (type !== null && hasGeneratedId)) && isUnique(name),
   )
   return {
     stored,

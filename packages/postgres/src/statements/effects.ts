@@ -240,7 +240,7 @@ export class Effects {
   }
 
   #touch(table: Table, isWritten: boolean, isLocked: boolean, cause: string): void {
-    const { view, materialized, heirs = [] } = table.stored
+    const { view, materialized, inheritors = [] } = table.stored
     if (!this.#isFirstVisit(table, isWritten, isLocked)) return
     if (view !== null) {
       this.follow({ source: view }, cause, isWritten, isLocked)
@@ -248,10 +248,10 @@ export class Effects {
       return
     }
     if (materialized && this.#isKeptAtHome(table, materialized, isLocked)) return
-    for (const { schema, name } of heirs) {
+    for (const { schema, name } of inheritors) {
       this.doubt ??= `uses ${table.label}, from which other tables inherit`
-      for (const heir of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored))
-        this.#mayUse(heir, isWritten, isLocked, cause)
+      for (const inheritor of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored))
+        this.#mayUse(inheritor, isWritten, isLocked, cause)
     }
     this.touches.add(table.kind)
     if (isWritten) this.writes.add(table.kind)

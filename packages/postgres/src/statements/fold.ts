@@ -3,15 +3,15 @@
 //
 // The analyzer, which finds the tenants that a statement reaches, parses its shape: the text with `1` and `''` for all
 // literals. A bulk shape repeats itself. `insert into orders values (1,''),(1,''),(1,'')` has the same analysis
-// (verdict) as `insert into orders values (1,'')`, if each remaining literal stands for all its repetitions. `fold`
+// as `insert into orders values (1,'')`, if each remaining literal stands for all its repetitions. `fold`
 // removes the repetitions before parsing. `unfold` puts their values back into the pins, which list the literals
 // (slots) that name tenants.
 
 import type { Slot } from './constants.ts'
 import { scanLiterals, SHAPE_TOKEN } from './shape.ts'
 import type { Shaped } from './shape.ts'
-import { mapPins } from './verdict.ts'
-import type { Verdict } from './verdict.ts'
+import { mapPins } from './analysis.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
 /** Deeper lists are not folded, because each level compares the text of its items once more. */
 const DEPTH_MAX = 16
@@ -122,17 +122,17 @@ export function fold(sql: string, hasStandardStrings: boolean): Folded | undefin
   return { shape, starts, literals: [], representatives }
 }
 
-/** Returns the verdict of a folded shape for its whole text: each pin gets one slot for each different value that it has there. */
+/** Returns the analysis of a folded shape for its whole text: each pin gets one slot for each different value that it has there. */
 export function unfold(
-  verdict: Verdict,
+  analysis: StatementAnalysis,
   { representatives }: Folded,
   sql: string,
   hasStandardStrings: boolean,
-): { verdict: Verdict; literals: (string | undefined)[] } {
+): { analysis: StatementAnalysis; literals: (string | undefined)[] } {
   const values = new Map<number | undefined, Set<string | undefined>>()
-  const pins = [verdict, verdict.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
+  const pins = [analysis, analysis.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
   for (const { slots } of pins) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
-  if (values.size === 0) return { verdict, literals: [] }
+  if (values.size === 0) return { analysis, literals: [] }
   let index = 0
   scanLiterals(sql, hasStandardStrings, (value) => {
     const found = values.get(representatives[index++])
@@ -154,7 +154,7 @@ export function unfold(
   }
   const unfolded = new Map([...new Set(pins.map(({ slots }) => slots))].map((slots) => [slots, slotsOf(slots)]))
   return {
-    verdict: mapPins(verdict, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
+    analysis: mapPins(analysis, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
     literals,
   }
 }

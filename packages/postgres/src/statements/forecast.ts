@@ -8,7 +8,7 @@ import { parseCatalog } from './catalog.ts'
 import { needsOf } from './need.ts'
 import type { Need } from './need.ts'
 import { shownText } from './seen.ts'
-import type { Verdict } from './verdict.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
 // Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are
 // spread over regions. It runs the proxy's analyzer over `pg_stat_statements`. A statement's need is what it requires
@@ -111,42 +111,45 @@ async function readHistory(db: Database): Promise<History> {
 /** Reads `pg_stat_statements` and the catalog, and changes nothing. @param tables the kinds that the tables will have */
 export async function forecast(db: Database, tables: Parameters<typeof parseCatalog>[1]): Promise<Forecast> {
   const { statements, since, unknown } = await readHistory(db)
-  const judged: { verdict: Verdict; calls: number }[] = []
+  const judged: { analysis: StatementAnalysis; calls: number }[] = []
   if (statements.length > 0) {
     const analyzer = new Analyzer(parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables))
     for (const { query, calls } of statements) {
-      const { verdict } = analyzer.analyze(query)
-      if (CONTROL.test(verdict.shape) || KEY_CHECK.test(query)) continue
-      const prepared = PREPARED.exec(verdict.shape)?.[1]
+      const { analysis } = analyzer.analyze(query)
+      if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query)) continue
+      const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {
-            ...analyzer.analyze(`${verdict.shape}; execute ${prepared}`).verdict,
-            shape: verdict.shape,
-            perDatabase: verdict.perDatabase,
+            ...analyzer.analyze(`${analysis.shape}; execute ${prepared}`).analysis,
+            shape: analysis.shape,
+            perDatabase: analysis.perDatabase,
           }
-        : verdict
-      if (run.reach !== 'none' || needsOf(run).length > 0) judged.push({ verdict: run, calls })
+        : analysis
+      if (run.reach !== 'none' || needsOf(run).length > 0) judged.push({ analysis: run, calls })
     }
   }
-  const ranked = (describe: (verdict: Verdict) => Pick<RankedStatement, 'need' | 'why'>[]): RankedStatement[] => {
+  const ranked = (
+    describe: (analysis: StatementAnalysis) => Pick<RankedStatement, 'need' | 'why'>[],
+  ): RankedStatement[] => {
     const byText = new Map<string, RankedStatement>()
-    for (const { verdict, calls } of judged) {
-      const text = shownText(verdict.shape)
-      for (const described of describe(verdict)) {
+    for (const { analysis, calls } of judged) {
+      const text = shownText(analysis.shape)
+      for (const described of describe(analysis)) {
         const key = `${described.need} ${text}`
         byText.set(key, { text, calls: calls + (byText.get(key)?.calls ?? 0), ...described })
       }
     }
     return [...byText.values()].toSorted((a, b) => b.calls - a.calls || a.text.localeCompare(b.text))
   }
-  const needy = ranked((verdict) => needsOf(verdict))
+  const needy = ranked((analysis) => needsOf(analysis))
   const having = (...needs: (Need | null)[]): RankedStatement[] => needy.filter(({ need }) => needs.includes(need))
-  const isIdle = since !== null && unknown.length === 0 && !judged.some(({ verdict }) => verdict.touches.has('tenant'))
+  const isIdle =
+    since !== null && unknown.length === 0 && !judged.some(({ analysis }) => analysis.touches.has('tenant'))
   return {
     unknown: isIdle
       ? [`pg_stat_statements has no statement on a tenant table. Check pg_stat_statements.track, ${THEN_RUN}`]
       : unknown,
-    calls: judged.reduce((sum, { verdict, calls }) => sum + (verdict.reach === 'none' ? 0 : calls), 0),
+    calls: judged.reduce((sum, { analysis, calls }) => sum + (analysis.reach === 'none' ? 0 : calls), 0),
     since,
     refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
     refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy'),

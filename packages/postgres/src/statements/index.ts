@@ -2,11 +2,11 @@
 // `meridian postgres inspect` predicts by it which statements would be refused. Only Meridian's own packages use it.
 
 /** @internal */
-export { Analyzer, WORD_OF_HOME } from './analyzer.ts'
+export { Analyzer, MAY_NEED_HOME } from './analyzer.ts'
 /** @internal */
-export type { Analysis } from './analyzer.ts'
+export type { AnalyzedText } from './analyzer.ts'
 /** @internal */
-export { CATALOG_SQL, CATALOG_STAMP_SQL } from './catalog-sql.ts'
+export { CATALOG_SQL, CATALOG_FINGERPRINT_SQL } from './catalog-sql.ts'
 /** @internal */
 export { parseCatalog } from './catalog.ts'
 /** @internal */
@@ -26,7 +26,7 @@ export { namedBy, settingQueries } from './values.ts'
 /** @internal */
 export type { Bound, Named } from './values.ts'
 /** @internal */
-export type { Verdict } from './verdict.ts'
+export type { StatementAnalysis } from './analysis.ts'
 /** @internal */
 export { partsOf } from './parts.ts'
 /** @internal */

@@ -1,9 +1,9 @@
 import type { TableKind } from './catalog.ts'
 import type { PerDatabase } from './effects.ts'
 import { partsOf } from './parts.ts'
-import type { Verdict } from './verdict.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
-// Derives from a statement's analysis (verdict) where tenants must live for the statement to keep working.
+// Derives from a statement's analysis where tenants must live for the statement to keep working.
 //
 // A tenant's owner is the one database that may write it; others may have a copy. The home is the database that writes
 // global rows, which belong to no tenant. A session "has a tenant" if it has declared one to the proxy. A statement's
@@ -42,19 +42,19 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   locks: 'takes an advisory lock',
   'row-locks': 'locks global rows',
   notify: 'uses LISTEN or NOTIFY',
-  ids: 'draws an id beforehand by nextval()',
+  ids: 'generates an id in advance with nextval()',
   tables: 'uses a local table',
 }
 
 /** Whether the statement writes or locks tables of this kind, or needs their owner for another reason. */
-const holds = ({ writes, locks, ownerOnly, homeOnly, unproven }: Verdict, kind: TableKind): boolean =>
+const holds = ({ writes, locks, ownerOnly, homeOnly, unproven }: StatementAnalysis, kind: TableKind): boolean =>
   writes.has(kind) || locks.has(kind) || (kind === 'tenant' ? (ownerOnly ?? unproven) : homeOnly) !== undefined
 
 /**
  * Returns what the statement uses that databases do not share. A lock of global rows does not count if the proxy sends
  * it to the home, as it does in a session without a tenant, and for any statement that writes global rows.
  */
-export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boolean): readonly PerDatabase[] =>
+export const usesOf = ({ perDatabase, locks, writes }: StatementAnalysis, hasTenant: boolean): readonly PerDatabase[] =>
   hasTenant && locks.has('global') && !writes.has('global') ? [...perDatabase, 'row-locks'] : perDatabase
 
 /**
@@ -62,20 +62,24 @@ export const usesOf = ({ perDatabase, locks, writes }: Verdict, hasTenant: boole
  *
  * @param regional the things, such as advisory locks, that the session is content to share only within its region
  */
-export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): Needed[] {
+export function needsOf(
+  analysis: StatementAnalysis,
+  hasTenant = false,
+  regional: readonly PerDatabase[] = [],
+): Needed[] {
   const needs: Needed[] = []
-  const isOwn = hasTenant && ((verdict.bySettings ?? verdict).reach !== 'open' || verdict.onlyInserts === true)
+  const isOwn = hasTenant && ((analysis.bySettings ?? analysis).reach !== 'open' || analysis.onlyInserts === true)
   for (const part of isOwn
     ? []
-    : partsOf(hasTenant ? { ...verdict, ...verdict.bySettings, unproven: undefined } : verdict)) {
+    : partsOf(hasTenant ? { ...analysis, ...analysis.bySettings, unproven: undefined } : analysis)) {
     const need = hasTenant && part.reach !== 'open' ? undefined : needOfRows(part)
     if (need !== undefined) needs.push({ need, why: reasonOf(part, need) })
   }
-  if (!hasTenant && verdict.regional !== undefined && holds(verdict, 'global'))
-    needs.push({ need: 'at-home', why: `${verdict.regional}, and writes or locks global rows` })
-  if (hasTenant && verdict.writes.has('local') && verdict.localNames?.length && !regional.includes('tables'))
+  if (!hasTenant && analysis.regional !== undefined && holds(analysis, 'global'))
+    needs.push({ need: 'at-home', why: `${analysis.regional}, and writes or locks global rows` })
+  if (hasTenant && analysis.writes.has('local') && analysis.localNames?.length && !regional.includes('tables'))
     needs.push({ need: 'tenant-at-home', why: USES.tables })
-  for (const use of usesOf(verdict, hasTenant)) {
+  for (const use of usesOf(analysis, hasTenant)) {
     if (regional.includes(use) || (hasTenant && use === 'ids')) continue
     const need = use === 'ids' ? 'one-owner' : hasTenant ? 'owner-at-home' : 'at-home'
     if (!needs.some((each) => each.need === need)) needs.push({ need, why: USES[use] })
@@ -83,19 +87,22 @@ export function needsOf(verdict: Verdict, hasTenant = false, regional: readonly 
   return needs
 }
 
-function needOfRows(verdict: Verdict): Need | undefined {
-  const { reach, pins, writes, locks, regional, ownerOnly, unproven } = verdict
+function needOfRows(analysis: StatementAnalysis): Need | undefined {
+  const { reach, pins, writes, locks, regional, ownerOnly, unproven } = analysis
   if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
   if (reach === 'open') {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     return writes.has('tenant') ? 'rows-of-one-owner' : 'complete-copy'
   }
-  const staysBehind = regional !== undefined || holds(verdict, 'global')
-  if (staysBehind && holds(verdict, 'tenant')) return 'tenant-at-home'
+  const staysBehind = regional !== undefined || holds(analysis, 'global')
+  if (staysBehind && holds(analysis, 'tenant')) return 'tenant-at-home'
   return staysBehind || pins.some(({ key }) => key) ? 'row-in-copy' : undefined
 }
 
-function reasonOf({ why, regional, writes, pins, ownerOnly, homeOnly, unproven }: Verdict, need: Need): string {
+function reasonOf(
+  { why, regional, writes, pins, ownerOnly, homeOnly, unproven }: StatementAnalysis,
+  need: Need,
+): string {
   const key = pins.find((pin) => pin.key)?.key
   if (need === 'row-in-copy' && key) return `names its tenant only by ${key.table}.${key.column}`
   if (need === 'one-owner') return unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`

@@ -1,7 +1,7 @@
 import type { PerDatabase } from './effects.ts'
 import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
-import type { Verdict } from './verdict.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
 // A proxy's record of recent statements that depend on where tenants live, so that the preview of a move can warn of
 // what it would break. Such a dependency is a need: `select * from jobs for update` needs one database to own all
@@ -46,20 +46,20 @@ type Entry = Omit<SeenStatement, 'calls' | 'agoMs'> & { calls: number; lastMs: n
 export class SeenStatements {
   readonly #nowMs: () => number
   readonly #byNeed = new Map<Need, Map<string, Entry>>()
-  readonly #texts = new WeakMap<Verdict, string>()
+  readonly #texts = new WeakMap<StatementAnalysis, string>()
 
   constructor(nowMs: () => number = () => performance.now()) {
     this.#nowMs = nowMs
   }
 
   /** Counts one execution of an analyzed statement under each of its needs. The parameters are those of `needsOf`. */
-  note(verdict: Verdict, hasTenant = false, regional: readonly PerDatabase[] = []): void {
-    for (const needed of needsOf(verdict, hasTenant, regional)) this.#count(verdict, needed)
+  note(analysis: StatementAnalysis, hasTenant = false, regional: readonly PerDatabase[] = []): void {
+    for (const needed of needsOf(analysis, hasTenant, regional)) this.#count(analysis, needed)
   }
 
-  #count(verdict: Verdict, { need, why }: Needed): void {
-    let text = this.#texts.get(verdict)
-    if (text === undefined) this.#texts.set(verdict, (text = shownText(verdict.shape)))
+  #count(analysis: StatementAnalysis, { need, why }: Needed): void {
+    let text = this.#texts.get(analysis)
+    if (text === undefined) this.#texts.set(analysis, (text = shownText(analysis.shape)))
     let entries = this.#byNeed.get(need)
     if (entries === undefined) this.#byNeed.set(need, (entries = new Map<string, Entry>()))
     let entry = entries.get(text)

@@ -5,8 +5,8 @@
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { Effects } from './effects.ts'
-import { factsOf, unreadable } from './verdict.ts'
-import type { Verdict } from './verdict.ts'
+import { factsOf, unreadable } from './analysis.ts'
+import type { StatementAnalysis } from './analysis.ts'
 
 const WORD = /[a-z_][a-z\d_]*/g
 /** PostgreSQL truncates longer identifiers. */
@@ -35,7 +35,7 @@ function namesIn(text: string, names: readonly string[]): string[] {
 }
 
 /**
- * Returns the analysis (verdict) by which the proxy routes such a statement: it may reach any tenant, and has every
+ * Returns the analysis by which the proxy routes such a statement: it may reach any tenant, and has every
  * effect that its words may have.
  *
  * @param sql the statement's shape (its text with placeholders for literals), or its whole text if that could not be
@@ -43,7 +43,7 @@ function namesIn(text: string, names: readonly string[]): string[] {
  * @param shape the text for reports, which must have no literals
  * @param why why it was not parsed, as a phrase that continues "This statement"
  */
-export function judgeByWords(sql: string, shape: string, why: string, catalog: Catalog): Verdict {
+export function judgeByWords(sql: string, shape: string, why: string, catalog: Catalog): StatementAnalysis {
   const text = sql.toLowerCase()
   const effects = new Effects(catalog)
   const [mayWrite, mayLock] = [WRITE.test(text), ROW_LOCK.test(text) || TABLE_LOCK.test(text)]

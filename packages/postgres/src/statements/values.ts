@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import { keyOfTenant } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
-import type { Analysis } from './analyzer.ts'
+import type { AnalyzedText } from './analyzer.ts'
 import type { Pin } from './pins.ts'
 
 // Reads the tenants of one execution of a statement, so that the proxy can route it. The cached analysis has only pins,
@@ -103,7 +103,7 @@ function isValue(type: KeyType, text: string): boolean {
 }
 
 /** Returns the queries that give the values of a pin's settings. A query gives no row if the pin does not hold in the session. */
-export function settingQueries({ setting, slots }: Pin, literals: Analysis['literals']): string[] {
+export function settingQueries({ setting, slots }: Pin, literals: AnalyzedText['literals']): string[] {
   if (setting === undefined) return []
   const names =
     setting.name === undefined
@@ -122,14 +122,14 @@ export function settingQueries({ setting, slots }: Pin, literals: Analysis['lite
  * @param settings the results of {@link settingQueries}, by query
  */
 export function namedBy(
-  { verdict, literals }: Analysis,
+  { analysis, literals }: AnalyzedText,
   parameters: readonly Bound[] = [],
   settings?: ReadonlyMap<string, string | undefined>,
 ): Named | undefined {
-  if (verdict.reach === 'open') return undefined
+  if (analysis.reach === 'open') return undefined
   const [tenants, lookUps] = [new Set<string>(), new Set<string>()]
   let bytes = 0
-  for (const pin of verdict.pins) {
+  for (const pin of analysis.pins) {
     const { slots, type, key, isInserted } = pin
     if (pin.setting !== undefined) {
       for (const sql of settingQueries(pin, literals)) {

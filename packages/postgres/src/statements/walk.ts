@@ -395,7 +395,7 @@ export class Walk {
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
     const insert = conflictsOf(statement, table, isLeftOut)
     const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
-    const isSignUp = tenant !== undefined && (tenant.isDrawn || !tenant.notNull) && isLeftOut(tenant.name)
+    const isSignUp = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
     const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
@@ -622,7 +622,9 @@ function conflictsOf(
   const named = table.stored.uniques.filter(({ name }) => conname === undefined || name === conname)
   const arbiters = inferred ? [inferred] : named.map(({ columns }) => columns)
   const separates = (name: string): boolean =>
-    name === table.tenant || table.parents.has(name) || (table.columns.get(name)?.isDrawn === true && isLeftOut(name))
+    name === table.tenant ||
+    table.parents.has(name) ||
+    (table.columns.get(name)?.hasGeneratedId === true && isLeftOut(name))
   const isKnown = conname === undefined || named.length > 0
   return isKnown && arbiters.every((columns) => columns.some(separates)) ? 'upsert' : 'blind'
 }

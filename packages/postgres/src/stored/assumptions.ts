@@ -17,7 +17,7 @@ export interface TableAssumption {
    */
   readonly isBroken: string
   /** The message, which follows the name of the table. `%s` stands for that name as SQL needs it. */
-  readonly says: string
+  readonly message: string
   /** Set if a violation can make copies differ. While it lasts, no copy counts as in sync. */
   readonly endangersCopies?: true
 }
@@ -39,64 +39,68 @@ const IS_ROOT = 'c.oid = t.relation'
 export const TABLE_ASSUMPTIONS = {
   exists: {
     isBroken: 'c.oid is null',
-    says: `was dropped. ${INSTALL}, with a tables file that lacks it`,
+    message: `was dropped. ${INSTALL}, with a tables file that lacks it`,
     endangersCopies: true,
   },
   logged: {
     isBroken: `c.relkind = 'r' and c.relpersistence <> 'p'`,
-    says: 'is unlogged, so its rows are not copied. Run: ALTER TABLE %s SET LOGGED',
+    message: 'is unlogged, so its rows are not copied. Run: ALTER TABLE %s SET LOGGED',
     endangersCopies: true,
   },
   stored: {
     isBroken: `c.relkind = 'f'`,
-    says: 'is a foreign partition, so its rows are not copied. Detach it',
+    message: 'is a foreign partition, so its rows are not copied. Detach it',
     endangersCopies: true,
   },
   alone: {
     isBroken: `${IS_ROOT} and (exists (select from pg_inherits where inhrelid = c.oid)
       or c.relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid))`,
-    says: 'has got a parent, or a child by INHERITS, whose rows are not copied. Undo that',
+    message: 'has got a parent, or a child by INHERITS, whose rows are not copied. Undo that',
     endangersCopies: true,
   },
   guarded: {
     isBroken: `c.oid is not null and (select count(*) from pg_trigger
       where tgrelid = c.oid and tgname = any('{${GUARD_TRIGGERS.join()}}') and tgenabled in ('R', 'A')) < ${GUARD_TRIGGERS.length}`,
-    says: 'has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them',
+    message:
+      'has lost the triggers that keep out the rows of former owners. Streams to this database stand still until the agent has restored them',
     endangersCopies: true,
   },
   tenantColumn: {
     isBroken: `${IS_ROOT} and not exists (${TENANT})`,
-    says: `has lost its tenant column, or that has another name. Undo that, or name the new one in the tables file. ${INSTALL}`,
+    message: `has lost its tenant column, or that has another name. Undo that, or name the new one in the tables file. ${INSTALL}`,
   },
   tenantRequired: {
     isBroken: `${IS_ROOT} and exists (${TENANT} and not attnotnull) and exists (select from pg_trigger
       where tgrelid = c.oid and tgfoid = 'meridian.at_commit'::regproc)`,
-    says: `has a tenant column that may be NULL now, and the fence refuses such rows. ${INSTALL}`,
+    message: `has a tenant column that may be NULL now, and the fence refuses such rows. ${INSTALL}`,
   },
   knownPartition: {
     isBroken: `not ${IS_ROOT} and not exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}')`,
-    says: `is a partition that was made by hand. Make it in every region. ${INSTALL}`,
+    message: `is a partition that was made by hand. Make it in every region. ${INSTALL}`,
   },
   identity: {
     isBroken: `c.relkind <> 'f' and exists (${TENANT}) and not ${hasTenantIdentity('c')}`,
-    says: 'has no replica identity with the tenant, so its updates and deletes fail',
+    message: 'has no replica identity with the tenant, so its updates and deletes fail',
   },
   owned: {
     isBroken: `not pg_has_role(c.relowner, 'usage') or not has_schema_privilege(c.relnamespace, 'usage')
       or not has_table_privilege(c.oid, 'select')`,
-    says: 'is out of reach for the agent, which needs the rights of its owner. `meridian postgres check` prints the fix',
+    message:
+      'is out of reach for the agent, which needs the rights of its owner. `meridian postgres check` prints the fix',
   },
   visible: {
     isBroken: 'c.relforcerowsecurity and row_security_active(c.oid)',
-    says: 'forces row-level security on the agent, which must see all rows. `meridian postgres check` prints the fix',
+    message:
+      'forces row-level security on the agent, which must see all rows. `meridian postgres check` prints the fix',
   },
   plainTriggers: {
     isBroken: `exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('R', 'A') and tgparentid = 0 and not ${IS_OUR_TRIGGER})`,
-    says: 'has a trigger that runs for copied rows, so regions may differ. `meridian postgres check` prints the fix',
+    message: 'has a trigger that runs for copied rows, so regions may differ. `meridian postgres check` prints the fix',
   },
   plainRules: {
     isBroken: `c.relhasrules and exists (select from pg_rewrite where ev_class = c.oid and ev_enabled in ('R', 'A'))`,
-    says: 'has a rule that is enabled as REPLICA or ALWAYS, so it changes what the agent does to copies. Use ENABLE RULE',
+    message:
+      'has a rule that is enabled as REPLICA or ALWAYS, so it changes what the agent does to copies. Use ENABLE RULE',
   },
 } as const satisfies Record<string, TableAssumption>
 
@@ -110,32 +114,33 @@ export interface DatabaseAssumption extends Pick<TableAssumption, 'endangersCopi
   /** A query for the names of the objects that violate the assumption. */
   readonly breakers: string
   /** The message. `%s` stands for the name of such an object. */
-  readonly says: string
+  readonly message: string
 }
 
 export const DATABASE_ASSUMPTIONS: readonly DatabaseAssumption[] = [
   {
     breakers: `select pubname from meridian.stamp join pg_publication on pubname = name where ${PUBLISHES_WRONGLY}`,
-    says: 'the publication %s has other options than the agent gave it',
+    message: 'the publication %s has other options than the agent gave it',
     endangersCopies: true,
   },
   {
     breakers: `select subname from pg_subscription join meridian.stream on name = subname
       where subdbid = ${THIS_DATABASE} and subskiplsn <> '0/0'`,
-    says: 'the subscription %s was told to skip a transaction',
+    message: 'the subscription %s was told to skip a transaction',
     endangersCopies: true,
   },
   {
     breakers: `select current_database() where exists (select from pg_db_role_setting
         where setrole = 0 and setdatabase in (0, ${THIS_DATABASE}) and 'session_replication_role=replica' ilike any(setconfig))
       or exists (select from pg_settings where name = 'session_replication_role' and reset_val = 'replica' and source = 'configuration file')`,
-    says: 'sessions of the database %s begin with session_replication_role = replica, so they pass the fence. `meridian postgres check` prints the fix',
+    message:
+      'sessions of the database %s begin with session_replication_role = replica, so they pass the fence. `meridian postgres check` prints the fix',
   },
 ]
 
 /** SQL for the text of a breach, or NULL. */
-export const breachSql = ({ breakers, says }: DatabaseAssumption): string =>
-  `(select min(format(${quoteText(says)}, breaker)) from (${breakers}) found (breaker))`
+export const breachSql = ({ breakers, message }: DatabaseAssumption): string =>
+  `(select min(format(${quoteText(message)}, breaker)) from (${breakers}) found (breaker))`
 
 /**
  * Messages for manual changes that replication does not carry, after which copies count as in sync only once they have been
@@ -159,7 +164,7 @@ export const SEQUENCE_ASSUMPTIONS = {
   interleaved: 'generates the same values as in other regions. `meridian postgres check` prints the fix',
   ownOffset: (peer: string): string =>
     `has the same offset as in the database of ${peer}, so both generate the same values. \`meridian postgres check\` prints the fix`,
-  onCourse: (why: string): string =>
+  noOverlap: (why: string): string =>
     `was set to values that other regions have or will generate, and cannot be set back: ${why}`,
 } as const
 

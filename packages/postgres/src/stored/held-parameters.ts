@@ -15,9 +15,9 @@ create table if not exists meridian.parameters (
 );`
 
 /** A parameter that the agent has set at some time. */
-export interface Touched {
+export interface ManagedParameter {
   readonly name: string
-  /** Whether `postgresql.auto.conf` of `Held.server` may have a value that the agent wrote. */
+  /** Whether `postgresql.auto.conf` of `ParameterRecord.server` may have a value that the agent wrote. */
   readonly isOurs: boolean
   /** What `ALTER SYSTEM` had set before. The agent restores it when the parameter is removed from the set. */
   readonly before: string | null
@@ -26,12 +26,12 @@ export interface Touched {
 }
 
 /** What the agent remembers of its parameter set. */
-export interface Held {
+export interface ParameterRecord {
   /** The last version of the parameter set that the agent has reached. */
   readonly version: Version
   /** The values that this version gives the parameters in this region. */
   readonly values: readonly (readonly [name: string, value: string])[]
-  readonly touched: readonly Touched[]
+  readonly touched: readonly ManagedParameter[]
   /** The server and timeline that `touched` is about. */
   readonly server: string
   /** False while `postgresql.auto.conf` may have other values than `values`. */
@@ -43,15 +43,15 @@ export const serverOf = async (db: Database): Promise<string> =>
   (await value<string>(db, `select system_identifier || '/' || meridian.timeline() from pg_control_system()`)) ?? ''
 
 /** Whether this server has been given the held version. */
-export const isApplied = async (db: Database, held: Held): Promise<boolean> =>
+export const isApplied = async (db: Database, held: ParameterRecord): Promise<boolean> =>
   held.isSettled && held.server === (await serverOf(db))
 
-export async function readHeld(db: Database): Promise<Held | undefined> {
+export async function readParameterRecord(db: Database): Promise<ParameterRecord | undefined> {
   if ((await value(db, `select to_regclass('meridian.parameters')`)) === undefined) return undefined
-  return value<Held>(db, 'select document from meridian.parameters')
+  return value<ParameterRecord>(db, 'select document from meridian.parameters')
 }
 
-export async function storeHeld(db: Database, held: Held): Promise<void> {
+export async function storeParameterRecord(db: Database, held: ParameterRecord): Promise<void> {
   await durably(db, async () => {
     await db.query(PARAMETERS_SQL)
     await db.query(

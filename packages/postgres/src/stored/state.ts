@@ -62,7 +62,7 @@ export type Copy = VoidCopy | FilledCopy
 
 export type FilledCopy = StreamCopy | StillCopy | Ownership
 
-interface Held extends KeyRange {
+interface CopyBase extends KeyRange {
   readonly shard: ShardId
   /** Set if these are the keys of a tenant that is set aside. The plan does not copy them again. */
   readonly refusal?: Refusal | undefined
@@ -86,7 +86,7 @@ export interface Refusal {
 export type RefusedCopy = Copy & { readonly refusal: Refusal }
 
 /** Rows that count for nothing, and are deleted before anything is copied there. */
-export interface VoidCopy extends Held {
+export interface VoidCopy extends CopyBase {
   readonly state: 'void'
   /**
    * The position that these rows had reached, or that of the rows for which they were given up. They are deleted only when
@@ -99,7 +99,7 @@ export interface VoidCopy extends Held {
   readonly isEmpty?: true
 }
 
-interface Filled extends Held {
+interface Filled extends CopyBase {
   /** While the rows change, the last mark is newer: see `positionOf`. */
   readonly position: Position
   readonly history: History

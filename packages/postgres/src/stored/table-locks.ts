@@ -26,7 +26,7 @@ export class Holders {
   }
 
   /** Polls `pg_locks`. Describes a transaction that also held a lock at the previous poll, or returns undefined. */
-  async look(db: Database): Promise<string | undefined> {
+  async poll(db: Database): Promise<string | undefined> {
     const now = await rows<{ id: string; pid: number | null; at: number }>(
       db,
       `select distinct virtualtransaction as id, pid, at::int - 1 as at
@@ -64,7 +64,7 @@ export const awaitVacuumSql = (quotedTables: string): string =>
  *
  * @param mode the strongest that `work` needs, where that is known: see {@link awaitVacuumSql}
  */
-export function briefly<T>(
+export function withShortLockWait<T>(
   db: Database,
   tables: readonly QualifiedName[],
   work: () => Promise<T>,

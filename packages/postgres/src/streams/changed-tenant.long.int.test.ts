@@ -23,7 +23,7 @@ it('brings a row that changes its tenant to the standbys of the new one, whole, 
   const { a, b, c } = pool
   const [, , restricted] = pool.layOut([1, 2, 3])
   restricted.holders = [A, B]
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await a.sql(`insert into notes values (1, 1, ${LARGE}), (2, 2, ${LARGE}), (2, 3, null), (3, 4, ${LARGE})`)
   await has(pool, c, '1:1L 3:4L')
@@ -40,13 +40,13 @@ it.each([0, 1])('does so for tenant %i while the other tenant is in its first co
   const { a, b } = pool
   const [, late] = pool.layOut([5], [A, B])
   late.holders = [A]
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await a.sql(`insert into notes values (${tenant}, 1, null), (2, 2, null), (5, 3, ${LARGE})`)
   await has(pool, b, `${tenant}:1 2:2`)
   // The owner sends tenant 5 already, and the standby has not begun to copy it.
   late.holders = [A, B]
-  pool.tell([A])
+  pool.sendAssignments([A])
   await pool.until('the filter has it', () => a.facts().local.filters.some(({ settled }) => settled.at(-1)?.end === ''))
   const copies = b.count('copy-rows')
   await a.sql('update notes set tenant = 5 where id = 1')
@@ -55,7 +55,7 @@ it.each([0, 1])('does so for tenant %i while the other tenant is in its first co
   const untouched = await b.sql('select xmin from notes where id = 2')
   await a.sql(`update notes set tenant = ${tenant} where id = 3`)
   await has(pool, b, `${tenant}:3L 2:2`)
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await has(pool, b, `${tenant}:3L 2:2 5:1`)
   expect(await b.sql('select xmin from notes where id = 2')).toEqual(untouched)
@@ -65,7 +65,7 @@ it('lists the half of such a change that a takeover has lost, and leaves the row
   await using pool = await startPool(server)
   const { a, b, c } = pool
   const [, loses, gains] = pool.layOut([1, 2, 3])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await a.sql(`insert into notes values (0, 1, ${LARGE}), (1, 2, null)`)
   await has(pool, b, '0:1L 1:2')
@@ -73,11 +73,11 @@ it('lists the half of such a change that a takeover has lost, and leaves the row
   await a.sql('update notes set tenant = 2 where id = 1')
   await a.sql('update notes set tenant = 3 where id = 2')
   pool.give([loses, gains], B)
-  pool.tell([B])
+  pool.sendAssignments([B])
   await pool.settled([B])
   pool.link(A, B, true)
   await has(pool, b, '1:2 3:2')
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   for (const site of [a, c]) await has(pool, site, '1:2 3:2')
   const agent = await a.database.connect()

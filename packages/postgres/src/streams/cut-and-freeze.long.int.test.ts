@@ -9,10 +9,10 @@ it('refuses no write of a neighbour if the owner hears of a cut and of a freeze 
   await using server = await startPostgres()
   await using pool = await startPool(server)
   pool.layOut([], [A, B])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   const moved = pool.move(pool.layOut([42, 43], [A, B]).slice(1, 2), B).then(() => true)
-  pool.tell()
+  pool.sendAssignments()
   const refusals: string[] = []
   for (let id = 1; !(await Promise.race([moved, delay(10, false)])); id++)
     await pool.a.sql('insert into notes values (7, $1)', [id]).catch((error: unknown) => refusals.push(String(error)))

@@ -46,7 +46,7 @@ it('cuts a delay short without counting it anew', () => {
   expect([take(0), take(9, { soonerMs: 10 }), take(10), take(11, { soonerMs: 10 })]).toEqual([0, 0, 0, 1])
 })
 
-it('tells a failure for as long as its step is planned, and pauses before the next try', () => {
+it('reports a failure for as long as its step is planned, and pauses before the next try', () => {
   const schedule = new Schedule(() => 0.5)
   schedule.ended(schedule.take([spare()], [], 0)[0] ?? expect.unreachable(), 0, 'no slot is free')
   schedule.take([], [], 1)

@@ -70,17 +70,17 @@ it('cuts, moves, aborts and merges 300 ranges with the same six slots, also unde
   )
   const { a, b } = pool
   pool.layOut([])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await pool.until('the first copies have ended', () => slotsOf(pool).length === 6)
   const slots = slotsOf(pool)
   await a.sql('insert into notes select generate_series(0, 299), 1')
   const odd = pool.layOut(Array.from({ length: 299 }, (_, at) => at + 1)).filter((_, at) => at % 2 === 1)
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await pool.freeze(odd, C)
   for (const range of odd) Object.assign(range, { freeze: undefined, epoch: 2 })
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await pool.move(odd, B)
   await pool.settled()
@@ -89,7 +89,7 @@ it('cuts, moves, aborts and merges 300 ranges with the same six slots, also unde
   await pool.move(odd, A)
   await pool.settled()
   pool.layOut([])
-  pool.tell()
+  pool.sendAssignments()
   const ownerships = () =>
     pool.sites.flatMap((site) => site.facts().local.copies.map((copy) => copy.state !== 'void' && copy.position.term))
   await pool.until('one ownership is left', () => new Set(ownerships()).size === 1)
@@ -110,7 +110,7 @@ it.each([
     const tenants = Array.from({ length: 200 }, (_, at) => tenantOf(at))
     const ranges = pool.layOut(tenants.slice(1), [A])
     for (const range of ranges.filter((_, at) => at % 2 === 1)) range.holders = [A, B]
-    pool.tell()
+    pool.sendAssignments()
     await pool.settled()
     const agent = await a.database.connect()
     await agent.query(`select pg_create_logical_replication_slot('wire', 'pgoutput', true)`)
@@ -127,7 +127,7 @@ it.each([
     await a.sql('begin')
     await a.sql('insert into notes values ($1, 11)', [tenants[0]])
     for (const range of ranges) range.holders = [A, B]
-    pool.tell()
+    pool.sendAssignments()
     await pool.until('the filter has all keys', () => filterFor(a.facts().local, B)?.keys.length === 1)
     await a.sql('insert into notes values ($1, 12)', [tenants[0]])
     expect(filterFor(a.facts().local, B)?.settled).toHaveLength(100)
@@ -142,7 +142,7 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   await using pool = await startPool(server)
   const { a, b, c } = pool
   const [, moved] = pool.layOut([1])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await a.sql('insert into notes values (0, 1)')
   await allHave(pool, '0:1')
@@ -151,7 +151,7 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   await a.sql(`update notes set body = 'a'; insert into notes values (1, 1, 'a')`)
   await pool.freeze([moved], B)
   pool.give([moved], B)
-  pool.tell([B])
+  pool.sendAssignments([B])
   const admin = await c.database.connect('postgres')
   const stream = steadyFrom(c.facts().local, B)?.name
   const waits = `select true from pg_stat_subscription join pg_stat_activity using (pid) where subname = $1 and wait_event = 'PgSleep'`
@@ -163,7 +163,7 @@ it("gives a third region the new owner's rows only after the old owner's, and le
   await b.sql(`update notes set body = body || 'b' where tenant = 1`)
   // The old owner replicates from the new one, although its region has not assigned that yet.
   await allHave(pool, '0:1a 1:1ab', [a, b])
-  pool.tell()
+  pool.sendAssignments()
   await allHave(pool, '0:1a 1:1ab')
   expect(a.count('copy-rows')).toBe(0)
 
@@ -181,7 +181,7 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   await using pool = await startPool(server)
   const { a, b, c } = pool
   const [, loses, idle, moving] = pool.layOut([1, 2, 3])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   const captures = await Promise.all(pool.sites.map(captureChanges))
   await a.sql('insert into notes select generate_series(0, 3), 1')
@@ -191,7 +191,7 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   await a.sql('insert into notes values (1, 3)')
   await pool.freeze([moving], C)
   pool.give([loses, idle, moving], B)
-  pool.tell([B])
+  pool.sendAssignments([B])
   await pool.settled([B])
   await b.sql('insert into notes values (1, 4), (2, 4), (3, 4)')
   pool.link(A, B, true)
@@ -205,7 +205,7 @@ it('lists exactly what a takeover of some tenants lost, although their stream ha
   const untouched = 'select xmin from notes where tenant = 2 and id = 1'
   const before = await a.sql(untouched)
 
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await allHave(pool, await notesOf(b), [a, c])
   const listed = `select shard, concat(change ->> 'tenant', ':', change #>> '{new,id}') as note
@@ -244,7 +244,7 @@ it('keeps its standbys behind a forgotten transaction of another database, and n
   await using pool = await startPool(server, 'bigint', '', { slotBytesMax: 20e6 })
   const { a, b, c } = pool
   const ranges = pool.layOut([])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   await pool.until('the first copies have ended', () => slotsOf(pool).length === 6)
   const slots = slotsOf(pool)
@@ -276,7 +276,7 @@ it('keeps its standbys behind a forgotten transaction of another database, and n
   await pool.until('both wait for the transaction', () => value(admin, waiting))
   await other.query(`prepare transaction 'it''s left'`)
   pool.give(ranges, B)
-  pool.tell([B])
+  pool.sendAssignments([B])
   await pool.until('it takes writes', () => b.positions()[0]?.role === 'serving')
   expect([await notesOf(b), await notesOf(c), c.facts().local.copies[0]?.state]).toEqual([
     '1:1 1:2 1:3',
@@ -288,7 +288,7 @@ it('keeps its standbys behind a forgotten transaction of another database, and n
   const { local } = b.facts()
   const advice = blockingWriter({ ...local, writers: local.writers.map((each) => ({ ...each, ageMs: 60_000 })) })
   await other.query(/`(.*)`/.exec(advice ?? '')?.[1] ?? expect.unreachable())
-  pool.tell([C])
+  pool.sendAssignments([C])
   await b.sql('insert into notes values (1, 4)')
   await allHave(pool, '1:1 1:2 1:3 1:4', [c])
 })

@@ -9,7 +9,7 @@ import type { ShardLoad } from './shard-load.ts'
 import { NORMAL_AFTER } from './slow-nodes.ts'
 
 const UNMEASURED: Finding = { about: 'load', says: 'not measured yet' }
-const UNTOLD: Finding = { about: 'load', says: 'not known: its nodes do not tell it' }
+const UNTOLD: Finding = { about: 'load', says: 'not known: its nodes do not report it' }
 const VACANT: Finding = { about: 'load', says: 'none: it has no shards before meridian range open' }
 
 const loadOf = (requestsPerS: number, bytes: number): Finding => ({

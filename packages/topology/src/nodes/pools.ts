@@ -72,7 +72,7 @@ export const poolNamedLike = (keyspace: string, nodes: Iterable<NodeRecord>): Po
  * region whose nodes have not started yet is expected to get those of the default pool.
  */
 export function poolObjection(nodes: Iterable<NodeRecord> | undefined, range: InPool): string | undefined {
-  if (nodes === undefined && range.pool !== undefined) return 'has not told which nodes it has'
+  if (nodes === undefined && range.pool !== undefined) return 'has not reported which nodes it has'
   const pools = nodesByPool(nodes ?? NOBODY)
   if (range.pool === undefined && pools.keys().every((pool) => pool === undefined)) return undefined
   return pools.get(range.pool)?.some(isInUse) === true ? undefined : `has no node of ${poolText(range)}`

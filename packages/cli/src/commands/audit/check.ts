@@ -6,7 +6,7 @@ import type { Connection } from '../../connection/connection.ts'
 import type { CommandContext } from '../../program/program.ts'
 
 /** What `audit verify` found, and what it could not check. */
-export interface Verdict extends Omit<AuditReport, 'absent'> {
+export interface AuditResult extends Omit<AuditReport, 'absent'> {
   /** Set for an export without its list of logs: nothing says how long they were. */
   readonly unlisted?: true
   readonly silent: readonly string[]
@@ -34,7 +34,7 @@ export async function checkCluster(
   connection: Connection,
   roots: Uint8Array | undefined,
   keepsLines: boolean,
-): Promise<KeptLogs & { readonly verdict: Verdict }> {
+): Promise<KeptLogs & { readonly verdict: AuditResult }> {
   const check = async () => {
     const verifier = new AuditVerifier(roots)
     const kept = new Map<string, string[]>()
@@ -54,7 +54,7 @@ export async function checkCluster(
  * @param verifier has got all lines
  * @param read undefined if it is not known which servers the cluster had
  */
-export function verdictOf(verifier: AuditVerifier, read: LogsRead | undefined): Verdict {
+export function verdictOf(verifier: AuditVerifier, read: LogsRead | undefined): AuditResult {
   const { logs = [], silent = [] } = read ?? {}
   for (const { server, store, written, unread } of logs) {
     const copy = verifier.copy(server, store)

@@ -3,7 +3,7 @@ import { EXIT_CODES } from '@meridian/protocol'
 import { readFileUpTo } from '@meridian/loop'
 import { MeridianError, messageOf, rootsIn } from '@meridian/topology'
 import { checkCluster, joinedRoots } from './check.ts'
-import type { Verdict } from './check.ts'
+import type { AuditResult } from './check.ts'
 import { checkExport, hasLogs, writeExport } from './export.ts'
 import { readRecords, SINCE, sinceMs, tellUnread, unreadParts } from './logs.ts'
 import { withExamples } from '../../program/command-help.ts'
@@ -108,7 +108,7 @@ function addVerify(group: Command, open: OpenBucket): void {
     .action(async (folder: string | undefined, { ca }: RootOptions, self: Command) => {
       const context = contextOf(self)
       const roots = await readRoots(ca)
-      let verdict: Verdict
+      let verdict: AuditResult
       if (folder === undefined) {
         await using connection = await connect(context, { need: 'regions' })
         const trusted = joinedRoots([connection.place.dialling.tls?.pems.ca, ...roots])

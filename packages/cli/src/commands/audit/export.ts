@@ -1,7 +1,7 @@
 import { AuditVerifier, counted, isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import type { AuditFinding } from '@meridian/topology'
 import { joinedRoots, verdictOf } from './check.ts'
-import type { KeptLogs, Verdict } from './check.ts'
+import type { KeptLogs, AuditResult } from './check.ts'
 import type { LogRead, LogsRead } from './logs.ts'
 import type { ExportPlace } from './export-place.ts'
 
@@ -64,7 +64,7 @@ export async function writeExport(
 }
 
 /** Checks the logs of an export. A file that cannot be read does not keep the others from being checked. */
-export async function checkExport(place: ExportPlace, roots: readonly Uint8Array[]): Promise<Verdict> {
+export async function checkExport(place: ExportPlace, roots: readonly Uint8Array[]): Promise<AuditResult> {
   const names = (await place.list()).toSorted()
   const files = names.filter((name) => name.endsWith(SUFFIX) && !name.includes('/'))
   if (files.length === 0)

@@ -1,6 +1,6 @@
 import { changesText, counted, gapText, timeOf } from '@meridian/topology'
 import type { AuditFinding, AuditRecord } from '@meridian/topology'
-import type { Verdict } from './check.ts'
+import type { AuditResult } from './check.ts'
 import type { AuditEntry } from './entries.ts'
 import { printable } from '../../print/printable.ts'
 import { tableLines } from '../../print/table.ts'
@@ -39,7 +39,7 @@ export const whoText = ({ by, role, server }: AuditRecord): string =>
 
 export const logText = ({ server, store, says }: AuditFinding): string => `${server}, log ${store}: ${says}`
 
-export function verifiedLines(verdict: Verdict, layout: Layout): string[] {
+export function verifiedLines(verdict: AuditResult, layout: Layout): string[] {
   const { copies, findings, unchecked, silent, former, gaps, signatures } = verdict
   const unprotected = [...Map.groupBy(copies, ({ store }) => store).values()].flatMap((own) =>
     own.length === 1 ? own : [],
@@ -74,7 +74,7 @@ export function verifiedLines(verdict: Verdict, layout: Layout): string[] {
   ]
 }
 
-function conclusion({ findings, unchecked, silent, unlisted }: Verdict): string {
+function conclusion({ findings, unchecked, silent, unlisted }: AuditResult): string {
   if (findings.length > 0) return 'somebody has changed these logs, or a disk has lost data'
   if (unchecked.length + silent.length > 0)
     return 'not verified: no change was found, but not everything could be checked'

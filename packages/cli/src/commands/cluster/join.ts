@@ -200,7 +200,7 @@ async function publish(
   const stopped = database && peers && (await fenceLikePeers(context, topology, database, options))
   if (stopped !== undefined) return stopped
   const published = await changeTopology(client, (text) => {
-    // Two databases that were not checked together may draw the same ids.
+    // Two databases that were not checked together may generate the same ids.
     if (database && peers && peersOf(parseTopology(present(text), TOPOLOGY_FILE), database).join() !== peers.join())
       throw new MeridianError('REGION_BUSY', 'another database has joined meanwhile. Run this command again')
     return withJoiner(present(text), machine, database)

@@ -76,7 +76,7 @@ export function addPlacement(program: Command): void {
       for (const pool of pools) {
         if (!nodes.some((node) => node.pool === pool && !nodeCan(node, 'load'))) continue
         const hasTenants = withTenants.some((range) => range.pool === pool)
-        const why = hasTenants ? 'tenants do not need it, because their proxies count' : 'its nodes do not tell it'
+        const why = hasTenants ? 'tenants do not need it, because their proxies count' : 'its nodes do not report it'
         terminal.note(`the load of node pool ${pool} is not known: ${why}`)
       }
     })

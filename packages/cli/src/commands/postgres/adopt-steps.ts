@@ -25,10 +25,10 @@ const REFUSAL_ROWS = 25
 
 /** For the steps that work on databases. */
 export function withAdvice({ admin }: Adoption, error: unknown): never {
-  const told = explained(error)
-  if (admin !== undefined || !isMeridianError(told, 'FORBIDDEN')) throw told
+  const failure = explained(error)
+  if (admin !== undefined || !isMeridianError(failure, 'FORBIDDEN')) throw failure
   const advice = 'To create roles, databases and rights, name an administrator with --admin'
-  throw new MeridianError('FORBIDDEN', `${told.message}\n${advice}`, { cause: told })
+  throw new MeridianError('FORBIDDEN', `${failure.message}\n${advice}`, { cause: failure })
 }
 
 /** @throws MeridianError unless the user has looked at the marks of the tables file */

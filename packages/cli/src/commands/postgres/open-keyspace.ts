@@ -24,7 +24,7 @@ export interface NewKeyspace {
 }
 
 const STEP_MS_MAX = 120_000
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 const FINAL = ['INTERRUPTED', 'FORBIDDEN', 'KEYSPACE_EXISTS', 'CONFIG_INVALID']
 
 /** Creates and opens the keyspace of an adopted database, as far as that is undone. Resolves when its agent has claimed all keys. */
@@ -107,6 +107,6 @@ export async function until(
       why = `: ${messageOf(error)}`
       return false
     })
-  if (await pollUntil(attempt, Boolean, { clock, signal, everyMs: LOOK_EVERY_MS, limitMs: STEP_MS_MAX })) return
+  if (await pollUntil(attempt, Boolean, { clock, signal, everyMs: POLL_EVERY_MS, limitMs: STEP_MS_MAX })) return
   throw new MeridianError('UNAVAILABLE', `${lack} after ${STEP_MS_MAX / 1000} s${why}`)
 }

@@ -41,7 +41,7 @@ export async function quarantineIn(
   const silent: SilentNode[] = []
   const pending: PendingList[] = regions
     .filter((region) => client.router.knownMap(region) === undefined)
-    .map((region) => ({ region, node: null, shardId: null, why: 'has not told which nodes it has' }))
+    .map((region) => ({ region, node: null, shardId: null, why: 'has not reported which nodes it has' }))
   await Promise.all(
     nodes.map(async ({ region, node, address, duty }) => {
       try {

@@ -1,6 +1,6 @@
 import { found } from '@meridian/deploy'
 import type { Finding, ProcessConfig } from '@meridian/deploy'
-import { checkReach, formatAddress, parseAddress, withDatabase } from '@meridian/postgres'
+import { checkConnectivity, formatAddress, parseAddress, withDatabase } from '@meridian/postgres'
 import type { Finding as DatabaseFinding } from '@meridian/postgres'
 import { messageOf } from '@meridian/topology'
 
@@ -37,7 +37,7 @@ async function ofAgent({ id, pool, url, peers }: Agent, signal: AbortSignal): Pr
     node,
     address: parseAddress(text),
   }))
-  const reached = await checkReach(
+  const reached = await checkConnectivity(
     places.map(({ address }) => address),
     signal,
   )

@@ -14,7 +14,7 @@ import type { Present } from './rollout.ts'
 
 /** How the description of such a version begins. */
 export const RUN = 'schema run'
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 /** How long a transfer that runs is waited for, ms. */
 const BUSY_MS_MAX = 30_000
 
@@ -74,7 +74,7 @@ export class RunVersion {
           'UNAVAILABLE',
           `a database has not ended the migration. See: meridian schema status ${keyspace}`,
         )
-      await context.clock.sleep(LOOK_EVERY_MS, context.signal)
+      await context.clock.sleep(POLL_EVERY_MS, context.signal)
     }
     await this.#refresh()
     if (!(await login.hasUnrecorded())) return undefined
@@ -101,7 +101,7 @@ export class RunVersion {
     const { clock, signal, terminal } = this.#context
     // The hint keeps transfers away.
     const start = { policy: policyOf({ soak: '0' }), checkOnly, wait: !checkOnly, hints: { run: 'true' } }
-    for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * LOOK_EVERY_MS, signal)) {
+    for (const endMs = clock.nowMs() + BUSY_MS_MAX; ; await clock.sleep(5 * POLL_EVERY_MS, signal)) {
       try {
         return await rollOut(this.#quiet, this.#present, [plan], start)
       } catch (error) {

@@ -3,7 +3,7 @@ import { formatTable, notValidWarnings, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress, QualifiedName } from '@meridian/postgres'
 import { MigrationListener } from '@meridian/postgres-proxy/migration'
 import { MigrationLogin } from '@meridian/postgres/migrations'
-import type { Decision, Wishes } from '@meridian/postgres/migrations'
+import type { Decision, ChosenKinds } from '@meridian/postgres/migrations'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted, formatMs, MeridianError, messageOf, tableNameOf, versionText } from '@meridian/topology'
 import type { KeyspaceName, Version } from '@meridian/topology'
@@ -40,7 +40,7 @@ export async function runMigrationTool(
   options: RunOptions,
 ): Promise<void> {
   const { terminal, clock } = context
-  const wishes = await wishesOf(keyspace, options)
+  const chosenKinds = await chosenKindsOf(keyspace, options)
   await using connection = await connect(context, { need: options.database === undefined ? 'map' : 'nothing' })
   const version = await RunVersion.open(context, connection.client, keyspace)
   const addresses = await withDatabases(
@@ -52,7 +52,7 @@ export async function runMigrationTool(
   using login: MigrationLogin = await MigrationLogin.open({
     keyspace,
     addresses,
-    wishes,
+    chosenKinds,
     pauseMs: options.pause,
     rows: options.rows,
     clock,
@@ -72,7 +72,7 @@ export async function runMigrationTool(
       : ` Not every database holds every tenant, so a migration that reads rows of tenants ${isLeadWhole ? 'needs --rows' : 'is refused'}.`)
   const head = { keyspace, dryRun: options.dryRun === true, databases, role: defaults.role, pauseMsMax: pauseMs }
   if (options.dryRun) {
-    await login.databases.awaitCalm()
+    await login.databases.awaitReady()
     terminal.show(
       () => head,
       () => [printable(`${warning} Statements run as ${defaults.role}. All databases are ready.`)],
@@ -159,7 +159,7 @@ async function constraintWarnings([address]: readonly DatabaseAddress[]): Promis
 
 const decisionLine = ({ kind, why, ...table }: Decision): string => `${formatTable(table)} is a ${kind} table: ${why}`
 
-async function wishesOf(keyspace: KeyspaceName, options: RunOptions): Promise<Wishes> {
+async function chosenKindsOf(keyspace: KeyspaceName, options: RunOptions): Promise<ChosenKinds> {
   const file = await loadTables(options.tables)
   if (file !== undefined && file.keyspace !== keyspace)
     throw new MeridianError(

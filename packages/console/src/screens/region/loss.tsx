@@ -38,7 +38,7 @@ export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
   const voters = `The global tier would have ${counted(loss.votersLeft, 'voter')} and needs ${loss.votersNeeded}.`
   return (
     <Card title="If it is lost now" hint={loss.leadsGlobal ? `${voters} It would have to elect a new leader.` : voters}>
-      <Verdict loss={loss} />
+      <LossSummary loss={loss} />
       {loss.groups.map(({ target, byHand, trouble }) => (
         <CopyTrouble key={`${target} ${byHand}`} region={target} trouble={trouble} />
       ))}
@@ -52,7 +52,7 @@ export function Loss({ loss }: { readonly loss: Summary }): JSX.Element {
   )
 }
 
-function Verdict({
+function LossSummary({
   loss: { brake, groups, votersLeft, votersNeeded, waitMs },
 }: {
   readonly loss: Summary

@@ -10,10 +10,10 @@ export const RECORDING_BYTES_MAX = 1024 * 1024
 const NOTHING: readonly Buffer[] = []
 const WRITE_TAG = /^(?:INSERT|UPDATE|DELETE|MERGE|COPY) /
 
-/** The messages that a transaction has `sent`, and the responses that its client has received (`told`). */
+/** The messages that a transaction has `sent`, and the responses that its client has `received`. */
 export interface Recording {
   readonly sent: readonly Buffer[]
-  readonly told: readonly Buffer[]
+  readonly received: readonly Buffer[]
 }
 
 /**
@@ -36,7 +36,7 @@ export class Recorder {
   isShared = false
   #willRepeat = false
   readonly #sent = new Outbox()
-  readonly #told = new Outbox()
+  readonly #received = new Outbox()
   /** How many more bytes may be recorded. 0 means that the recording is dropped. */
   #room = 0
   #readies = 0
@@ -60,20 +60,20 @@ export class Recorder {
     this.#willRepeat = true
   }
 
-  /** Starts the recording anew, as for a replay. @param told the responses that the client already has */
-  restart(unnamed: Buffer | undefined, told: readonly Buffer[]): void {
+  /** Starts the recording anew, as for a replay. @param received the responses that the client already has */
+  restart(unnamed: Buffer | undefined, received: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
     this.hasWritten = this.isShared = this.#hasEnded = false
     this.#room = RECORDING_BYTES_MAX
     this.#readies = 0
     this.#firstTag = undefined
-    for (const whole of told) this.told(whole)
+    for (const whole of received) this.received(whole)
   }
 
   forget(): void {
     this.#sent.clear()
-    this.#told.clear()
+    this.#received.clear()
     this.#room = 0
   }
 
@@ -86,8 +86,8 @@ export class Recorder {
     if (this.#takes(whole.length)) this.#sent.add(whole)
   }
 
-  told(bytes: Buffer): void {
-    if (this.#takes(bytes.length)) this.#told.add(bytes)
+  received(bytes: Buffer): void {
+    if (this.#takes(bytes.length)) this.#received.add(bytes)
   }
 
   /**
@@ -115,11 +115,11 @@ export class Recorder {
   /** Returns the recording, or undefined if a part has committed or it was too long. No response may be outstanding. */
   read(): Recording | undefined {
     if (!this.isKept || this.#sent.isEmpty) return undefined
-    const isSilent = this.#told.isEmpty
-    const [sent, told] = [messagesIn(this.#sent), isSilent ? [] : messagesIn(this.#told)]
+    const isSilent = this.#received.isEmpty
+    const [sent, received] = [messagesIn(this.#sent), isSilent ? [] : messagesIn(this.#received)]
     // A Query that the database has skipped would shift the batches.
     if (sent.filter(([type]) => endsBatch(type)).length !== this.#readies) return undefined
-    return told.length === 0 && !isSilent ? undefined : { sent, told }
+    return received.length === 0 && !isSilent ? undefined : { sent, received }
   }
 
   /** Returns the recording like `read`, and forgets it. */

@@ -60,9 +60,9 @@ const cannotReplay = (why: string): SqlError =>
   )
 
 /** Puts the recorded messages back into the client's input, as if the client had only just sent them. */
-export function play(session: SessionContext, { sent, told }: Recording): void {
+export function play(session: SessionContext, { sent, received }: Recording): void {
   session.transaction.beginReplay()
-  session.recorder.restart(session.watch.unnamed, told)
+  session.recorder.restart(session.watch.unnamed, received)
   session.client.reader.unshift(Buffer.concat([...sent, ...session.prelude.take()]))
 }
 
@@ -104,7 +104,7 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
   const before = kept.subarray(0, Math.max(0, kept.indexOf(refusal)))
   toClient.add(kept, before.length)
   if (before.length === 0) return
-  recorder.told(before)
+  recorder.received(before)
   client.socket.write(before)
 }
 
@@ -126,7 +126,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   if (!mayReplay({ ...taken, sent }, watch.statementOf))
     return cannotReplay('CALL or DO may have committed a part of it')
   // A replay would run the canceled statement again, and nobody would cancel it a second time.
-  if (taken.told.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
+  if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
   const provisional = Replay.of(taken)
   if (
@@ -186,7 +186,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
-    replay.isUnseen = taken.told.length === 0
+    replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
     if (replay.isChecking) replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }

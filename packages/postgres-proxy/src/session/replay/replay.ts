@@ -1,6 +1,6 @@
 // A transaction that has begun in the wrong database is rolled back and replayed at its tenant's owner. That is safe only if
 // it gets the same responses there: a client that has read a balance of 100 must not commit a write based on it where the
-// balance is 90. This file compares the responses. In a recording, `sent` is the client's messages, and `told` the responses
+// balance is 90. This file compares the responses. In a recording, `sent` is the client's messages, and `received` the responses
 // that it has received.
 
 import { statement } from '../../server-connection.ts'
@@ -41,20 +41,23 @@ export function plainBegin(reader: MessageReader): Recording | undefined {
 /** Returns a recording of a Query that begins a transaction, with its response. */
 export const begunBy = (query: Buffer, tag: string): Recording => ({
   sent: [query],
-  told: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
+  received: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
 })
 
 /** Puts a `SET LOCAL` before the transaction, if it can. That takes no snapshot, so `BEGIN` can still choose the isolation level. */
-export function withSetting({ sent, told }: Recording, name: string, value: string): Recording | undefined {
+export function withSetting({ sent, received }: Recording, name: string, value: string): Recording | undefined {
   const [set, done] = [`set local ${name} = '${value}'`, message(SERVER.commandComplete, 'SET')]
   const [first] = sent
   if (first?.[0] === CLIENT.query)
-    return { sent: sent.with(0, message(CLIENT.query, `${set}; ${new Fields(first).string()}`)), told: [done, ...told] }
+    return {
+      sent: sent.with(0, message(CLIENT.query, `${set}; ${new Fields(first).string()}`)),
+      received: [done, ...received],
+    }
   // PostgreSQL 18 does not commit a Query that follows an Execute without a Sync.
   if ((sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) !== CLIENT.sync) return undefined
   const closed = message(SERVER.closeComplete)
   const answers = [closed, message(SERVER.parseComplete), message(SERVER.bindComplete), done, closed]
-  return { sent: [...messagesOf(statement(set, [])), ...sent], told: [...answers, ...told] }
+  return { sent: [...messagesOf(statement(set, [])), ...sent], received: [...answers, ...received] }
 }
 
 /** Returns the error that ends a session whose replay cannot go on. @param wasChecking nothing was sent that could commit */
@@ -81,7 +84,7 @@ function essenceOf(whole: Buffer): string {
   return type === SERVER.error ? `E${errorOf(whole).code}` : whole.toString('latin1')
 }
 
-function tellsRows(whole: Buffer): boolean {
+function reportsRows(whole: Buffer): boolean {
   if (whole[0] !== SERVER.commandComplete) return !HARMLESS.has(whole[0])
   const tag = new Fields(whole).string()
   return !HARMLESS.has(tag) && !['SET', 'SAVEPOINT', 'RELEASE'].includes(tag)
@@ -100,12 +103,12 @@ const isSilent = (type: number | undefined): boolean =>
 const withRows = (rows: string[], essence: string): string => rows.splice(0).toSorted().join('') + essence
 
 /** Counts the messages to which the client has the complete response, and the responses that belong to those messages. */
-function answeredPart({ sent, told }: Recording): { messages: number; answers: number } {
+function answeredPart({ sent, received }: Recording): { messages: number; answers: number } {
   const part = { messages: 0, answers: 0 }
   const exchange = new Exchange()
   for (const [type] of sent) exchange.sent(type ?? 0)
   const all = sent.filter(([type]) => !isSilent(type)).length
-  for (const [at, whole] of told.entries()) {
+  for (const [at, whole] of received.entries()) {
     exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
     if (all - exchange.unanswered > part.messages) [part.messages, part.answers] = [all - exchange.unanswered, at + 1]
   }
@@ -142,8 +145,8 @@ export class Replay {
   readonly #recorded: number
   #messages = 0
 
-  private constructor({ sent, told }: Recording, checked: number) {
-    for (const whole of told) {
+  private constructor({ sent, received }: Recording, checked: number) {
+    for (const whole of received) {
       if (isRow(whole[0])) this.#rows.push(essenceOf(whole))
       else if (!isAside(whole[0])) this.#wanted.push(withRows(this.#rows, essenceOf(whole)))
     }
@@ -160,7 +163,7 @@ export class Replay {
 
   /** Creates a replay. Returns undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
-    const last = recording.told.findLastIndex((whole) => !isAside(whole[0]) && tellsRows(whole))
+    const last = recording.received.findLastIndex((whole) => !isAside(whole[0]) && reportsRows(whole))
     if (last < 0) return new Replay(recording, 0)
     const { messages, answers } = answeredPart(recording)
     return last < answers ? new Replay(recording, messages) : undefined

@@ -35,8 +35,8 @@ export function mayReplay({ sent }: Recording, statementOf: StatementOf): boolea
  * Whether a batch that the fence has refused may be retried: it is one atomic statement, of which the client has seen
  * nothing.
  */
-export const mayRepeat = ({ sent, told }: Recording, statementOf: StatementOf): boolean =>
-  told.length === 0 && isOneStatement(sent, statementOf)
+export const mayRepeat = ({ sent, received }: Recording, statementOf: StatementOf): boolean =>
+  received.length === 0 && isOneStatement(sent, statementOf)
 
 /**
  * Returns all that waits in `reader` if it may go to a new owner whose fence is still closed: one atomic statement, or a

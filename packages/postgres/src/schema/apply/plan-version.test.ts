@@ -10,7 +10,7 @@ import { Schema } from './schema.ts'
 const shop = planVersion(new Schema(), migrationOf(SHOP_SQL), new Map())
 const plan = (up: string, down?: string) => planVersion(shop.schema, migrationOf(up, down), new Map([['Size', '7']]))
 /** Summarizes each statement in execution order, as in `expand ACCESS EXCLUSIVE scan tightens`. */
-const verdicts = (up: string, down?: string) => {
+const outcomes = (up: string, down?: string) => {
   const { statements, problems } = plan(up, down)
   return statements.map(({ stage, freeze, lock, work, line }) =>
     [stage, freeze && 'freeze', lock, work, ...problems.filter((each) => each.line === line).map(({ code }) => code)]
@@ -92,7 +92,7 @@ it.each([
   [`create view v as select id from acounts`, 'expand unknown-name'],
   [`drop view nothing`, 'contract unknown-name'],
   [`create type mood as enum ()`, 'contract exists'],
-])('%s: %s', (sql, verdict) => expect(verdicts(sql)).toEqual([verdict]))
+])('%s: %s', (sql, verdict) => expect(outcomes(sql)).toEqual([verdict]))
 
 it.each([
   ['alter table accounts add a timestamptz default now()', 'varying-default'],

@@ -10,7 +10,7 @@ import { TOMBSTONES } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import { identityFindings } from '../../setup/check/identity-findings.ts'
-import { findCopied, findSharded } from '../../setup/check/table-findings.ts'
+import { findReplicatedTable, findSharded } from '../../setup/check/table-findings.ts'
 import { childPlans } from '../../setup/children/child-steps.ts'
 import { withInstalledVia } from '../../setup/children/find-children.ts'
 import { fenceSteps } from '../../setup/install/install.ts'
@@ -248,7 +248,7 @@ async function identify(
 ): Promise<void> {
   const relations = await readRelations(db, tables)
   for (const table of tables) {
-    const found = table.column === NO_TENANT ? findCopied(relations, table) : findSharded(relations, table)
+    const found = table.column === NO_TENANT ? findReplicatedTable(relations, table) : findSharded(relations, table)
     if ('severity' in found) {
       const columns = relations.find((each) => isSame(each, table))?.columns ?? []
       const isLost = found.code === 'tenant-column' && !columns.some(({ name }) => name === table.column)

@@ -7,7 +7,7 @@ import type { Tables } from '../../db/tables-file.ts'
 import { unclaimedRanges } from '../../stored/fence/fence.ts'
 import { findInstallation } from '../../stored/installation.ts'
 import { isSame, readRelations } from '../catalog.ts'
-import type { Copied, Relation, Sharded } from '../catalog.ts'
+import type { ReplicatedTable, Relation, Sharded } from '../catalog.ts'
 import { findTenantTables, withInstalledVia } from '../children/find-children.ts'
 import { unlistedTables } from '../install/unlisted.ts'
 import { childFindings } from './child-findings.ts'
@@ -27,7 +27,7 @@ import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 import type { StreamTrial } from './stream-findings.ts'
-import { findCopied, findTable, tableFindings } from './table-findings.ts'
+import { findReplicatedTable, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
 
 // The entry point of `meridian postgres check`, which `install` and `adopt` also run first. It examines each region's
@@ -149,8 +149,8 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     const listed = file.tables.find((each) => isSame(each, table))
     findings.push(...(await childFindings(db, table, listed)), ...(await tableFindings(db, table, role)))
   }
-  const copied: Copied[] = [...sharded]
-  for (const table of (file.global ?? []).map((listed) => findCopied(relations, listed))) {
+  const copied: ReplicatedTable[] = [...sharded]
+  for (const table of (file.global ?? []).map((listed) => findReplicatedTable(relations, listed))) {
     findings.push(...('severity' in table ? [table] : await tableFindings(db, table, role)))
     if (!('severity' in table)) copied.push(table)
   }
@@ -260,7 +260,7 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
     const message = `is adopted, and so is database ${adopted + 1}. If it is a copy, uninstall it and empty its sharded tables.`
     found.push(refused('rows-twice', 'database', message))
   }
-  const columnsOf = ({ columns }: Copied): string[] =>
+  const columnsOf = ({ columns }: ReplicatedTable): string[] =>
     columns.map(({ name, type, generated, labels }) =>
       [
         name,

@@ -3,7 +3,7 @@ import type { Database } from '../../db/connection.ts'
 import { NO_TENANT } from '../../db/keys.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { findInstallation } from '../../stored/installation.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { readRowConstraints } from '../row-constraints.ts'
 import { findDuplicates } from './duplicates.ts'
 import { asWarning, inGeneral, refused, warning } from './finding.ts'
@@ -15,7 +15,7 @@ import { formatRow, namingColumns, readUniqueRules, textsSql } from './unique-ru
 // address, and then cannot apply each other's row.
 
 /** Warns of the unique indexes and exclusion constraints that writes in two regions can violate together. */
-export async function uniqueFindings(db: Database, table: Copied): Promise<Finding[]> {
+export async function uniqueFindings(db: Database, table: ReplicatedTable): Promise<Finding[]> {
   const { tenant } = table
   // A table without a tenant column is global, and only one region writes it.
   if (tenant === undefined) return []
@@ -43,7 +43,7 @@ export async function uniqueFindings(db: Database, table: Copied): Promise<Findi
  * Refuses stored rows that violate a deferrable or NOT VALID constraint. In an upgrade of Meridian these are only warnings,
  * because the database's agent (its managing process) does not serve until the upgrade is done.
  */
-export async function rowFindings(db: Database, table: Copied): Promise<Finding[]> {
+export async function rowFindings(db: Database, table: ReplicatedTable): Promise<Finding[]> {
   const [subject, tenant] = [formatTable(table), (table.via ? table.via.present : table.tenant)?.name ?? NO_TENANT]
   const found = (await findDuplicates(db, table, tenant, 1)).map(({ constraint, keys }) =>
     refused(

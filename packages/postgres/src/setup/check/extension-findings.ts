@@ -3,7 +3,7 @@ import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { isSame } from '../catalog.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
@@ -14,7 +14,11 @@ import type { Finding } from './finding.ts'
  * @param keyspace Meridian's name for the sharded database, for the command in the advice
  * @param copied the tables that Meridian replicates
  */
-export async function extensionFindings(db: Database, keyspace: string, copied: readonly Copied[]): Promise<Finding[]> {
+export async function extensionFindings(
+  db: Database,
+  keyspace: string,
+  copied: readonly ReplicatedTable[],
+): Promise<Finding[]> {
   return [...(await partmanFindings(db, keyspace, copied)), ...(await hypertableFindings(db, copied))]
 }
 
@@ -26,7 +30,7 @@ const isReadable = async (db: Database, { schema, name }: QualifiedName): Promis
     [schema, name],
   )) === true
 
-async function partmanFindings(db: Database, keyspace: string, copied: readonly Copied[]): Promise<Finding[]> {
+async function partmanFindings(db: Database, keyspace: string, copied: readonly ReplicatedTable[]): Promise<Finding[]> {
   const schema = await value<string>(
     db,
     `select nspname from pg_extension join pg_namespace n on n.oid = extnamespace where extname = 'pg_partman'`,
@@ -45,7 +49,7 @@ async function partmanFindings(db: Database, keyspace: string, copied: readonly 
 }
 
 /** Refuses hypertables. The general check for INHERITS misses an empty hypertable, which has no chunk yet. */
-async function hypertableFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
+async function hypertableFindings(db: Database, copied: readonly ReplicatedTable[]): Promise<Finding[]> {
   if (!(await isReadable(db, { schema: '_timescaledb_catalog', name: 'hypertable' }))) return []
   const hypertables = await rows<QualifiedName>(
     db,

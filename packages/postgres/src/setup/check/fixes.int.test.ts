@@ -301,12 +301,12 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     const admin = await database.session('postgres')
     await admin.query(`alter publication warehouse set table notes (id, t);
       alter publication lake set table part; create publication everything for all tables`)
-    const mended = file(['tenants', 'orphans', 'notes', 'parts'])
-    expect(await followAdvice([database], mended)).toEqual({ ran: ['replica-identity'], left: [] })
+    const repaired = file(['tenants', 'orphans', 'notes', 'parts'])
+    expect(await followAdvice([database], repaired)).toEqual({ ran: ['replica-identity'], left: [] })
     await admin.query(
       'insert into notes values (1, 1); insert into parts values (1, 1); update notes set id = 2; update parts set id = 2',
     )
-    const findings = await findingsOf(await database.connect(), mended)
+    const findings = await findingsOf(await database.connect(), repaired)
     expect(said(findings, 'publication').join('\n')).toMatch(
       /notes: .* everything.* FOR ALL TABLES.*\n.*notes: .* warehouse/,
     )

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
-import type { Column, Copied, Relation, UniqueIndex } from '../catalog.ts'
+import type { Column, ReplicatedTable, Relation, UniqueIndex } from '../catalog.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import type { Publication } from './publications.ts'
@@ -28,7 +28,7 @@ const STEM_BYTES_MAX = 40
  */
 export async function identityFindings(
   db: Database,
-  table: Copied,
+  table: ReplicatedTable,
   publications: readonly Publication[],
   isFixable: boolean,
 ): Promise<Finding[]> {
@@ -100,10 +100,10 @@ export async function identityFindings(
 
 const identityOf = ({ indexes }: Relation): UniqueIndex | undefined => indexes.find(({ identity }) => identity)
 
-const hasTenant = ({ tenant }: Copied, index: UniqueIndex | undefined): boolean =>
+const hasTenant = ({ tenant }: ReplicatedTable, index: UniqueIndex | undefined): boolean =>
   index !== undefined && (tenant === undefined || index.columns.includes(tenant.name))
 
-const withTenant = ({ tenant }: Copied, { columns }: UniqueIndex): string[] => [
+const withTenant = ({ tenant }: ReplicatedTable, { columns }: UniqueIndex): string[] => [
   ...new Set([...(tenant ? [tenant.name] : []), ...columns]),
 ]
 
@@ -111,7 +111,7 @@ const withTenant = ({ tenant }: Copied, { columns }: UniqueIndex): string[] => [
  * Chooses the index whose columns, with the tenant column, make the best replica identity. If the application publishes the
  * table, the present identity's columns must stay, because its subscribers and row filters need them.
  */
-function keyOf(table: Copied, isPublished: boolean): UniqueIndex | undefined {
+function keyOf(table: ReplicatedTable, isPublished: boolean): UniqueIndex | undefined {
   const { tenant } = table
   const kept = (isPublished ? identityOf(table)?.columns : undefined) ?? []
   const unfit = table.columns.filter((column) => column !== tenant && (!column.notNull || column.generated !== null))
@@ -127,14 +127,14 @@ function keyOf(table: Copied, isPublished: boolean): UniqueIndex | undefined {
  * fail with 23505 when two sessions insert one key at once. Applications do that with natural keys, and hardly with
  * generated ids. With `FULL`, a standby still uses the primary key.
  */
-function isBetterFull(table: Copied, key: UniqueIndex): boolean {
+function isBetterFull(table: ReplicatedTable, key: UniqueIndex): boolean {
   if (!key.primary || hasTenant(table, key) || table.columns.some(({ generated }) => generated !== null)) return false
   const isId = ({ name, sequence, base }: Column): boolean =>
     sequence !== null || (key.columns.length === 1 && (name === 'id' || base === 'uuid'))
   return !table.columns.some((column) => key.columns.includes(column.name) && isId(column))
 }
 
-async function indexFix(db: Database, table: Copied, key: UniqueIndex): Promise<string[]> {
+async function indexFix(db: Database, table: ReplicatedTable, key: UniqueIndex): Promise<string[]> {
   const use = (index: string): string =>
     `alter table ${quoteTable(table)} replica identity using index ${quoteName(index)}`
   if (hasTenant(table, key)) return [use(key.name)]

@@ -18,14 +18,14 @@ it('warns of a large table in which no index finds a tenant, until the fix has r
   )
   const db = await database.connect()
   const tables = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['small', 'fixed', 'large'] })
-  const told: string[] = []
+  const reported: string[] = []
   const find = async () => {
-    const { databases } = await check([db], tables, undefined, (text) => told.push(text))
+    const { databases } = await check([db], tables, undefined, (text) => reported.push(text))
     return databases[0].findings.filter(({ code }) => code === 'tenant-index')
   }
   const found = await find()
   expect(found).toMatchObject([{ severity: 'warning', subject: 'large' }])
-  expect(told).toEqual(expect.arrayContaining(['checking table 3 of 3, large', 'checking the ids of large']))
+  expect(reported).toEqual(expect.arrayContaining(['checking table 3 of 3, large', 'checking the ids of large']))
   for (const sql of found[0].fix) await db.query(sql)
   expect(await find()).toEqual([])
 })

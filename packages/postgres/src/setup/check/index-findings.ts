@@ -3,7 +3,7 @@ import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { WITH_PARTITIONS } from '../catalog.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
@@ -21,7 +21,7 @@ order by 1, 2`
  * Warns, for `meridian postgres check`, of a large table or its partitions without an index that begins with the tenant
  * column. Moving a tenant to another region would scan all their rows.
  */
-export async function indexFindings(db: Database, table: Copied): Promise<Finding[]> {
+export async function indexFindings(db: Database, table: ReplicatedTable): Promise<Finding[]> {
   const column = table.tenant?.name
   if (column === undefined) return []
   const parts = await rows<QualifiedName & { bytes: number }>(db, UNINDEXED, [table.schema, table.name, column])

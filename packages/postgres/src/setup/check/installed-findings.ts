@@ -9,7 +9,7 @@ import type { Installation } from '../../stored/installation.ts'
 import { CHILD_TRIGGERS } from '../../stored/sql/child-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import { isSame } from '../catalog.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { hasDdlGuard } from '../install/ddl-guard.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -22,7 +22,7 @@ import type { Finding } from './finding.ts'
 export function installedFindings(
   installation: Installation,
   file: Tables,
-  copied: readonly Copied[],
+  copied: readonly ReplicatedTable[],
   keyType: KeyType = installation.keyType,
 ): Finding[] {
   const found: Finding[] = []

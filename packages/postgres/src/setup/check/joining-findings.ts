@@ -8,7 +8,7 @@ import { fencedShards, unclaimedRanges } from '../../stored/fence/fence.ts'
 import { findInstallation } from '../../stored/installation.ts'
 import type { Installation } from '../../stored/installation.ts'
 import { isSame } from '../catalog.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { hasReadableTenant, tenantOf } from '../children/tenant-of.ts'
 import { needing, refused } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -64,7 +64,7 @@ async function ownedRanges(db: Database): Promise<KeyRange[]> {
 async function unownedRowFindings(
   db: Database,
   { keyType, shared, local = [] }: Installation,
-  table: Copied,
+  table: ReplicatedTable,
   owned: readonly KeyRange[],
 ): Promise<Finding[]> {
   const column = table.tenant?.name
@@ -82,7 +82,11 @@ const deletion = (from: string, first = ''): string =>
   `begin; ${first}set local session_replication_role = replica; delete from ${from}; commit`
 
 /** Refuses rows outside the home in a table that becomes global. A fix deletes them only if the home has them all too. */
-async function secondCopyFindings(db: Database, table: Copied, home: WithTables | undefined): Promise<Finding[]> {
+async function secondCopyFindings(
+  db: Database,
+  table: ReplicatedTable,
+  home: WithTables | undefined,
+): Promise<Finding[]> {
   const name = quoteTable(table)
   const count = Number(await value(db, `select count(*) from ${name}`))
   if (count === 0) return []
@@ -97,7 +101,7 @@ async function secondCopyFindings(db: Database, table: Copied, home: WithTables 
       'No database of the command owns the first range now. Name all, upgrade them first, and open that range.',
     )
   const original = home.copied.find((each) => isSame(each, table))
-  const columnsOf = ({ columns }: Copied): string => columns.map((column) => quoteName(column.name)).join(', ')
+  const columnsOf = ({ columns }: ReplicatedTable): string => columns.map((column) => quoteName(column.name)).join(', ')
   if (original?.isReadable !== true || columnsOf(original) !== columnsOf(table))
     return refuse('Check again when the agent can read the same columns there.')
   const digests = `(select left(encode(sha256(convert_to(row(${columnsOf(table)})::text, 'UTF8')), 'hex'), 32) as digest from ${name}) digests`

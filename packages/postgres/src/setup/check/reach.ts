@@ -22,7 +22,7 @@ export interface Reach {
 }
 
 /** The part of `check` that reads no table of the application. The streams go from server to server, by these addresses. */
-export async function checkReach(addresses: readonly DatabaseAddress[], signal: AbortSignal): Promise<Reach[]> {
+export async function checkConnectivity(addresses: readonly DatabaseAddress[], signal: AbortSignal): Promise<Reach[]> {
   const results = await Promise.all(
     addresses.map(async (address) => ({ address, findings: await checkServer(address) })),
   )

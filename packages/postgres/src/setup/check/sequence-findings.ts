@@ -7,7 +7,7 @@ import { findInstallation } from '../../stored/installation.ts'
 import { absolute, blockSizeOf, interleaveSql, valuesLeft } from '../../stored/sequence-layout.ts'
 import { SEQUENCE_STEP } from '../../stored/sql/sequence-sql.ts'
 import { isSame } from '../catalog.ts'
-import type { Copied } from '../catalog.ts'
+import type { ReplicatedTable } from '../catalog.ts'
 import { asWarning, inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding, OnProgress } from './finding.ts'
 import { furthestValue, planSequence } from './sequence-plan.ts'
@@ -42,7 +42,7 @@ const REFUSED_IN_UPGRADES: readonly SequenceFault[] = ['increment', 'offset', 'b
 /** One database under check, with its replicated tables. */
 export interface WithTables {
   readonly db: Database
-  readonly copied: readonly Copied[]
+  readonly copied: readonly ReplicatedTable[]
   /** The findings of this database. Each check appends its own. */
   readonly findings: Finding[]
 }

@@ -6,7 +6,7 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import { isSame, readRelations, WITH_PARTITIONS } from '../catalog.ts'
-import type { Copied, Relation, Sharded } from '../catalog.ts'
+import type { ReplicatedTable, Relation, Sharded } from '../catalog.ts'
 import { rowFindings, uniqueFindings } from './constraint-findings.ts'
 import { inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -49,7 +49,7 @@ export function findTable(relations: readonly Relation[], table: QualifiedName):
 }
 
 /** The table with its partitions, or why it cannot be copied. */
-export function findCopied(relations: readonly Relation[], table: QualifiedName): Copied | Finding {
+export function findReplicatedTable(relations: readonly Relation[], table: QualifiedName): ReplicatedTable | Finding {
   const found = findTable(relations, table)
   if ('severity' in found) return found
   if (found.inherits)
@@ -59,7 +59,7 @@ export function findCopied(relations: readonly Relation[], table: QualifiedName)
 
 /** The table with its tenant column, or why it cannot be sharded. */
 export function findSharded(relations: readonly Relation[], table: ShardedTable): Sharded | Finding {
-  const found = findCopied(relations, table)
+  const found = findReplicatedTable(relations, table)
   if ('severity' in found) return found
   const refuse = (code: string, message: string): Finding => refused(code, formatTable(table), message)
   const tenant = found.columns.find(({ name }) => name === table.column)
@@ -85,7 +85,7 @@ export function findSharded(relations: readonly Relation[], table: ShardedTable)
 }
 
 /** Runs all checks of one replicated table and its partitions. `role` is the connected role, which the agent will use. */
-export async function tableFindings(db: Database, table: Copied, role: string): Promise<Finding[]> {
+export async function tableFindings(db: Database, table: ReplicatedTable, role: string): Promise<Finding[]> {
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
@@ -222,7 +222,7 @@ function loggingOrder(
   return before.every((each) => each !== undefined) ? [...before.flat(), table] : undefined
 }
 
-function nullableFindings(table: Copied): Finding[] {
+function nullableFindings(table: ReplicatedTable): Finding[] {
   const { tenant } = table
   if (tenant === undefined || tenant.notNull) return []
   const key = [table, ...table.partitions]
@@ -237,7 +237,7 @@ function nullableFindings(table: Copied): Finding[] {
   return [inGeneral(found(` ${key.name} ${action}`), `${message} A foreign key ${action}`, key.name)]
 }
 
-async function negativeFindings(db: Database, table: Copied): Promise<Finding[]> {
+async function negativeFindings(db: Database, table: ReplicatedTable): Promise<Finding[]> {
   if (table.tenant === undefined || KEY_TYPES.get(table.tenant.builtIn) !== 'bigint') return []
   const column = quoteName(table.tenant.name)
   const negative = await value<string>(db, `select min(${column})::text from ${quoteTable(table)} where ${column} < 0`)

@@ -3,7 +3,7 @@ import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { countStreams } from '../../stored/installation.ts'
-import type { Copied, Relation } from '../catalog.ts'
+import type { ReplicatedTable, Relation } from '../catalog.ts'
 import { refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 
@@ -21,7 +21,7 @@ const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) =
  * Refuses rows that DDL has brought into the replicated (`copied`) tables. Until `install` has passed, no transfer of
  * tenants to another region completes.
  */
-export async function uncopiedFindings(db: Database, copied: readonly Copied[]): Promise<Finding[]> {
+export async function uncopiedFindings(db: Database, copied: readonly ReplicatedTable[]): Promise<Finding[]> {
   if ((await countStreams(db)) === 0) return []
   const isOneGone = await value(
     db,

@@ -4,7 +4,7 @@ import { quoteName } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { Tables } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../catalog.ts'
-import type { Copied, Relation } from '../catalog.ts'
+import type { ReplicatedTable, Relation } from '../catalog.ts'
 import { asWarning, needing, refused } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { accessFindings } from './table-findings.ts'
@@ -21,7 +21,7 @@ import { accessFindings } from './table-findings.ts'
 export async function readUncopiedTables(
   db: Database,
   { shared, local = [] }: Tables,
-  copied: readonly Copied[],
+  copied: readonly ReplicatedTable[],
   isAccepted: (table: QualifiedName) => boolean,
 ): Promise<{ tables: Relation[]; findings: Finding[] }> {
   if (shared.length + local.length === 0) return { tables: [], findings: [] }

@@ -6,10 +6,10 @@ import type { ShardedTable } from '../../db/tables-file.ts'
 import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { OUR_COLUMN, recordedColumn } from '../../stored/sql/child-sql.ts'
 import { isSame, WITH_PARTITIONS } from '../catalog.ts'
-import type { Column, Copied, ForeignKey, Relation, Sharded } from '../catalog.ts'
+import type { Column, ReplicatedTable, ForeignKey, Relation, Sharded } from '../catalog.ts'
 import { refused } from '../check/finding.ts'
 import type { Finding } from '../check/finding.ts'
-import { findCopied, findSharded } from '../check/table-findings.ts'
+import { findReplicatedTable, findSharded } from '../check/table-findings.ts'
 
 // Resolves the tenant tables that the user's tables file lists, for `check` and `install`. A child table, such as
 // `order_items`, names a foreign key column as `via`. `install` gives it a tenant column, which is filled from the parent
@@ -48,7 +48,7 @@ export async function findTenantTables(
   }
   const judge = async (listed: ShardedTable, path: readonly ShardedTable[]): Promise<Sharded | Finding> => {
     const { via } = listed
-    const table = findCopied(relations, listed)
+    const table = findReplicatedTable(relations, listed)
     if (via === undefined || 'severity' in table) return findSharded(relations, listed)
     // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
     const refuse = (message: string): Sharded | Finding =>
@@ -80,7 +80,7 @@ const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) =
 /** Describes a child table with the tenant column that it will have. A column comment marks a column that `install` has added. */
 async function childOf(
   db: Database,
-  table: Copied,
+  table: ReplicatedTable,
   listed: ShardedTable,
   link: { column: string; key: ForeignKey; parent: Sharded },
 ): Promise<Sharded | Finding> {

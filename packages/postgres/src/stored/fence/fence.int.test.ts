@@ -78,10 +78,10 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
   }
   async function waits(database: TestDatabase, freeze: Promise<unknown>): Promise<void> {
     const observer = await database.connect()
-    await waitFor('the freeze looks for writers', () => isDraining(observer))
-    const lastLook = `select max(query_start)::text from pg_stat_activity where query like 'select classid%'`
-    const looks = new Set<unknown>()
-    const goesOn = waitFor('it looks again and again', async () => looks.add(await value(observer, lastLook)).size > 3)
+    await waitFor('the freeze polls for writers', () => isDraining(observer))
+    const lastPoll = `select max(query_start)::text from pg_stat_activity where query like 'select classid%'`
+    const polls = new Set<unknown>()
+    const goesOn = waitFor('it polls again and again', async () => polls.add(await value(observer, lastPoll)).size > 3)
     expect(await Promise.race([goesOn, freeze])).toBe(true)
   }
 
@@ -319,7 +319,7 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
       const leased = async (): Promise<number[]> => {
         const { shards, leases, nowMs } = (fence = mirrorFence(
           fence,
-          JSON.stringify(await value(proxy, READ_LEASE.lookSql)),
+          JSON.stringify(await value(proxy, READ_LEASE.pollSql)),
         ))
         return shards
           .filter(({ state, lease }) => state === 'open' && Number(leases[lease]) > nowMs)

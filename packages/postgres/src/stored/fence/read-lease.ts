@@ -35,7 +35,7 @@ export const READ_LEASE = {
   channel: 'meridian_read_lease',
   /** Registers the proxy. Its LISTEN must have committed first. */
   joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
-  lookSql: 'select meridian.watch_fence()',
+  pollSql: 'select meridian.watch_fence()',
   confirmSql: (recall: number, last: number): string =>
     `select pg_advisory_lock_shared(${PROXY_LOCKS}, ${recall}); select pg_advisory_unlock_shared(${PROXY_LOCKS}, ${last})`,
   drainedSql: (opening: number): string => `select pg_advisory_lock_shared(${DRAINED_LOCKS}, ${opening})`,

@@ -98,7 +98,7 @@ it.each([false, true])('lets a row change its tenant in every way, with open sha
   await uninstall(db)
 })
 
-it('refuses it between two owners, and tells why', async () => {
+it('refuses it between two owners, and reports why', async () => {
   const { db, app } = await shop()
   await removeShard(db, shardOf(1).id)
   for (const [sql, text] of [

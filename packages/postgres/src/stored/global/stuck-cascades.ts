@@ -22,11 +22,11 @@ export interface Stuck {
 
 export interface Failure extends Stuck {
   /** Whether the failure may be transient. Such a failure is reported only if it lasts. */
-  readonly mayPass: boolean
+  readonly mayBeTransient: boolean
 }
 
 /** Stands for an error when `meridian.sweep` declines to run, because replication from the home is not recent enough. */
-export const HOME_UNHEARD = Symbol('no mark of the home')
+export const HOME_STREAM_STALE = Symbol('no mark of the home')
 
 const SHOWN_MAX = 5
 /** Classes of SQLSTATE whose messages have names, and no values. */
@@ -40,15 +40,15 @@ const about = (tenant: string | null, text: string): string =>
 
 export function withoutAction(tenant: string | null, table: string, parent: string, key: string): Failure {
   const text = `rows of ${table} refer to a deleted row of ${parent}, and the foreign key ${key} has no ON DELETE action. Change or delete them`
-  return { tenant, shown: about(tenant, text), whole: about(tenant, text), mayPass: false }
+  return { tenant, shown: about(tenant, text), whole: about(tenant, text), mayBeTransient: false }
 }
 
 export function failureOf(tenant: string | null, error: unknown): Failure {
-  const fails = (cause: string, remedy: string, mayPass: boolean, shown = cause): Failure => {
+  const fails = (cause: string, remedy: string, mayBeTransient: boolean, shown = cause): Failure => {
     const text = (why: string): string => about(tenant, `the cascade of a deleted global row fails: ${why}. ${remedy}`)
-    return { tenant, shown: text(shown), whole: text(cause), mayPass }
+    return { tenant, shown: text(shown), whole: text(cause), mayBeTransient }
   }
-  if (error === HOME_UNHEARD)
+  if (error === HOME_STREAM_STALE)
     return fails('it waits for the stream from the home', 'See `meridian replication list`', true)
   if (!(error instanceof pg.DatabaseError)) return fails(messageOf(error), 'See the log of the agent', true)
   const { code = '', message, detail = '', table } = error

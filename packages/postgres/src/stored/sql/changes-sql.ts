@@ -41,9 +41,9 @@ const AGE_MIN = -100_000_000
 
 const SETTINGS = 'set search_path = pg_catalog, pg_temp set enable_seqscan = on set jit = off'
 
-const breach = ({ says }: TableAssumption): string =>
+const breach = ({ message }: TableAssumption): string =>
   `case when c.oid is null then 'a listed table ' else format('the table %s ', ${shownName('c')}) end
-     || format(${quoteText(says)}, c.oid::regclass)`
+     || format(${quoteText(message)}, c.oid::regclass)`
 
 const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
 

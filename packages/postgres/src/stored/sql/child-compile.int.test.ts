@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { silentLogger, systemClock } from '@meridian/loop'
 import type { QueryResult } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { fencedTables, mendTriggers } from '../../assumptions/triggers.ts'
+import { fencedTables, repairTriggers } from '../../assumptions/triggers.ts'
 import { AssumptionWatch } from '../../assumptions/watch.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
@@ -128,18 +128,18 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
 
   it('replaces the trigger of 0.5.0 in an installation, and a dropped one in a repair', async () => {
     const { db, app, owner } = await installed('upgraded')
-    const mend = async (): Promise<boolean | undefined> => {
+    const repair = async (): Promise<boolean | undefined> => {
       const [installation, tables] = (await fencedTables(db)) ?? []
       const lines = tables?.find(({ name }) => name === 'lines')
-      return installation && lines && mendTriggers(db, installation, lines, true)
+      return installation && lines && repairTriggers(db, installation, lines, true)
     }
     await owner.query(`drop function meridian.follow_parent_1 cascade;
       create trigger zz_meridian_via before insert or update on lines for each row execute function meridian.follow_parent()`)
-    expect([await mend(), await written(app, INSERT)]).toEqual([false, '10 general'])
+    expect([await repair(), await written(app, INSERT)]).toEqual([false, '10 general'])
     await installWith(await server.database('upgraded').connect('postgres'))
-    expect([await mend(), await written(app, INSERT)]).toEqual([false, '10 compiled'])
+    expect([await repair(), await written(app, INSERT)]).toEqual([false, '10 compiled'])
     await owner.query('drop trigger zz_meridian_via on lines')
-    expect([await mend(), await written(app, INSERT)]).toEqual([true, '10 compiled'])
+    expect([await repair(), await written(app, INSERT)]).toEqual([true, '10 compiled'])
     const owners = `select array_agg(proowner::regrole::text) from pg_proc where proname ~ '^follow_parent_'`
     expect(await value(db, owners)).toEqual(['meridian'])
   })
@@ -168,18 +168,18 @@ describe.each(findPostgres())('the compiled lookup of a parent on PostgreSQL $ma
     run('psql', 'restored', run('pg_dump', 'running'))
     const there = await restored.session()
     expect(await written(there, INSERT)).toBe('10 general')
-    const look = (at) => {
+    const poll = (at) => {
       // The watch builds an index while it polls, so one connection would mix their transactions.
       const session = { forSteps: new Connections(() => at.connect()) }
-      return new AssumptionWatch({ session, clock: systemClock, log: silentLogger }).look(new AbortController().signal)
+      return new AssumptionWatch({ session, clock: systemClock, log: silentLogger }).poll(new AbortController().signal)
     }
-    await look(restored)
+    await poll(restored)
     expect(await written(there, INSERT)).toBe('10 compiled')
 
     const version = `select xmin::text from pg_proc where proname = 'follow_parent_1'`
     const before = await value(db, version)
     await owner.query('begin; lock table orders, lines')
-    await look(running)
+    await poll(running)
     expect(await value(db, version)).toBe(before)
   })
 })

@@ -9,7 +9,7 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 // owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept.
 
 const AGE_MS = 2_000
-const LOOK_LOCK = BASE_LOCKS + 22
+const POLL_LOCK = BASE_LOCKS + 22
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
 /** What `meridian.watch_copy` answers. */
@@ -58,7 +58,7 @@ export const COPY_LEASE = {
    * @param hasWriter whether the response to a commit waits for this poll
    * @param unchecked how many more statements ran that the checks would have delayed, rerouted or refused
    */
-  lookSql: (hasWriter: boolean, unchecked: number): string => `select meridian.watch_copy(${hasWriter}, ${unchecked})`,
+  pollSql: (hasWriter: boolean, unchecked: number): string => `select meridian.watch_copy(${hasWriter}, ${unchecked})`,
   /** Requests a receipt after a commit, in a transaction that may write. It returns the agent's id and the LSN to wait for. */
   receiptSql: 'select * from meridian.ask_receipt()',
   /** $1 is a list of queries, each as hex of UTF-8. It gives a row for each: its answer in that form, or NULL. */
@@ -159,7 +159,7 @@ begin
       into current_ms from jsonb_array_elements_text(coverage -> 'streams') stream;
     if current_ms is null then state := 'coming'; end if;
   end if;
-  perform pg_advisory_xact_lock(${LOOK_LOCK}, 0);
+  perform pg_advisory_xact_lock(${POLL_LOCK}, 0);
   leased_until := coalesce(pg_sequence_last_value('meridian.copy_leased_until'), 0);
   if current_ms + ${AGE_MS} > now_ms then
     is_leased := current_ms >= greatest(pg_sequence_last_value('meridian.copy_outdated_at'), date_part('epoch', pg_postmaster_start_time()) * 1000);

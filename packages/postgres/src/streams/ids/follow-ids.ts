@@ -36,12 +36,13 @@ export class IdFollower {
    *
    * @returns a message with a remedy for each sequence that cannot be advanced
    */
-  async look(db: Database): Promise<readonly string[]> {
+  async poll(db: Database): Promise<readonly string[]> {
     const atMs = this.#clock.nowMs()
     if (atMs < this.#lastPoll.atMs + POLL_EVERY_MS || (await value(db, `select ${MIGRATION_PAUSES}`)) === true)
       return this.#lastPoll.notes
-    const briefly = <T>(work: () => Promise<T>): Promise<T> => transaction(db, work, { lock_timeout: LOCK_TIMEOUT })
-    const sequences = await briefly(() => readIdSequences(db))
+    const withLockTimeout = <T>(work: () => Promise<T>): Promise<T> =>
+      transaction(db, work, { lock_timeout: LOCK_TIMEOUT })
+    const sequences = await withLockTimeout(() => readIdSequences(db))
     const values = sequences.map(({ next }) => next).join()
     const isDue = values !== this.#lastReport.values || atMs > this.#lastReport.atMs + REPORT_AGAIN_MS
     if (isDue && sequences.length > 0) {
@@ -57,7 +58,7 @@ export class IdFollower {
       // `nextval` fills a whole cache, and so overshoots its goal. The databases would chase each other if they followed that.
       if (why !== undefined || steps < STEPS_MIN + cache) continue
       if (steps <= STEPS_MAX || !(await jump(db, sequence, reported)))
-        await briefly(() => skipValues(db, sequence, reported, STEPS_MAX))
+        await withLockTimeout(() => skipValues(db, sequence, reported, STEPS_MAX))
     }
     this.#lastPoll = { atMs, notes }
     return notes

@@ -47,7 +47,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   await using pool = await startPool(server, 'bigint', SEQUENCES)
   const { a, b, c } = pool
   const [, other, moved] = pool.layOut([1, 2])
-  pool.tell()
+  pool.sendAssignments()
   await pool.settled()
   const [agentA, agentB, agentC] = await Promise.all(pool.sites.map((site) => site.database.connect()))
   const nextOf = async (db: typeof agentA, name: string) =>
@@ -86,7 +86,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   await expect(holder.query('commit')).rejects.toThrow(/connection/i)
 
   // The standbys' sequences advance too, but neither beyond the owner's, nor to their maximum.
-  const follow = (db: typeof agentA) => new IdFollower(clock).look(db)
+  const follow = (db: typeof agentA) => new IdFollower(clock).poll(db)
   // Each gap is large: the standby may follow an older value first, and leaves a small gap as it is.
   await agentA.query(`select setval('public.notes_id_seq', 1920001), setval('public."Big ""one"', 48e12::bigint + 1)`)
   await agentC.query('alter sequence public.cached maxvalue 1000')
@@ -106,7 +106,7 @@ it("lets a tenant's ids rise across moves and takeovers, at the offset of each d
   await arrives(c, { ...fifth, id: 2147483647 })
   pool.link(A, C, false)
   pool.give([moved], C)
-  pool.tell([C])
+  pool.sendAssignments([C])
   await pool.settled([C])
   const sixth = await insert(c, 2)
   const margin = pool.lines.some((line) => line.includes('skip a margin')) ? 16e6 : 0

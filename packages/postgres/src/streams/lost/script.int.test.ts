@@ -133,7 +133,7 @@ const run = (db: Database, script: string, beforeCommit?: () => Promise<unknown>
 
 it('gives exactly the lost state after each of many random transactions, whatever the session has set', async () => {
   const random = seededRandom(seedOf('lost script'))
-  const [old, heir] = [await owner(), await owner()]
+  const [old, newOwner] = [await owner(), await owner()]
   const states = new Map<string | undefined, unknown>()
   const entries = await lose(old.db, async () => {
     while (states.size < 150) {
@@ -146,48 +146,52 @@ it('gives exactly the lost state after each of many random transactions, whateve
     }
   })
   expect(entries.length).toBeGreaterThan(75)
-  await heir.operator.query(ODD_SESSION)
+  await newOwner.operator.query(ODD_SESSION)
   for (const [id, parts] of Map.groupBy(entries, (entry) => entry.id)) {
     const script = parts.map(({ statements }) => statements).join('\n')
     // An application's role gets the same result, or none.
-    if (random.int(2) === 0) await run(heir.app, script).catch(() => run(heir.operator, script))
-    else await run(heir.operator, script)
-    expect(await heir.state(), script).toEqual(states.get(id))
+    if (random.int(2) === 0) await run(newOwner.app, script).catch(() => run(newOwner.operator, script))
+    else await run(newOwner.operator, script)
+    expect(await newOwner.state(), script).toEqual(states.get(id))
   }
 })
 
 it('runs for an application unless a trigger or a cascade would act again', async () => {
-  const [old, heir] = [await owner(), await owner()]
-  await run(heir.app, await scriptFor(old, `update list set pos = pos + 1; delete from bag where ctid = '(0,1)'`))
-  expect(await heir.state()).toEqual(await old.state())
+  const [old, newOwner] = [await owner(), await owner()]
+  await run(newOwner.app, await scriptFor(old, `update list set pos = pos + 1; delete from bag where ctid = '(0,1)'`))
+  expect(await newOwner.state()).toEqual(await old.state())
   const insert = await scriptFor(old, 'insert into parents values (1, 3)')
-  await expect(run(heir.app, insert)).rejects.toThrow('the trigger note would act')
-  await expect(run(heir.app, await scriptFor(old, 'delete from parents'))).rejects.toThrow('the foreign key children_')
-  await heir.operator.query('alter table parents enable always trigger note')
-  await expect(run(heir.operator, insert)).rejects.toThrow('the trigger note would act')
+  await expect(run(newOwner.app, insert)).rejects.toThrow('the trigger note would act')
+  await expect(run(newOwner.app, await scriptFor(old, 'delete from parents'))).rejects.toThrow(
+    'the foreign key children_',
+  )
+  await newOwner.operator.query('alter table parents enable always trigger note')
+  await expect(run(newOwner.operator, insert)).rejects.toThrow('the trigger note would act')
 })
 
 it('obeys the fence at its beginning and at its commit', async () => {
-  const [old, heir] = [await owner(), await owner()]
-  const [script, before] = [await scriptFor(old, 'insert into parents values (1, 3)'), await heir.state()]
-  await expect(run(heir.operator, script, () => closeShard(heir.db, SHARD.id))).rejects.toThrow('NOT_LEADER')
-  await expect(run(heir.operator, script)).rejects.toThrow('NOT_LEADER')
-  await openShard(heir.db, { ...SHARD, token: token(2, 1) }, () => 3_600_000)
-  await freezeShard(heir.db, SHARD.id)
-  await expect(run(heir.operator, script)).rejects.toThrow('RANGE_FROZEN')
-  expect(await heir.state()).toEqual(before)
+  const [old, newOwner] = [await owner(), await owner()]
+  const [script, before] = [await scriptFor(old, 'insert into parents values (1, 3)'), await newOwner.state()]
+  await expect(run(newOwner.operator, script, () => closeShard(newOwner.db, SHARD.id))).rejects.toThrow('NOT_LEADER')
+  await expect(run(newOwner.operator, script)).rejects.toThrow('NOT_LEADER')
+  await openShard(newOwner.db, { ...SHARD, token: token(2, 1) }, () => 3_600_000)
+  await freezeShard(newOwner.db, SHARD.id)
+  await expect(run(newOwner.operator, script)).rejects.toThrow('RANGE_FROZEN')
+  expect(await newOwner.state()).toEqual(before)
 })
 
 it('breaks no constraint where rows have changed since', async () => {
-  const [old, heir] = [await owner(), await owner()]
+  const [old, newOwner] = [await owner(), await owner()]
   for (const [lost, since, constraint] of [
     ['insert into children values (1, 2, 5)', 'delete from parents where id = 2', 'children_tenant_parent_fkey'],
     ['delete from parents where id = 1', 'insert into children values (1, 1, 6)', 'children_tenant_parent_fkey'],
     ['insert into list values (1, 3, 3)', 'insert into list values (1, 4, 3)', 'list_tenant_pos_key'],
     [`insert into list values (1, 5, 5, '[1,5)')`, `insert into list values (1, 6, 6, '[4,9)')`, 'list_span_excl'],
   ] as const) {
-    await heir.app.query(since)
-    await expect(run(heir.operator, await scriptFor(old, lost))).rejects.toThrow(`break the constraint ${constraint}`)
+    await newOwner.app.query(since)
+    await expect(run(newOwner.operator, await scriptFor(old, lost))).rejects.toThrow(
+      `break the constraint ${constraint}`,
+    )
   }
 })
 

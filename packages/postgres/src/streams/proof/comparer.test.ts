@@ -19,7 +19,7 @@ const publications = [{ name: steadyPublication('eu-pg'), current: true, version
 it.each([
   ['runs', 'resumed', null, true],
   ['has restarted, and has all its writes', 'started', 5_000, true],
-  ['has restarted, and its agent has not looked yet', 'unrecorded', null, false],
+  ['has restarted, and its agent has not polled yet', 'unrecorded', null, false],
   ['came from a copy of its disk, and has not noticed', 'started', 4_000, false],
   ['came from a backup', 'restored', 4_000, false],
   ['knows that it lacks writes', 'behind', 4_000, false],

@@ -63,7 +63,7 @@ export class Stalls {
   }
 
   /** Merges the stalls into other obstacles. A shard shows only its first, so a known cause that stops a whole stream leads. */
-  among(others: readonly Obstacle[]): Obstacle[] {
+  mergeInto(others: readonly Obstacle[]): Obstacle[] {
     const nowMs = this.#examiner.clock.nowMs()
     const obstaclesOf = (text: (watch: StreamWatch) => string | undefined): Obstacle[] =>
       this.#watches.flatMap((watch) => {
@@ -94,7 +94,7 @@ export class Stalls {
   }
 
   /** Starts the examinations that are due. Call it with each new state of the database. */
-  look(local: DatabaseState): void {
+  poll(local: DatabaseState): void {
     const before = this.#watches
     this.#watches = local.streams.flatMap((stream) => this.#watchOf(local, stream) ?? [])
     for (const watch of before) if (!this.#watches.includes(watch)) watch.moved.abort()

@@ -37,7 +37,7 @@ export async function sendMark(db: Database, news?: News): Promise<void> {
 }
 
 /** Sends a mark without news, in one statement. */
-export async function beat(db: Database, changes: MarkChanges = {}): Promise<void> {
+export async function sendHeartbeat(db: Database, changes: MarkChanges = {}): Promise<void> {
   await db.query({
     name: 'meridian beat',
     text: 'select meridian.send_mark(null) from meridian.next_mark($1)',

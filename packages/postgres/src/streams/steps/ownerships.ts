@@ -18,7 +18,7 @@ import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 import { storeCopies } from './copies.ts'
-import { beat, nextMark, sendMark } from './marks.ts'
+import { sendHeartbeat, nextMark, sendMark } from './marks.ts'
 import type { MarkChanges } from './marks.ts'
 
 // The steps by which a database begins, pauses and ends taking the writes of key ranges. Their order ensures that no
@@ -161,5 +161,5 @@ export async function pause(context: StepContext): Promise<void> {
     (await readFenceRows(db)).map(({ shard }) => shard),
     true,
   )
-  await durably(db, () => beat(db, { barrier: newPauseBarrier(), tables, columns }))
+  await durably(db, () => sendHeartbeat(db, { barrier: newPauseBarrier(), tables, columns }))
 }

@@ -12,7 +12,7 @@ import { recordSuccessors } from '../proof/successors.ts'
 import type { Batch } from '../schedule.ts'
 import type { StepContext } from './context.ts'
 import { abandon, detach, seal } from './detach.ts'
-import { beat } from './marks.ts'
+import { sendHeartbeat } from './marks.ts'
 import { awaitCopyStart } from './outlast.ts'
 import { freeze, handOver, lead, merge, pause, retire } from './ownerships.ts'
 import { narrow, awaitOldTransactions, unpublish, widen } from './publications.ts'
@@ -102,7 +102,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
       return leases && (leases.length === 0 ? 0 : Math.min(...leases))
     }),
   'pause-writes': pause,
-  'resume-writes': ({ db }) => beat(db, { barrier: null }),
+  'resume-writes': ({ db }) => sendHeartbeat(db, { barrier: null }),
   'widen-filter': ({ db }, [step]) => widen(db, step),
   'narrow-filter': ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
   'await-old-transactions': (context, [{ name }]) => awaitOldTransactions(context, name),

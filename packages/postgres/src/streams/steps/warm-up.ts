@@ -5,7 +5,7 @@ import type { DatabaseState } from '../../stored/state.ts'
 import { readIdSequences } from '../ids/id-sequences.ts'
 import type { Step } from '../plan/step.ts'
 import { storeCopies } from './copies.ts'
-import { beat } from './marks.ts'
+import { sendHeartbeat } from './marks.ts'
 
 /** The agent's steps during which a moving tenant's writes are paused. They run on reserved connections, which stay warm. */
 export const PAUSING: ReadonlySet<Step['kind']> = new Set(['freeze-fence', 'begin-ownership', 'open-fence'])
@@ -19,5 +19,5 @@ export async function warmUp(db: Database, local: DatabaseState): Promise<void> 
   await heldLocks(db)
   await readIdSequences(db)
   await storeCopies(db, local, [])
-  if (local.standing === 'resumed') await beat(db)
+  if (local.standing === 'resumed') await sendHeartbeat(db)
 }

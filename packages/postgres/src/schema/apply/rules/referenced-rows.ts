@@ -8,7 +8,7 @@ import { all, as } from '../statement.ts'
 import type { Context } from './assessment.ts'
 
 /** The columns that a write sets in existing rows, or `rows` if it removes some. */
-type Touched = readonly (string | undefined)[] | 'rows'
+type WrittenColumns = readonly (string | undefined)[] | 'rows'
 
 /**
  * Refuses a migration statement that deletes rows of a shared table, or changes their keys, if a replicated table references
@@ -35,8 +35,8 @@ export function checkReferencedRows(
   }
 }
 
-function writesOf(node: Node | undefined): (readonly [RangeVar | undefined, Touched])[] {
-  const set = (targets: readonly Node[] = []): Touched => targets.map((each) => as(each, 'ResTarget')?.name)
+function writesOf(node: Node | undefined): (readonly [RangeVar | undefined, WrittenColumns])[] {
+  const set = (targets: readonly Node[] = []): WrittenColumns => targets.map((each) => as(each, 'ResTarget')?.name)
   return [
     ...(as(node, 'TruncateStmt')?.relations ?? []).map((each) => [as(each, 'RangeVar'), 'rows'] as const),
     ...all(node, 'DeleteStmt').map(({ relation }) => [relation, 'rows'] as const),
@@ -53,7 +53,7 @@ function writesOf(node: Node | undefined): (readonly [RangeVar | undefined, Touc
 }
 
 /** Names a foreign key of a replicated table that the write affects, directly or through cascades among shared tables. */
-function shardedKeyTo(schema: Schema, target: Table, touched: Touched, seen: Set<string>): string | undefined {
+function shardedKeyTo(schema: Schema, target: Table, touched: WrittenColumns, seen: Set<string>): string | undefined {
   for (const table of schema.tables()) {
     for (const { name, references, definition } of table.constraints) {
       if (references === undefined || !isSame(schema.rootOf(references) ?? references, target)) continue

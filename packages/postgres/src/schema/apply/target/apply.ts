@@ -2,9 +2,9 @@ import { value } from '../../../db/connection.ts'
 import type { Database } from '../../../db/connection.ts'
 import { quoteTable } from '../../../db/quoting.ts'
 import { durably } from '../../../stored/durably.ts'
-import { briefly, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
+import { withShortLockWait, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
 import type { SqlStep } from '../planned-version.ts'
-import { patiently } from './context.ts'
+import { retryOnLockTimeout } from './context.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import { recordStep, setUndo } from './journal.ts'
@@ -15,8 +15,9 @@ import { at, readBefore, runAs, settle, tableOwner } from './statements.ts'
 // manages that database, calls this during `meridian schema apply`. Progress is recorded in `meridian.schema_step`, so that
 // after a crash no step is lost or runs twice.
 //
-// `briefly` is a transaction with a short lock timeout, and `patiently` retries it. `settle` checks that the DDL is safe for
-// replication, and hides new columns and tables until the gate, the commit that makes the version active in all regions.
+// `withShortLockWait` is a transaction with a short lock timeout, and `retryOnLockTimeout` retries it.
+// `settle` checks that the DDL is safe for replication, and hides new columns and tables until the gate, the commit that
+// makes the version active in all regions.
 
 /** Runs a step that needs no pause of writes, and records it. */
 export async function applyStep(context: SchemaContext, step: NumberedStep): Promise<void> {
@@ -27,8 +28,8 @@ export async function applyStep(context: SchemaContext, step: NumberedStep): Pro
   await at(step.source, async () => {
     if (!step.transactional) return applyAlone(context, step)
     const before = await readBefore(context, [step])
-    await patiently(context, step.tables, () =>
-      briefly(db, step.tables, async () => {
+    await retryOnLockTimeout(context, step.tables, () =>
+      withShortLockWait(db, step.tables, async () => {
         await recordStep(db, step, true)
         // IF NOT EXISTS has found an existing object. Clear the step's undo, so that a rollback does not drop that object.
         if (await runAs(db, before.role, step.sql)) await setUndo(db, step.version, step.number, [])
@@ -119,8 +120,8 @@ async function undoStep(context: SchemaContext, step: SqlStep, record: () => Pro
   const before = await readBefore(context, [step])
   const names = new Set(step.tables.map(quoteTable))
   const widened = (await readHidden(db)).filter((table) => !table.isNew && names.has(quoteTable(table)))
-  await patiently(context, step.tables, () =>
-    briefly(db, step.tables, async () => {
+  await retryOnLockTimeout(context, step.tables, () =>
+    withShortLockWait(db, step.tables, async () => {
       await record()
       await db.query(widened.flatMap(dropGuardsSql).join(';'))
       await runAs(db, before.role, step.sql)

@@ -51,7 +51,7 @@ export interface SchemaContext {
  *
  * @throws MeridianError UNAVAILABLE after `lockWaitMs`
  */
-export async function patiently<T>(
+export async function retryOnLockTimeout<T>(
   { db, clock, signal, limits, note }: SchemaContext,
   tables: readonly QualifiedName[],
   attempt: () => Promise<T>,
@@ -64,10 +64,10 @@ export async function patiently<T>(
       if (!isLockFailure(error)) throw error
     }
     const holders = new Holders(tables)
-    let who = await holders.look(db)
+    let who = await holders.poll(db)
     do {
       await clock.sleep(POLL_EVERY_MS, signal)
-      who = await holders.look(db)
+      who = await holders.poll(db)
       if (clock.nowMs() >= endMs) throw stillLocked(who ?? 'another transaction holds a lock', limits.lockWaitMs)
       if (who !== undefined) note(`waits: ${who}`)
     } while (who !== undefined)

@@ -2,8 +2,8 @@ import { codeOf, formatMs, MeridianError } from '@meridian/topology'
 import { observe } from '../../../stored/observe.ts'
 import { END_PAUSE, pauseSql } from '../../../stored/pause.ts'
 import { markOf, ownMark } from '../../../stored/state-queries.ts'
-import { briefly, Holders, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
-import { beat } from '../../../streams/steps/marks.ts'
+import { withShortLockWait, Holders, isLockFailure, stillLocked } from '../../../stored/table-locks.ts'
+import { sendHeartbeat } from '../../../streams/steps/marks.ts'
 import type { SchemaContext } from './context.ts'
 import { beforeChange, beforeCommit, beforePause, beforeWilling, lateStreams } from './freeze-rules.ts'
 import type { FreezeFacts } from './freeze-rules.ts'
@@ -90,14 +90,14 @@ async function agree(context: SchemaContext, poller: PeerPoller, steps: readonly
   const { db, clock, signal, limits, note } = context
   const holders = new Holders(steps.flatMap(({ tables }) => tables))
   poller.everyMs = WAITING_MS
-  await holders.look(db)
+  await holders.poll(db)
   let freeMs = clock.nowMs()
   let late = { progress: '', sinceMs: clock.nowMs() }
   for (;;) {
     await clock.sleep(WAITING_MS, signal)
     const facts = { local: await observe(db), statuses: poller.statuses }
     const nowMs = clock.nowMs()
-    const holder = await holders.look(db)
+    const holder = await holders.poll(db)
     if (holder === undefined) freeMs = nowMs
     else if (nowMs - freeMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
     // Stop waiting for a stream that makes no progress towards its barrier. Its rows will be copied again.
@@ -148,7 +148,7 @@ async function changeInPause(
     if (changed !== undefined) throw new CalledOff(changed)
     await db.query('update meridian.schema set freezes = freezes + 1')
     const mark = ownMark(facts.local)
-    if (mark !== undefined) await beat(db, { frozen_at: mark.barrier })
+    if (mark !== undefined) await sendHeartbeat(db, { frozen_at: mark.barrier })
     for (const step of steps) {
       await recordStep(db, step, true)
       await db.query(`set local statement_timeout = ${Math.max(1, Math.floor(endMs - clock.nowMs()))}`)
@@ -166,7 +166,7 @@ async function changeInPause(
   const tables = steps.flatMap((step) => step.tables)
   for (const lockedMs = clock.nowMs() + LOCKED_MS_MAX; ;) {
     try {
-      return await briefly(db, tables, change)
+      return await withShortLockWait(db, tables, change)
     } catch (error) {
       if (!isLockFailure(error)) throw error
       if (clock.nowMs() >= lockedMs) throw new CalledOff('another transaction holds a lock on its tables')

@@ -8,11 +8,11 @@ import { readRelations } from '../../../setup/catalog.ts'
 import { refused } from '../../../setup/check/finding.ts'
 import type { Finding } from '../../../setup/check/finding.ts'
 import { foreignKeyFindings } from '../../../setup/check/foreign-key-findings.ts'
-import { findCopied, findSharded, tableFindings } from '../../../setup/check/table-findings.ts'
+import { findReplicatedTable, findSharded, tableFindings } from '../../../setup/check/table-findings.ts'
 import { fenceSteps } from '../../../setup/install/install.ts'
 import { readInstallation } from '../../../stored/installation.ts'
-import { briefly } from '../../../stored/table-locks.ts'
-import { patiently } from './context.ts'
+import { withShortLockWait } from '../../../stored/table-locks.ts'
+import { retryOnLockTimeout } from './context.ts'
 import type { SchemaContext } from './context.ts'
 import { dropGuardsSql, readHidden, republishSql } from './hidden.ts'
 import type { Hidden } from './hidden.ts'
@@ -52,7 +52,7 @@ export async function assertJoinable(db: Database): Promise<void> {
       findings.push(refused('tenant-column', formatTable(table), message))
     }
   }
-  for (const table of global.map((each) => findCopied(relations, each)))
+  for (const table of global.map((each) => findReplicatedTable(relations, each)))
     findings.push(...('severity' in table ? [table] : await tableFindings(db, table, role)))
   const first = findings.find(({ severity }) => severity === 'refused')
   if (first === undefined) return
@@ -72,8 +72,8 @@ export async function reveal(context: SchemaContext): Promise<void> {
   // All new tables share one transaction, because tables that reference each other must begin to replicate together.
   const added = hidden.filter(({ isNew }) => isNew)
   for (const tables of [added, ...hidden.filter(({ isNew }) => !isNew).map((table) => [table])]) {
-    await patiently(context, tables, () =>
-      briefly(db, tables, async () => {
+    await retryOnLockTimeout(context, tables, () =>
+      withShortLockWait(db, tables, async () => {
         for (const table of tables) await db.query((await revealSql(context, table)).join(';\n'))
         if (tables !== added) return
         await streamTombstones(db)

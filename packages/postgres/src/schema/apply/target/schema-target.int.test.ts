@@ -277,9 +277,9 @@ describe('a database', () => {
     ])
     await other.finish(next)
     await shop.finish(next)
-    const drawn = `select array_agg(nextval(name)::int) from unnest('{notes_n_seq,tags_id_seq,alone,spare,pooled}'::text[]) name`
-    expect(await value(other.app, drawn)).toEqual([17, 32, 32, 32, 1632])
-    expect(await value(shop.app, drawn)).toEqual([2, 33, 33, 33, 1683])
+    const generated = `select array_agg(nextval(name)::int) from unnest('{notes_n_seq,tags_id_seq,alone,spare,pooled}'::text[]) name`
+    expect(await value(other.app, generated)).toEqual([17, 32, 32, 32, 1632])
+    expect(await value(shop.app, generated)).toEqual([2, 33, 33, 33, 1683])
     await shop.app.query(`select setval('spare', 64)`)
     await expect(shop.finish(next)).rejects.toThrow('"spare" has the offset 0 in a too')
   })

@@ -86,7 +86,7 @@ export async function assertSound(context: SchemaContext, { number, plan }: Vers
       const advice = 'Run the fix that `meridian postgres check` prints, and retry'
       throw new MeridianError(
         'INVALID_ARGUMENT',
-        `${same} in ${peer.node} too, so both draw the same values. ${advice}`,
+        `${same} in ${peer.node} too, so both generate the same values. ${advice}`,
       )
     })
   await awaitRows(context, number)

@@ -55,7 +55,7 @@ export function withoutValues(answer: Answer, report: (text: string) => void): B
     const text = error.message.replace(/(invalid input [^:]*: |value |out of range: )".*"/s, '$1"..."')
     if (detail === undefined && text === error.message) return message
     report(
-      `The tool is not told these values, which it might store in every region: ${error.message}. ${detail ?? ''}`.trim(),
+      `The tool is not given these values, which it might store in every region: ${error.message}. ${detail ?? ''}`.trim(),
     )
     const kept = fields.filter((field) => !/^[DW]/.test(field))
     return wireMessage('E', kept.map((field) => (field.startsWith('M') ? `M${text}` : field)).join('\0'))

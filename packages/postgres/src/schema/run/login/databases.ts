@@ -183,7 +183,7 @@ export class Databases implements Disposable {
   }
 
   /** Waits until writes are open and streams are current everywhere. @throws MeridianError UNAVAILABLE */
-  async awaitCalm(): Promise<void> {
+  async awaitReady(): Promise<void> {
     const { clock } = this
     const begunMs = clock.nowMs()
     for (let reported: string | undefined; ; await clock.sleep(POLL_EVERY_MS, this.#over.signal)) {

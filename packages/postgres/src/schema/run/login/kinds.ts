@@ -21,7 +21,7 @@ import type { Decision } from '../settle.ts'
 // - `local`: not replicated, with each region's own rows.
 
 /** The kinds that the user has chosen for tables that do not exist yet, by options such as `--local TABLE`. */
-export type Wishes = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
+export type ChosenKinds = Partial<Pick<Tables, 'tables' | 'global' | 'local' | 'shared'>>
 
 type Kind = Omit<Decision, 'schema' | 'name'>
 
@@ -54,14 +54,14 @@ const named = <T extends QualifiedName>(all: readonly T[] | undefined, table: Qu
 export async function decideKinds(
   db: Database,
   before: Before,
-  wishes: Wishes,
+  chosenKinds: ChosenKinds,
   made: ReadonlySet<string>,
 ): Promise<Decision[]> {
   const open = []
   for (const table of await rows<Pick<Candidate, 'schema' | 'name' | 'isNew' | 'added'>>(db, CANDIDATES, [
     JSON.stringify(before.tables),
   ])) {
-    const isOpen = table.isNew || made.has(quoteTable(table)) || named(wishes.tables, table) !== undefined
+    const isOpen = table.isNew || made.has(quoteTable(table)) || named(chosenKinds.tables, table) !== undefined
     if (isOpen || (await value(db, `select true from ${quoteTable(table)} limit 1`)) === undefined) open.push(table)
   }
   if (open.length === 0) return []
@@ -73,12 +73,12 @@ export async function decideKinds(
   const { tables } = await readInstallation(db)
   // The names of tenant columns, most common first. `id` is left out: it is the tenant column of the table of tenants, but
   // most other tables have an unrelated `id`.
-  const columns = [...Map.groupBy([...tables, ...(wishes.tables ?? [])], ({ column }) => column)]
+  const columns = [...Map.groupBy([...tables, ...(chosenKinds.tables ?? [])], ({ column }) => column)]
     .toSorted(([, a], [, b]) => b.length - a.length)
     .flatMap(([column]) => (column === 'id' ? [] : [column]))
   const kinds = new Map(
     candidates.flatMap((table) =>
-      [ownKind(table, wishes, columns)].flatMap((kind) => (kind ? [[table, kind] as const] : [])),
+      [ownKind(table, chosenKinds, columns)].flatMap((kind) => (kind ? [[table, kind] as const] : [])),
     ),
   )
   addChildren(candidates, kinds, tables, columns[0] ?? 'tenant_id')
@@ -91,13 +91,13 @@ export async function decideKinds(
 const isRequired = ({ columns }: Relation, names: readonly string[]): boolean =>
   columns.every(({ name, notNull }) => notNull || !names.includes(name))
 
-function ownKind(table: Candidate, wishes: Wishes, columns: readonly string[]): Kind | undefined {
+function ownKind(table: Candidate, chosenKinds: ChosenKinds, columns: readonly string[]): Kind | undefined {
   const why = 'you said so'
-  for (const kind of ['global', 'local', 'shared'] as const) if (named(wishes[kind], table)) return { kind, why }
-  const { column: wished = '', via } = named(wishes.tables, table) ?? {}
+  for (const kind of ['global', 'local', 'shared'] as const) if (named(chosenKinds[kind], table)) return { kind, why }
+  const { column: chosenColumn = '', via } = named(chosenKinds.tables, table) ?? {}
   if (via !== undefined && table.foreignKeys.some((key) => key.columns.includes(via)))
-    return { kind: 'tenant', column: wished, via, why }
-  if (table.added.includes(wished)) return { kind: 'tenant', column: wished, why }
+    return { kind: 'tenant', column: chosenColumn, via, why }
+  if (table.added.includes(chosenColumn)) return { kind: 'tenant', column: chosenColumn, why }
   if (isHistory(table) && table.foreignKeys.length === 0)
     return { kind: 'shared', why: 'it is the history of a migration tool' }
   if (isOfQueueLibrary(table)) return { kind: 'local', why: 'it belongs to a library for queues or caches' }

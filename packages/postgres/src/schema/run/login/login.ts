@@ -12,7 +12,7 @@ import { Backfill } from './backfill.ts'
 import { Databases, inAll } from './databases.ts'
 import type { DatabasesOptions } from './databases.ts'
 import { decideKinds } from './kinds.ts'
-import type { Wishes } from './kinds.ts'
+import type { ChosenKinds } from './kinds.ts'
 import { ToolSession } from './tool-session.ts'
 import type { CommitStep, Ended } from './transaction.ts'
 
@@ -26,7 +26,7 @@ import type { CommitStep, Ended } from './transaction.ts'
 
 export interface MigrationLoginOptions extends DatabasesOptions {
   /** The user's choices of how to distribute new tables. */
-  readonly wishes: Wishes
+  readonly chosenKinds: ChosenKinds
   /** Rows of tenant and global tables change at their owners, without a pause: see {@link Backfill}. */
   readonly rows?: boolean | undefined
   /**
@@ -125,7 +125,7 @@ export class MigrationLogin implements Disposable {
     try {
       await earlier
       await (this.#begun ??= this.#begin())
-      await databases.awaitCalm()
+      await databases.awaitReady()
       await inAll(databases.members.slice(1), async (member) => {
         if (member.follower?.lost !== undefined || member.follower === undefined)
           member.follower = await databases.connect(member)
@@ -152,7 +152,7 @@ export class MigrationLogin implements Disposable {
 
   decide(db: Database, before: Before): Promise<Decision[]> {
     const made = this.decisions.filter(({ kind }) => kind === 'global').map(quoteTable)
-    return decideKinds(db, before, this.#options.wishes, new Set(made))
+    return decideKinds(db, before, this.#options.chosenKinds, new Set(made))
   }
 
   /** Reads the schema from the database that has committed the most freezes (schema changes in a pause), and that count. */
@@ -199,7 +199,7 @@ export class MigrationLogin implements Disposable {
 
   async #begin(): Promise<void> {
     const { databases } = this
-    await databases.awaitCalm()
+    await databases.awaitReady()
     const [first = {}, ...others] = await databases.each(tableDigests)
     for (const [at, tables] of others.entries()) {
       const names = differing(first, tables)

@@ -23,7 +23,7 @@ const PASSIVE: readonly StepName[] = ['wait', 'until', 'heal']
 export const changesSomething = ({ name }: { readonly name: StepName }): boolean => !PASSIVE.includes(name)
 
 /** The history of a drill, sorted for its measures. Times are ns. */
-export interface Course {
+export interface DrillTimeline {
   readonly history: readonly HistoryEvent[]
   readonly begun: EventOf<'drill.begin'> & { readonly drill: Drill }
   /** Undefined if the history ends earlier. Faults that were in force then are not recorded. */
@@ -43,9 +43,9 @@ export interface Course {
 }
 
 /** @throws MeridianError INVALID_ARGUMENT if the history is not that of one drill */
-export function courseOf(history: readonly HistoryEvent[]): Course {
+export function timelineOf(history: readonly HistoryEvent[]): DrillTimeline {
   // `read-drill.ts` checks the drill of a history that comes from a file.
-  const [begun, ...others] = eventsOf(history, 'drill.begin') as readonly Course['begun'][]
+  const [begun, ...others] = eventsOf(history, 'drill.begin') as readonly DrillTimeline['begun'][]
   if (begun === undefined || others.length > 0) {
     const has = begun === undefined ? 'no event drill.begin' : 'several drills'
     throw new MeridianError('INVALID_ARGUMENT', `the history has ${has}; name one that meridian drill run wrote`)
@@ -74,7 +74,7 @@ export function courseOf(history: readonly HistoryEvent[]): Course {
   }
 }
 
-function stepsOf(history: readonly HistoryEvent[], { drill }: Course['begun'], end: number): BegunStep[] {
+function stepsOf(history: readonly HistoryEvent[], { drill }: DrillTimeline['begun'], end: number): BegunStep[] {
   const events = Map.groupBy(eventsOf(history, 'drill.step'), ({ number }) => number)
   const stopped = eventsOf(history, 'drill.end').some(({ outcome }) => outcome === 'stopped')
   return drill.steps.flatMap(({ name }, at): BegunStep[] => {
@@ -86,14 +86,18 @@ function stepsOf(history: readonly HistoryEvent[], { drill }: Course['begun'], e
 }
 
 /** The changes of one kind, without the first sighting of each subject. */
-export const changesOf = ({ seen }: Course, kind: EventOf<'drill.seen'>['what']): readonly EventOf<'drill.seen'>[] =>
-  seen.filter(({ what, from }) => what === kind && from !== '')
+export const changesOf = (
+  { seen }: DrillTimeline,
+  kind: EventOf<'drill.seen'>['what'],
+): readonly EventOf<'drill.seen'>[] => seen.filter(({ what, from }) => what === kind && from !== '')
 
 /** Takeovers that began in the measured time. One that the brake held back took nothing. */
-export function takeoversOf(course: Course): number {
-  const operations = course.seen.filter(({ what, subject }) => what === 'operation' && subject.startsWith('takeover '))
-  const old = new Set(operations.filter(({ t }) => t < course.measured.from).map(({ subject }) => subject))
+export function takeoversOf(timeline: DrillTimeline): number {
+  const operations = timeline.seen.filter(
+    ({ what, subject }) => what === 'operation' && subject.startsWith('takeover '),
+  )
+  const old = new Set(operations.filter(({ t }) => t < timeline.measured.from).map(({ subject }) => subject))
   const taken = operations.filter(({ subject, to }) => to !== 'braked' && !old.has(subject))
-  const silent = changesOf(course, 'region').filter(({ from, t }) => from === 'live' && t >= course.measured.from)
+  const silent = changesOf(timeline, 'region').filter(({ from, t }) => from === 'live' && t >= timeline.measured.from)
   return Math.max(new Set(taken.map(({ subject }) => subject)).size, silent.length)
 }

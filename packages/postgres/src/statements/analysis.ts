@@ -10,7 +10,7 @@ import type { Pin } from './pins.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 
-// Parses a statement and assembles its analysis, the verdict, by which the proxy chooses a database or refuses it.
+// Parses a statement and assembles its analysis, by which the proxy chooses a database or refuses it.
 // `Analyzer` calls `judge` once for each shape: an SQL text with placeholders for its literals.
 //
 // Pins are the values that confine a statement to certain tenants; one that may reach any tenant is open. A tenant's
@@ -20,7 +20,7 @@ import { Walk } from './walk.ts'
 await loadModule()
 
 /** What holds for all statements of one shape. */
-export interface Verdict extends Confinement {
+export interface StatementAnalysis extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
   /** A narrower confinement, which holds in a session where its conditions and all `settingQueries` of its pins give a value. */
@@ -70,7 +70,7 @@ export interface Verdict extends Confinement {
 const ONLY_DO = /^\s*do\s*''(?:\s*language\s+plpgsql)?[\s;]*$/i
 const NO_KINDS: ReadonlySet<TableKind> = new Set()
 
-export const unreadable = (shape: string, why: string): Verdict => ({
+export const unreadable = (shape: string, why: string): StatementAnalysis => ({
   shape,
   reach: 'open',
   pins: [],
@@ -98,9 +98,9 @@ export function doubtOf(catalog: Catalog): string | undefined {
 const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
   [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
 
-type Facts = Omit<Verdict, keyof Confinement | 'shape' | 'setsTenant' | 'isOpaque'>
+type Facts = Omit<StatementAnalysis, keyof Confinement | 'shape' | 'setsTenant' | 'isOpaque'>
 
-/** Returns the part of a verdict that does not depend on the conditions of its statement. */
+/** Returns the part of an analysis that does not depend on the conditions of its statement. */
 export function factsOf(effects: Effects): Facts {
   const { touches, writes, locks, searches, ownerOnly, regional, unproven, hasUnknownName, changesSettings } = effects
   const onlyReads = touches.has('tenant') && !writes.has('tenant')
@@ -121,36 +121,40 @@ export function factsOf(effects: Effects): Facts {
   }
 }
 
-/** Adds the effects of code whose statements the verdict does not show, as that of DO and PREPARE. */
-export function withCode(verdict: Verdict, sources: readonly (string | undefined)[], catalog: Catalog): Verdict {
+/** Adds the effects of code whose statements the analysis does not show, as that of DO and PREPARE. */
+export function withCode(
+  analysis: StatementAnalysis,
+  sources: readonly (string | undefined)[],
+  catalog: Catalog,
+): StatementAnalysis {
   const effects = new Effects(catalog)
   for (const source of sources) effects.follow({ source: source ?? null }, 'runs code')
   const code = factsOf(effects)
-  const perDatabase = [...new Set([...verdict.perDatabase, ...code.perDatabase])]
+  const perDatabase = [...new Set([...analysis.perDatabase, ...code.perDatabase])]
   // PREPARE alone runs nothing, and the walk has analyzed what an EXECUTE in the same text runs.
-  if (!verdict.isOpaque || sources[0] === verdict.shape) return { ...verdict, perDatabase }
-  const usesNoTenant = ONLY_DO.test(verdict.shape) && (effects.doubt ?? doubtOf(catalog)) === undefined
+  if (!analysis.isOpaque || sources[0] === analysis.shape) return { ...analysis, perDatabase }
+  const usesNoTenant = ONLY_DO.test(analysis.shape) && (effects.doubt ?? doubtOf(catalog)) === undefined
   return {
-    ...verdict,
+    ...analysis,
     bySettings: usesNoTenant ? { reach: 'none', pins: [], why: undefined } : undefined,
     perDatabase,
-    locks: verdict.locks.union(code.locks),
-    localNames: [...(verdict.localNames ?? []), ...effects.localNames],
-    ownerOnly: verdict.ownerOnly ?? code.ownerOnly,
-    homeOnly: verdict.homeOnly ?? code.homeOnly,
-    unproven: verdict.unproven ?? code.unproven,
-    needsLatest: verdict.needsLatest === true || code.needsLatest === true,
+    locks: analysis.locks.union(code.locks),
+    localNames: [...(analysis.localNames ?? []), ...effects.localNames],
+    ownerOnly: analysis.ownerOnly ?? code.ownerOnly,
+    homeOnly: analysis.homeOnly ?? code.homeOnly,
+    unproven: analysis.unproven ?? code.unproven,
+    needsLatest: analysis.needsLatest === true || code.needsLatest === true,
   }
 }
 
-/** Returns the verdict with each of its pins replaced. */
-export function mapPins(verdict: Verdict, replace: (pin: Pin) => Pin): Verdict {
+/** Returns the analysis with each of its pins replaced. */
+export function mapPins(analysis: StatementAnalysis, replace: (pin: Pin) => Pin): StatementAnalysis {
   const mapped = <T extends Confinement>(each: T): T => ({
     ...each,
     pins: each.pins.map(replace),
     targetPins: each.targetPins?.map(replace),
   })
-  return { ...mapped(verdict), bySettings: verdict.bySettings && mapped(verdict.bySettings) }
+  return { ...mapped(analysis), bySettings: analysis.bySettings && mapped(analysis.bySettings) }
 }
 
 /** Returns a query that gives a row if the name means a temporary table without triggers, rules or policies. */
@@ -159,7 +163,7 @@ const isTemporaryTableSql = (name: string): string =>
    and relpersistence = 't' and relkind = 'r' and not (relhastriggers or relhasrules or relrowsecurity)`
 
 /** Analyzes the statements of one shape. @param standing the result of {@link doubtOf} for this catalog */
-export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): Verdict {
+export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): StatementAnalysis {
   const { shape } = shaped
   const [effects, found] = [new Effects(catalog), new Findings()]
   try {
