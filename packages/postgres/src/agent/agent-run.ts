@@ -63,7 +63,7 @@ export interface RunParts {
 
 /**
  * The agent during one session with its database: its registration in the region, and the parts that its features and
- * services share. Each run registers anew, so its shards get a new epoch.
+ * services share. Each run registers anew, so its shards get a new epoch, the counter of their changes of leader.
  */
 export class AgentRun {
   readonly session: Session
@@ -156,6 +156,7 @@ export class AgentRun {
     return this.#assignments?.all
   }
 
+  /** The assignments for which the fence's leases are renewed. */
   get #leased(): readonly Assignment[] | undefined {
     return this.assignments ?? this.#inherited
   }
@@ -221,8 +222,8 @@ export class AgentRun {
   /**
    * Reads the database's state anew, and returns the facts for a report.
    *
-   * @param withLost also counts the quarantine. That comes last, so it includes each list that the state shows as
-   * stored.
+   * @param withLost also counts the quarantine's entries. They are counted after the state is read, so if the state says
+   *   that a shard's lost transactions are stored, the count includes them.
    */
   async read(withLost: boolean): Promise<Reported> {
     const local = await this.#observe()
@@ -254,6 +255,7 @@ export class AgentRun {
     return new RegionApi(this.#parts.pool, this.#parts.config.regionServers)
   }
 
+  /** Fetches the previous agent's assignments, so that the shards it left open keep their leases during registration. */
   async #inherit(signal: AbortSignal): Promise<void> {
     const { config, pool } = this.#parts
     const { nodeId: self, regionServers: servers, clock, log } = config
@@ -267,18 +269,21 @@ export class AgentRun {
   #join(): Membership {
     const { config, address, lag, guard, gate, process } = this.#parts
     const { session } = this
-    // A node epoch is stored before it is used. So an interrupted registration has served nothing, unless the database
-    // was restored from an old copy. A restore is ruled out if this process or the PostgreSQL server has run ever
-    // since. For such an attempt the region repeats its response, even after it has declared the node dead.
+    // A registration attempt is named by this process, a random id and `session.boot`, which identifies this start of
+    // PostgreSQL. The name stays in the database until the attempt has succeeded.
+    //
+    // A node epoch is stored before it is used. So an interrupted attempt has served nothing, unless the database was
+    // restored from an old copy. A restore is ruled out if this process or the PostgreSQL server has run ever since. For
+    // such an attempt the region repeats its response, even after it has declared the node dead.
     const isUnused = (name: string): boolean => name.startsWith(process) || name.endsWith(session.boot)
-    const hasMembers = config.database.hosts.length > 1
+    const hasSeveralHosts = config.database.hosts.length > 1
     const { attempt } = session.identity
     return new Membership({
       nodeId: config.nodeId,
       zone: config.zone,
       labels: {},
       address,
-      clientAddress: hasMembers ? session.primary : config.clientAddress,
+      clientAddress: hasSeveralHosts ? session.primary : config.clientAddress,
       member: {
         pool: config.pool,
         peers: [...config.peers.keys()],
@@ -311,7 +316,7 @@ export class AgentRun {
       onLife: (epoch) => {
         // A repeated registration keeps the address of its first attempt. End the session, so that the next registers
         // anew.
-        if (hasMembers && attempt !== '' && !attempt.endsWith(session.boot))
+        if (hasSeveralHosts && attempt !== '' && !attempt.endsWith(session.boot))
           throw new MeridianError('UNAVAILABLE', 'its registration may name a former primary')
         if (attempt !== '' && !attempt.startsWith(process))
           throw new MeridianError('UNAVAILABLE', 'its registration may name the host of another agent')
@@ -332,6 +337,7 @@ export class AgentRun {
         // Another database has registered since, so this one may be a deposed primary.
         this.#inherited = []
         this.#leases.drop()
+        // With `meridian postgres rejoin`, the operator has allowed this database to register although it is outdated.
         if (await session.connections.use(takeRejoin)) {
           await session.storeIdentity({ nodeEpoch, attempt: '' })
           throw new MeridianError('UNAVAILABLE', 'it registers again as a restored database')
@@ -357,6 +363,7 @@ export class AgentRun {
     if (added.length > 0)
       this.reconciler.reassigned(added.some((assignment) => needsPeers(this.session.state, assignment)))
     if (message.complete || ended.length + given.length > 0) this.reconciler.planAgain()
+    // Ask for a lease at once if a range that this node writes has none, or one that is about to end.
     const nowMs = this.#parts.config.clock.nowMs()
     if (
       ledPairs(this.assignments ?? []).some(
@@ -365,6 +372,8 @@ export class AgentRun {
     )
       this.#membership.confirmRegionLease()
     const lost = ended.filter((assignment) => assignment.role === 'leader' && !after.has(idOf(assignment)))
+    // If the node still leads the keys under another shard, as after a split, return at once. Otherwise wait until the
+    // fence has lost their leases.
     if (lost.every((assignment) => this.#leases.leads(assignment))) return lost.length > 0
     return this.#leases.passOn().then(() => true)
   }
@@ -372,6 +381,7 @@ export class AgentRun {
   /** Asks the region whether this database may delete its copy of some keys, and checks that none is assigned again. */
   async #isReleased(copy: Copy, signal: AbortSignal): Promise<boolean> {
     const [start, end] = [Buffer.from(keyBytes(copy.start)), Buffer.from(keyBytes(copy.end))]
+    // A `void` copy has been given up, and has no position.
     const generation = BigInt(copy.state === 'void' ? 0 : copy.position.generation)
     const request = {
       nodeId: this.#parts.config.nodeId,

@@ -48,21 +48,24 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const nodeLeaseMs = Math.max(0, run.nodeLease.validUntil - nowMs)
   const streams = local.slots.filter(({ name }) => isStreamName(name)).length
   const slotBytes = Math.max(local.spare?.retainedBytes ?? 0, ...local.slots.map(({ retainedBytes }) => retainedBytes))
-  const isCovered = ({ replicas }: ShardPosition): boolean =>
+  /** Whether the shard's commits wait for the standby. `alone` records that the agent may have stopped that wait. */
+  const waitsForStandby = ({ replicas }: ShardPosition): boolean =>
     isSynchronous(local) &&
     recorded?.state !== 'alone' &&
     replicas.some(({ nodeId, copied, state }) => nodeId === synchronousStandby && (copied === 1 || state === 'offline'))
   const asynchronous =
-    synchronousStandby === undefined ? [] : positions.filter((each) => each.role === 'serving' && !isCovered(each))
+    synchronousStandby === undefined
+      ? []
+      : positions.filter((each) => each.role === 'serving' && !waitsForStandby(each))
   const led = assignments.filter(({ role }) => role === 'leader')
-  const lacking = led.filter(({ leased }) => !leased).length
+  const withoutLease = led.filter(({ leased }) => !leased).length
   const notes = [
     run.life === undefined &&
       (run.isRefused
         ? 'the region refuses this database as an old copy. If it replaces the former one, run `meridian postgres rejoin URL`'
         : 'the agent has not received its node epoch from the region yet'),
     run.life !== undefined && nodeLeaseMs === 0 && 'the node lease has ended: the region did not renew it',
-    lacking > 0 && `${lacking} of ${counted(led.length, 'shard')} led here: no valid region lease`,
+    withoutLease > 0 && `${withoutLease} of ${counted(led.length, 'shard')} led here: no valid region lease`,
     ...(local.forced ? [`the database is forced open until ${new Date(local.forced.untilMs).toISOString()}`] : []),
     ...run.foreignKeyspaces.map(
       (name) => `the keyspace ${name} is not served: this database has the tables of ${local.keyspace}`,
@@ -83,8 +86,9 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     isReady:
       run.life !== undefined &&
       nodeLeaseMs > 0 &&
+      // No shard is waiting for the check that the database was not restored from a backup.
       heldAssignments(reported).length === 0 &&
-      (lacking === 0 || lacking < led.length),
+      (withoutLease === 0 || withoutLease < led.length),
     notes,
     badRows: run.stalls.badRows,
     nodeLeaseMs,

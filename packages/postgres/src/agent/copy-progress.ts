@@ -87,6 +87,7 @@ export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosit
   const { copiedBytes = 0n, shardId } = position
   const assignment = copiedBytes > 0n ? assignmentsByShard(facts.assignments).get(parseShardId(shardId)) : undefined
   const copies = (assignment ? overlapping(facts.local.copies, assignment) : []).filter(hasStream)
+  // A copy in the state `following` is complete. Any other with a subscription (stream) is still being filled.
   const copy = copies.find(({ state }) => state !== 'following')
   if (copy === undefined) return position
   const known = getOrInsert(progresses, run, () => new Map<string, Progress>())
@@ -94,6 +95,7 @@ export function withTotalBytes(run: AgentRun, facts: Facts, position: ShardPosit
     if (!facts.local.subscriptions.some(({ name, unready }) => name === stream && unready > 0)) known.delete(stream)
   const progress = getOrInsert(known, copy.stream, (): Progress => ({ nextPollMs: nowMs + COUNT_AFTER_MS }))
   if (nowMs >= progress.nextPollMs) {
+    // Start no other poll until this one has ended. This call still returns the previous estimate.
     progress.nextPollMs = Infinity
     progress.totals ??= totalsOf(run, copy.stream, copy.source)
     void progress.totals

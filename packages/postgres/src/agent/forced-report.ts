@@ -24,6 +24,8 @@ export function withOwnerForced(
 ): ShardPosition {
   const assignment = assignmentsByShard(facts.assignments).get(parseShardId(position.shardId))
   if (assignment?.role !== 'standby') return position
+  // A copy records the standby's rows of a key range. Its owner is the publisher of its subscription, or else the database
+  // that last wrote the rows. A `void` copy has been given up.
   const owners = overlapping(facts.local.copies, assignment).flatMap((copy) =>
     copy.state === 'void' ? [] : (peers.get(hasStream(copy) ? copy.source : copy.position.node) ?? []),
   )

@@ -37,7 +37,8 @@ const searches = new WeakMap<AgentRun, Promise<KeyRange[]>>()
  * Returns all holdings of this database. Rows that it had before Meridian (`unclaimed`) count before their range opens.
  */
 export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Holding[]> {
-  const found = await searched(run)
+  const found = await awaitStrayKeys(run)
+  // `false` skips the count of the quarantine, whose tenants are read below.
   const { self, local, assignments } = await run.read(false)
   const holding = (kind: string, { start, end }: KeyRange): Holding => ({
     keyspace: local.keyspace,
@@ -45,7 +46,7 @@ export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Ho
     end: Buffer.from(keyBytes(end)),
     kind,
   })
-  const kept = [...local.copies, ...local.unclaimed].map((keys) =>
+  const recorded = [...local.copies, ...local.unclaimed].map((keys) =>
     holding(overlapping(assignments, keys).length > 0 ? 'replica' : 'leftover', keys),
   )
   const arriving = minus(await sentTo(self, run, signal), union([...local.copies, ...assignments]))
@@ -54,7 +55,7 @@ export async function holdingsOf(run: AgentRun, signal: AbortSignal): Promise<Ho
   // A copy may have begun during the search.
   const stray = found.filter((keys) => overlapping(local.copies, keys).length === 0)
   return [
-    ...kept,
+    ...recorded,
     ...arriving.map((keys) => holding('leftover', keys)),
     ...minus(inViews, union([...local.copies, ...local.unclaimed])).map((keys) => holding('leftover', keys)),
     ...lost.map((keys) => holding('quarantine', keys)),
@@ -80,6 +81,7 @@ async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSigna
     )
   return union(
     states.flatMap((state) =>
+      // The state of an unreachable database is a string with the reason.
       typeof state === 'object'
         ? common(filterFor(state, self)?.keys ?? [], union(state.copies.filter(isOwnership)))
         : [],
@@ -93,7 +95,7 @@ async function sentTo(self: NodeId, { reconciler }: AgentRun, signal: AbortSigna
  *
  * @throws MeridianError UNAVAILABLE while the search still runs
  */
-async function searched(run: AgentRun): Promise<KeyRange[]> {
+async function awaitStrayKeys(run: AgentRun): Promise<KeyRange[]> {
   const forget = (search: Promise<KeyRange[]>): void => void (searches.get(run) === search && searches.delete(run))
   const search = getOrInsert(searches, run, () => {
     const begun = strayKeys(run)

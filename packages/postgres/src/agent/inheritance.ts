@@ -54,7 +54,9 @@ export async function askInheritance(
     const shards: ShardRecord[] = []
     for await (const message of client.watchAssignments({ nodeId: self, digest: 0n }, { signal: limited })) {
       shards.push(...message.shards)
+      // A long list comes in several messages, and only the last has a revision.
       if (message.revision === 0n) continue
+      // No registration has the number (node epoch) 0, so these assignments make the node the leader of nothing.
       const set = new AssignmentSet({ self, life: nodeEpoch(0), keyspace, isLeased: () => false })
       set.apply({ complete: true, shards, removed: [] })
       return { assignments: set.all, server }

@@ -19,10 +19,10 @@ import { FenceAssignments } from '../streams/fence-assignments.ts'
 import type { Assignment } from '../streams/plan/step.ts'
 import type { Session } from '../streams/session.ts'
 
-// Prevents two regions from writing the same tenant. For example, us is cut off from the network and eu takes over: the
-// database in us must have stopped by then, even if its agent hangs. So the right to write, the region lease, has a
-// time limit, and the database enforces it in the fence: triggers that check each write against a table with one row
-// for each shard (an interval of tenants). An assignment is the region's order to lead or to copy a shard.
+// Prevents two regions from writing the same tenant. For example, us-east is cut off from the network and eu-west takes
+// over: the database in us-east must have stopped by then, even if its agent hangs. So the right to write, the region
+// lease, has a time limit, and the database enforces it in the fence: triggers that check each write against a table with
+// one row for each shard (an interval of tenants). An assignment is the region's order to lead or to copy a shard.
 
 /** The fallback interval, for a lease that changed while a shard was being opened. Other changes wake the loop. */
 const RENEW_EVERY_MS = 1_000
@@ -53,14 +53,15 @@ export class FenceLeases extends RegionLeases {
   readonly stops: StopLeases
   readonly #parts: LeaseParts
   readonly #sleep: InterruptibleSleep
-  readonly #ofRows = new FenceAssignments()
+  readonly #rowAssignments = new FenceAssignments()
   readonly #endless = new EndlessKeys()
   /** Writes the leases into the fence. Renewals run one at a time, so that none overwrites a later one. */
   readonly #renew = shared(() => this.#renewNow())
   /** Until a lease is given up, a fence row whose range has not been confirmed keeps the lease of an earlier run. */
-  #keepsEarlier = true
+  #keepsInheritedLeases = true
   /**
-   * Counts the leases given up since the last renewal. If any were, an endless lease stays only beside an ordinary one.
+   * Counts the leases given up since the last renewal. If any were, a shard keeps its endless lease only if it also has a
+   * valid lease with a time limit.
    */
   #givenUp = 0
   #hasReadFence = false
@@ -95,7 +96,7 @@ export class FenceLeases extends RegionLeases {
   clockJumped(): void {
     super.drop()
     this.stops.drop()
-    this.#keepsEarlier = false
+    this.#keepsInheritedLeases = false
     this.#changed()
   }
 
@@ -103,7 +104,7 @@ export class FenceLeases extends RegionLeases {
     super.revoke(pair)
     this.stops.drop(pair)
     this.#givenUp += 1
-    this.#keepsEarlier = false
+    this.#keepsInheritedLeases = false
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -132,7 +133,7 @@ export class FenceLeases extends RegionLeases {
 
   /** Returns the duration of the lease with which an assigned shard opens for writes, in ms. */
   forOpening(assignment: Assignment): number {
-    this.#ofRows.opens(assignment)
+    this.#rowAssignments.opens(assignment)
     return this.#leftMs(assignment, assignment) ?? 0
   }
 
@@ -153,21 +154,23 @@ export class FenceLeases extends RegionLeases {
     if (!this.#hasReadFence) this.#endless.grant(union(endlessRows(await session.connections.use(readFence))))
     this.#hasReadFence = true
     const fenceRows = await session.connections.use(readFenceRows)
-    const byShard = this.#ofRows.of(fenceRows, assignments())
+    const byShard = this.#rowAssignments.of(fenceRows, assignments())
     const rows = new Map(fenceRows.map((row) => [row.shard, row]))
     const givenUp = this.#givenUp
-    let isWhole = true
+    let areAllSet = true
     await session.connections.use((db) =>
       renewLeases(db, (shard, fence) => {
         const [assignment, endless] = [byShard.get(shard), endlessById(fence).get(shard)]
-        const isKept = endless !== undefined && givenUp === 0
-        const ms = assignment === null ? 0 : this.#leftMs(assignment, endless ?? rows.get(shard), isKept)
-        isWhole &&= ms !== undefined
+        const staysEndless = endless !== undefined && givenUp === 0
+        // Null: the row must get no lease. Undefined: an earlier run of the agent opened it, and its range is not known
+        // yet.
+        const ms = assignment === null ? 0 : this.#leftMs(assignment, endless ?? rows.get(shard), staysEndless)
+        areAllSet &&= ms !== undefined
         return ms
       }),
     )
     this.#givenUp -= givenUp
-    return isWhole
+    return areAllSet
   }
 
   /**
@@ -177,12 +180,15 @@ export class FenceLeases extends RegionLeases {
    */
   #leftMs(assignment: Assignment | undefined, keys: KeyRange | undefined, isEndless = false): number | undefined {
     const { session, guard, clock } = this.#parts
+    // Check the clock first. If it has jumped, that drops the leases.
     guard.look()
+    // The standing is `resumed` once the check for a restore from a backup has passed.
     if (session.state.standing !== 'resumed' || (assignment !== undefined && !this.leads(assignment))) return 0
     const pair = assignment && pairOf(assignment)
+    // Leases are granted for a pair of range and generation. -Infinity means that this run has no lease for the pair.
     const untilMs = pair === undefined ? -Infinity : Math.max(this.validUntil(pair), this.stops.validUntil(pair))
     const leftMs = Math.max(0, untilMs - clock.nowMs())
     if ((isEndless || leftMs > 0) && keys !== undefined && this.#endless.has(keys)) return Infinity
-    return untilMs === -Infinity && this.#keepsEarlier ? undefined : leftMs
+    return untilMs === -Infinity && this.#keepsInheritedLeases ? undefined : leftMs
   }
 }

@@ -47,7 +47,7 @@ export class PostgresAgent implements AsyncDisposable {
   #server: RpcServer | undefined
   #run: AgentRun | undefined
   /** The most recent session with the database. It is kept after its end, for the registration that it knew. */
-  #last: Session | undefined
+  #lastSession: Session | undefined
   #trouble = 'the agent has not reached its database yet'
   /** The details of the error that ended the last session, or the last attempt to begin one. */
   #troubleDetails: MeridianError['details'] = {}
@@ -147,6 +147,7 @@ export class PostgresAgent implements AsyncDisposable {
     await this.#pool[Symbol.asyncDispose]()
   }
 
+  /** Returns the run if it has registered with the region (has a `life`). Otherwise throws UNAVAILABLE with the reason. */
   #current(): AgentRun {
     if (this.#run?.life !== undefined) return this.#run
     const { reason } = this.#troubleDetails
@@ -190,11 +191,12 @@ export class PostgresAgent implements AsyncDisposable {
   async #followPrimary(signal: AbortSignal): Promise<void> {
     const { database, clock, log } = this.#config
     for (let failures = 0; ; failures++) {
-      const before = this.#last
+      const before = this.#lastSession
       const error = await this.#runSession(signal)
       signal.throwIfAborted()
       if (isMeridianError(error, 'VERSION_MISMATCH')) throw error
-      if (this.#last !== before) failures = 0
+      // This attempt did open a session, so the backoff starts over.
+      if (this.#lastSession !== before) failures = 0
       const trouble = `the agent has no session with its database: ${messageOf(error)}`
       if (failures === 0 || trouble !== this.#trouble)
         log.warn({ database: formatAddress(database), reason: messageOf(error) }, 'no session with the database')
@@ -204,7 +206,7 @@ export class PostgresAgent implements AsyncDisposable {
     }
   }
 
-  #waits(): void {
+  #noteWaiting(): void {
     const { clock, log } = this.#config
     if (this.#waitedMs === -Infinity) log.info({}, 'waiting: another agent runs for this database')
     this.#waitedMs = clock.nowMs()
@@ -220,14 +222,17 @@ export class PostgresAgent implements AsyncDisposable {
     const end = (error: unknown): void => over.abort(error)
     this.#endSession = end
     try {
-      const session = await Session.open(config.database, config.nodeId, over.signal, () => this.#waits()).finally(
-        () => void (this.#waitedMs = -Infinity),
-      )
+      const session = await Session.open(config.database, config.nodeId, over.signal, () =>
+        this.#noteWaiting(),
+      ).finally(() => void (this.#waitedMs = -Infinity))
       // A promoted standby may lack the last registration. A deposed primary, with its earlier timeline, must not get it.
-      const last = this.#last
-      const follows = last?.state.system === session.state.system && last.state.timeline <= session.state.timeline
-      if (follows && last.identity.nodeEpoch > session.identity.nodeEpoch) await session.storeIdentity(last.identity)
-      this.#last = session
+      // The node epoch numbers the registrations.
+      const last = this.#lastSession
+      const isSameOrPromoted =
+        last?.state.system === session.state.system && last.state.timeline <= session.state.timeline
+      if (isSameOrPromoted && last.identity.nodeEpoch > session.identity.nodeEpoch)
+        await session.storeIdentity(last.identity)
+      this.#lastSession = session
       const { major, timeline } = session.state
       config.log.info({ database: formatAddress(config.database), major, timeline }, 'session with the database begun')
       const address = config.advertise ?? this.address

@@ -22,6 +22,7 @@ export function takeoverRecordService(current: () => AgentRun): Service {
     const run = current()
     const { keyspace } = run.session.state
     if (keyspace !== asked) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${keyspace}`)
+    // Read the replication state anew. `false` skips the count of lost transactions for each shard.
     const facts = await run.read(false).catch(failed)
     return run.session.forSteps.use((db) => work(db, facts)).catch(failed)
   }

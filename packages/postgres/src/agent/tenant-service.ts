@@ -35,6 +35,7 @@ export function failed(error: unknown): never {
 export function tenantService(current: () => AgentRun): Service {
   let last: Promise<unknown> = Promise.resolve()
   return implement(TenantRowsServiceDefinition, {
+    // Rows of these tenants that are no longer assigned here are deleted without the usual delay.
     expediteDeletion: async ({ keyspace, spans }) => {
       const { session, reconciler } = current()
       if (keyspace === session.state.keyspace) reconciler.forbid(spans.map(keysOfSpan))
@@ -77,6 +78,7 @@ export function tenantService(current: () => AgentRun): Service {
   })
 }
 
+/** The home is the writer of the first range of tenants. Undefined until the region has assigned the ranges. */
 const isHome = ({ assignments }: AgentRun): boolean | undefined =>
   assignments?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
 
