@@ -4,9 +4,9 @@ import type { ShardRow } from '../stored/fence/mirror.ts'
 import { ownMark, positionOf, stillKnows } from '../stored/state-queries.ts'
 import type { DatabaseState, Standing } from '../stored/state.ts'
 
-// Decides what `force-open` may open. That emergency command lets a database take writes while the control plane is
-// down, and must not knowingly create a second writer: if eu has taken a shard (an interval of tenants) over from us,
-// the shard stays closed in us.
+// Decides what `force-open` may open. That emergency command lets a database take writes while the control plane is down,
+// and must not knowingly create a second writer: if eu-west has taken a shard (an interval of tenants) over from us-east,
+// the shard stays closed in us-east.
 //
 // The evidence is each database's `copies`, its records of the key ranges that it has. Unless a copy is `void` (given
 // up), its position names the writing node and the generation, which rises with each change of owner. A barrier is the
@@ -27,7 +27,11 @@ const RESTORED =
 /**
  * Refuses a database that may have lost writes in a restore, or whose writes a schema change has paused.
  *
- * @param standing the result of the check for a restore; `resumed` means that it has passed
+ * `standing` is the state of the check for a restore that follows each start of the server:
+ * - `restored` (its replication slots are gone) and `behind` (another database has writes that it lost) are refused.
+ * - `unrecorded` and `started` mean that the check has not finished. It is made here instead, against `others`.
+ * - `resumed` means that the check has passed, or that the operator has accepted the loss.
+ *
  * @param others the other regions' databases, by their names in messages
  * @throws MeridianError if no shard of this database may open
  */
@@ -38,6 +42,7 @@ export function assertForcible(
 ): void {
   if (standing === 'restored' || standing === 'behind')
     throw new MeridianError('CONFIG_INVALID', `this database was restored from a backup. ${RESTORED}`)
+  // A barrier in the database's own heartbeat row (mark) has told the others that all writes are paused.
   if (local.schema.isPaused || typeof ownMark(local)?.barrier === 'string')
     throw new MeridianError(
       'RANGE_BUSY',
@@ -47,8 +52,8 @@ export function assertForcible(
     if (other.keyspace !== local.keyspace || other.node === local.node)
       throw new MeridianError('INVALID_ARGUMENT', `${name} is no other database of the keyspace ${local.keyspace}`)
     const positions = other.copies.flatMap((copy) => (copy.state === 'void' ? [] : [positionOf(other, copy)]))
-    const isAhead = positions.some((at) => at.node === local.node && hasForgotten(local, at))
-    if (isAhead && standing !== 'resumed')
+    const hasWritesLostHere = positions.some((at) => at.node === local.node && hasLostWrites(local, at))
+    if (hasWritesLostHere && standing !== 'resumed')
       throw new MeridianError('CONFIG_INVALID', `${name} has writes that this database has lost. ${RESTORED}`)
   }
 }
@@ -57,7 +62,7 @@ export function assertForcible(
  * Whether this database has lost its own writes up to a position. If no agent has recorded this start of the server,
  * the time of the database's last heartbeat row (mark) decides.
  */
-function hasForgotten(local: DatabaseState, at: Parameters<typeof stillKnows>[1]): boolean {
+function hasLostWrites(local: DatabaseState, at: Parameters<typeof stillKnows>[1]): boolean {
   const known = stillKnows(local, at)
   return known === undefined ? at.wallMs > (ownMark(local)?.wallMs ?? 0) : !known
 }
@@ -75,9 +80,10 @@ export function hindranceOf(
     ),
   )
   if (isTaken) return 'taken'
-  const led = overlapping(local.copies, row).flatMap((copy) =>
+  // This database must be the writer (`leading`) of all the shard's keys, in the shard's generation.
+  const owned = overlapping(local.copies, row).flatMap((copy) =>
     copy.state === 'leading' && copy.position.generation === generation ? [copy] : [],
   )
-  if (!holds(led, row)) return 'not-owned'
-  return row.state === 'frozen' || led.some(({ position }) => position.barrier !== undefined) ? 'frozen' : undefined
+  if (!holds(owned, row)) return 'not-owned'
+  return row.state === 'frozen' || owned.some(({ position }) => position.barrier !== undefined) ? 'frozen' : undefined
 }

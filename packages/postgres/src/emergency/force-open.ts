@@ -81,7 +81,8 @@ export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> 
     const others = new Map<string, DatabaseState>()
     for (const [name, other] of order.others ?? [])
       others.set(name, await readInstallation(other).then(() => observe(other)))
-    const first = await judge(db, others)
+    // Decide once before any session is ended, and again under the lock, because the state may change in between.
+    const first = await chooseShards(db, others)
     const { local } = first
     const endedSessions = isSynchronous(local) ? await (dryRun ? countWaiting(db) : stopWaiting(db)) : undefined
     const { fence, hindrances } = dryRun
@@ -90,9 +91,9 @@ export function forceOpen(db: Database, order: ForceOrder): Promise<ForcedOpen> 
           // The agent may be freezing a closed shard for a move, which changes no row that we could see. It could then
           // announce the end of the shard's writes (the barrier) after we have opened it.
           if ((await readFence(db)).shards.some(({ state }) => state === 'closed')) await interruptAgent(db)
-          const judged = await judge(db, others)
-          await open(db, judged, order)
-          return judged
+          const choice = await chooseShards(db, others)
+          await open(db, choice, order)
+          return choice
         })
     return {
       keyspace: local.keyspace,
@@ -140,7 +141,7 @@ async function inEmergency<T>(db: Database, work: () => Promise<T>): Promise<T> 
   }
 }
 
-interface Judged {
+interface Choice {
   readonly local: DatabaseState
   readonly fence: FenceMirror
   /** Why each shard stays closed. The value is undefined for the shards that may open. */
@@ -148,7 +149,7 @@ interface Judged {
 }
 
 /** Decides which shards may open, and throws if none may. */
-async function judge(db: Database, others: ReadonlyMap<string, DatabaseState>): Promise<Judged> {
+async function chooseShards(db: Database, others: ReadonlyMap<string, DatabaseState>): Promise<Choice> {
   const [local, fence] = [await observe(db), await readFence(db)]
   assertForcible(local, await presentStanding(db), others)
   const hindrances = new Map(fence.shards.map((row) => [row, hindranceOf(row, local, [...others.values()])]))
@@ -164,13 +165,14 @@ async function judge(db: Database, others: ReadonlyMap<string, DatabaseState>): 
       'RANGE_BUSY',
       'its ranges are frozen for a transfer, which may have committed. Start Meridian: it finishes or aborts the transfer',
     )
+  // `unclaimed` keys have rows from before Meridian was installed, and belong to no shard yet.
   const advice = local.unclaimed.length > 0 ? 'It takes writes without a lease' : 'Name the database of the owner'
   throw new MeridianError('INVALID_ARGUMENT', `this database owns no range. ${advice}`)
 }
 
 async function open(
   db: Database,
-  { fence, hindrances }: Judged,
+  { fence, hindrances }: Choice,
   { forMs, reason, account }: ForceOrder,
 ): Promise<void> {
   const [version, untilMs] = [fence.version + 1, fence.nowMs + Math.ceil(forMs)]
@@ -179,13 +181,15 @@ async function open(
   const endOf = (lease: number): number => fence.leases[lease] ?? 0
   // The former lease group of a closed shard may have a longer lease by now, so use the group that expires first.
   const groups = Array.from({ length: LEASES }, (_, at) => at + 1)
-  const spare = groups.reduce((a, b) => (endOf(b) < endOf(a) ? b : a))
-  const hasOthers = forced.length < fence.shards.length
-  // Shards share leases, so close each shard that must not profit from the forced lease.
-  await db.query(`${silentVersionSql(version, hasOthers ? ['narrowed', 'revoked'] : [])}
+  const earliestGroup = groups.reduce((a, b) => (endOf(b) < endOf(a) ? b : a))
+  const excludesShards = forced.length < fence.shards.length
+  // Shards share leases, so close each shard that must not profit from the forced lease. `narrowed` and `revoked` make new
+  // and running writers notice that. In the SQL, `opening` identifies a shard's row, and `shut` is the version of the fence
+  // at which it stopped being open.
+  await db.query(`${silentVersionSql(version, excludesShards ? ['narrowed', 'revoked'] : [])}
     update meridian.shard set state = 'closed', version = ${version}, shut = coalesce(shut, ${version})
       where state = 'open' and id is not null and opening <> all(${openingsSql(forced)});
-    update meridian.shard set state = 'open', version = ${version}, shut = null, lease = ${spare}
+    update meridian.shard set state = 'open', version = ${version}, shut = null, lease = ${earliestGroup}
       where opening = any(${openingsSql(closed)});
     update meridian.forced set ended_ms = ${fence.nowMs} where ${IS_RUNNING};
     insert into meridian.forced (since_ms, until_ms, reason, who, openings)
@@ -193,7 +197,7 @@ async function open(
         format('%s as %s', ${quoteText(account)}::text, session_user), ${openingsSql(forced)} from meridian.forced;
     delete from meridian.forced where since_ms not in (select since_ms from meridian.forced order by 1 desc limit ${ORDERS_KEPT})`)
   // Set the leases after the commit, because `setval` takes effect at once. A longer lease from the agent stays.
-  const leases = new Set(forced.map((row) => (row.state === 'closed' ? spare : row.lease)))
+  const leases = new Set(forced.map((row) => (row.state === 'closed' ? earliestGroup : row.lease)))
   const given = [...leases].filter((lease) => endOf(lease) <= Math.max(untilMs, fence.forced?.untilMs ?? 0))
   await db.query(`${END_EARLIEST}
     select setval('meridian.lease_' || n, ${untilMs}) from unnest('{${given.join()}}'::integer[]) n`)

@@ -14,9 +14,10 @@ import type { Session } from '../streams/session.ts'
 
 // Keeps the insert of a new tenant from bouncing between regions when a sequence generates the tenant's id.
 //
-// Example: us owns the tenants below 1000, and eu the last range, from 1000 on. us generates 1009 and refuses the row,
-// so the proxy repeats the insert in eu. If the sequence there generates 18, eu refuses too. That ends only where a
-// database generates an id of its own, so the owner of the last range raises its sequences into that range.
+// Example: us-east owns the tenants below 1000, and eu-west the last range, from 1000 on. us-east generates 1009 and
+// refuses the row, so the proxy repeats the insert in eu-west. If the sequence there generates 18, eu-west refuses too.
+// That ends only where a database generates an id of its own, so the owner of the last range raises its sequences into that
+// range.
 
 const POLL_EVERY_MS = 250
 /** The interval between checks while the ranges stay the same. Then only a new table or a `setval` changes anything. */
@@ -32,7 +33,8 @@ from feeds f join pg_sequence on seqrelid = sequence join pg_attribute on (attre
 where seqincrement > 0 group by seqrelid, seqincrement, seqmax having count(t.relation) > 0`
 
 /** Returns the key from which this database owns all higher tenants, or undefined if it does not own the last range. */
-function ownTail(assignments: readonly Assignment[]): Key | undefined {
+function startOfOwnedTail(assignments: readonly Assignment[]): Key | undefined {
+  // Walk backwards through adjacent shards that this database writes. As an end, the empty key means no upper bound.
   let start: Key | undefined
   for (
     let at = assignments.length - 1;
@@ -92,13 +94,13 @@ export class NewTenants {
 
   async run(signal: AbortSignal): Promise<void> {
     const { session, assignments, clock, log } = this.#options
-    let done: { readonly start: Key | undefined; readonly atMs: number } | undefined
-    let seen: { readonly assignments: readonly Assignment[]; readonly start: Key | undefined } | undefined
+    let lastCheck: { readonly start: Key | undefined; readonly atMs: number } | undefined
+    let cached: { readonly assignments: readonly Assignment[]; readonly start: Key | undefined } | undefined
     for (; session.state.keyType === 'bigint'; await clock.sleep(POLL_EVERY_MS, signal)) {
       const now = assignments() ?? []
-      if (seen?.assignments !== now) seen = { assignments: now, start: ownTail(now) }
-      const { start } = seen
-      if (done !== undefined && done.start === start && clock.nowMs() < done.atMs + AGAIN_MS) continue
+      if (cached?.assignments !== now) cached = { assignments: now, start: startOfOwnedTail(now) }
+      const { start } = cached
+      if (lastCheck !== undefined && lastCheck.start === start && clock.nowMs() < lastCheck.atMs + AGAIN_MS) continue
       const floor = start === undefined || start === EMPTY_KEY ? undefined : tenantAtOrAbove('bigint', start)
       try {
         this.notes = floor === undefined ? [] : await session.forSteps.use((db) => raiseSequences(db, BigInt(floor)))
@@ -108,7 +110,7 @@ export class NewTenants {
         log.warn({ reason: messageOf(error) }, 'cannot raise the sequences of new tenants')
         this.notes = [`the sequences of new tenants cannot be raised to the last range: ${messageOf(error)}`]
       }
-      done = { start, atMs: clock.nowMs() }
+      lastCheck = { start, atMs: clock.nowMs() }
     }
     await aborted(signal)
   }

@@ -13,9 +13,9 @@ import type { Session } from '../streams/session.ts'
 
 // Carries the ON DELETE actions of foreign keys across regions, which would otherwise leave orphaned rows.
 //
-// Example: `users` is a global table, which every region has and only one, the home, writes. The home deletes a user,
-// but may not delete that user's memberships in tenants that eu owns. So it leaves a tombstone, a replicated row with
-// the deleted key. The agent of eu's database finds it, and "sweeps": it runs the cascade for its own tenants. The key
+// Example: `users` is a global table, which every region has and only one, the home, writes. The home deletes a user, but
+// may not delete that user's memberships in tenants that eu-west owns. So it leaves a tombstone, a replicated row with the
+// deleted key. The agent of eu-west's database finds it, and "sweeps": it runs the cascade for its own tenants. The key
 // cannot be used again while the tombstone exists.
 
 const POLL_EVERY_MS = 500
@@ -28,7 +28,7 @@ const PEER_MS_MAX = 60_000
 const NOTES_MAX = 5
 /** A wait or a transient failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 10_000
-const BRIEFLY = { lock_timeout: '2s' }
+const SHORT_LOCK_WAIT = { lock_timeout: '2s' }
 
 /** JSON of rows of `meridian.tombstone`. It is never parsed here: a key may be too large for a number. */
 type Tombstones = string
@@ -54,6 +54,7 @@ export class Sweeper {
   #stuck: readonly Stuck[] | undefined
   /** When the sweep of each tenant began to fail. */
   #failingSinceMs = new Map<string | null, number>()
+  /** The first database that keeps a tombstone from being removed, and since when removals have been waiting. */
   #awaited: { readonly node: NodeId; readonly sinceMs: number } | undefined
 
   constructor(options: SweeperOptions) {
@@ -74,7 +75,7 @@ export class Sweeper {
     )
     await Promise.all([
       this.#repeat(() => this.#sweep(), signal),
-      this.#repeat(() => this.#remove(new Map(others), signal), signal),
+      this.#repeat(() => this.#removeTombstones(new Map(others), signal), signal),
     ])
   }
 
@@ -85,6 +86,7 @@ export class Sweeper {
       const begunMs = clock.nowMs()
       await work().catch((error: unknown) => {
         signal.throwIfAborted()
+        // `passes` is true for transient errors, such as a lock timeout.
         if (!passes(error)) log.warn({ reason: messageOf(error) }, 'cannot finish the deletes of global rows')
       })
       restMs = REST_PER_WORK * (clock.nowMs() - begunMs)
@@ -112,7 +114,7 @@ export class Sweeper {
     this.#stuck = stuck
   }
 
-  async #remove(others: ReadonlyMap<NodeId, Connections>, signal: AbortSignal): Promise<void> {
+  async #removeTombstones(others: ReadonlyMap<NodeId, Connections>, signal: AbortSignal): Promise<void> {
     const { session, peers, clock } = this.#options
     let awaited: NodeId | undefined
     /**
@@ -132,6 +134,7 @@ export class Sweeper {
       for (const [node, connections] of others) {
         const peer = peers.get(node)
         const before = tombstones
+        // A string as its state means that the database is unreachable. No tombstone may be removed then.
         tombstones = typeof peer?.state === 'string' ? NONE : await connections.use(ask, peer?.silence)
         if (tombstones.length < before.length) awaited ??= node
         if (tombstones === NONE) return NONE
@@ -139,6 +142,7 @@ export class Sweeper {
       return ask(own)
     }
     await session.forSteps.use(async (db) => {
+      // Only the home removes tombstones. It owns the rows whose tenant is null.
       if ((await value(db, 'select meridian.owns(null)')) !== true) return
       for await (const tombstones of batches(db)) {
         const swept = await sweptByAll(db, tombstones)
@@ -185,7 +189,11 @@ async function sweepTenants(db: Database, tombstones: Tombstones): Promise<Failu
        min(array[child, relation, quote_ident(name) collate "default"]) filter (where not acts) as idle
      from meridian.referrers($1) where tenant is null or meridian.owns(tenant) group by tenant order by tenant`
   const failures: Failure[] = []
-  for (const { tenant, due, idle } of await transaction(db, () => rows<Referrers>(db, sql, [tombstones]), BRIEFLY)) {
+  for (const { tenant, due, idle } of await transaction(
+    db,
+    () => rows<Referrers>(db, sql, [tombstones]),
+    SHORT_LOCK_WAIT,
+  )) {
     if (due !== null) failures.push(...(await sweepTenant(db, tenant, due)))
     else if (idle !== null) failures.push(withoutAction(tenant, ...idle))
   }
@@ -201,7 +209,7 @@ async function sweepTenant(db: Database, tenant: string | null, due: readonly st
     return isDone === true ? [] : [failureOf(tenant, HOME_STREAM_STALE)]
   }
   try {
-    return await transaction(db, sweep, BRIEFLY)
+    return await transaction(db, sweep, SHORT_LOCK_WAIT)
   } catch (error) {
     // An error that the server did not send means that the connection is lost.
     if (!(error instanceof pg.DatabaseError)) throw error
