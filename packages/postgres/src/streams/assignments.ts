@@ -77,7 +77,7 @@ interface AssignmentOptions {
   readonly isLeased: (pair: RangeGeneration) => boolean
 }
 
-/** The assignments that the region has sent during one life of the node, that is, under one node epoch. */
+/** The assignments that the region has sent during one life of the node: one registration, numbered by its node epoch. */
 export class AssignmentSet {
   readonly life: NodeEpoch
   /**
@@ -124,6 +124,7 @@ export class AssignmentSet {
   #assignmentOf(record: ShardRecord): Assignment {
     const { self, life, isLeased } = this.#options
     const token = fromWireToken(record.token)
+    // A shard that names an earlier registration of this node as its leader has the role `none`.
     const leads = record.leader === self && record.leaderNodeEpoch === life
     const role = record.role === 'standby' ? 'standby' : leads ? 'leader' : 'none'
     const keys = { start: keyOfBytes(record.start), end: keyOfBytes(record.end) }
@@ -135,6 +136,8 @@ export class AssignmentSet {
       generation: Number(token.generation),
       epoch: Number(token.epoch),
       role,
+      // Inherited: this registration has had no role for the keys yet. If the previous one left them writable, they stay
+      // so.
       isInherited: role === 'none' && overlapping(this.all ?? [], keys).every(({ isInherited }) => isInherited),
       freeze: record.freezeOperation === '' ? undefined : operationId(record.freezeOperation),
       learners: record.learners.map((learner) => nodeId(learner.nodeId)),

@@ -4,7 +4,8 @@ import type { FenceRow } from '../stored/fence/fence.ts'
 import { assignmentsByShard, takesLease } from './assignments.ts'
 import type { Assignment } from './plan/step.ts'
 
-const fits = (assignment: Assignment | null | undefined, row: FenceRow): assignment is Assignment =>
+/** Whether the assignment may have a lease, covers the row's keys, and has the generation of its token, such as `g3.e1`. */
+const canLease = (assignment: Assignment | null | undefined, row: FenceRow): assignment is Assignment =>
   !!assignment &&
   takesLease(assignment) &&
   row.token.startsWith(`g${assignment.generation}.`) &&
@@ -41,11 +42,12 @@ export class FenceAssignments {
         assignments && assignmentsByShard(assignments).get(row.shard),
         this.#opening.get(row.shard),
       ]
-      if (fits(opening, row)) this.#opening.delete(row.shard)
-      if (fits(present, row)) return present
+      if (canLease(opening, row)) this.#opening.delete(row.shard)
+      if (canLease(present, row)) return present
+      // The node is no longer to write any of the row's keys.
       if (assignments !== undefined && !overlapping(assignments, row).some(takesLease)) return null
       const last = this.#last.get(row.shard)
-      return [opening, last].find((assignment) => fits(assignment, row)) ?? (last === undefined ? undefined : null)
+      return [opening, last].find((assignment) => canLease(assignment, row)) ?? (last === undefined ? undefined : null)
     }
     return (this.#last = new Map(rows.map((row) => [row.shard, assignmentOf(row)])))
   }

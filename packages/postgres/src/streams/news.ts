@@ -12,8 +12,8 @@ import type { Assignment } from './plan/step.ts'
 // order. A barrier is a position at which the owner had stopped all writes. The token (generation, epoch) is the
 // fencing token.
 //
-// Example: to move a range, us announces a barrier (`frozen`), and its standbys stop applying that range. Then eu
-// announces that it continues `from` that barrier (`led`). Standbys at the same barrier follow eu, without copying the
+// Example: to move a range, us-east announces a barrier (`frozen`), and its standbys stop applying that range. Then eu-west
+// announces that it continues `from` that barrier (`led`). Standbys at the same barrier follow eu-west, without copying the
 // rows again.
 
 export interface News {
@@ -63,6 +63,8 @@ export function led(at: Moment, assignment: Assignment, parts: readonly (Ownersh
     ownership: { ...keysOf(keys), ...label, position: since, since, history, base },
     from: base,
   })
+  // This database's own ownership keeps its id. Rows from another owner begin a new one, whose `history` records how much
+  // of that owner's writes they have.
   const continued = (part: Ownership | StillCopy): OwnershipChange =>
     isOwnership(part)
       ? {
@@ -84,7 +86,7 @@ export function barred(
   return { ownership: { ...ownership, state, position, tables: at.tables }, from: barrierOf(ownership) }
 }
 
-/** Sets the barrier of a planned transfer. `home` says which global rows the target must have too. */
+/** Sets the barrier of a planned transfer. `home` says how far the target must have replicated the rows without a tenant. */
 export function frozen(
   at: Moment,
   ownership: Ownership,
@@ -101,6 +103,7 @@ export function frozen(
 export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))
   const generation = parts.reduce((least, { since }) => Math.min(least, since.generation), Infinity)
+  // For each former owner, keep the latest position and the highest generation of all parts.
   const history: Partial<Record<NodeId, Position>> = {}
   for (const had of parts.flatMap((part) => Object.values(part.history).flatMap((each) => each ?? []))) {
     const known = history[had.node] ?? had

@@ -33,6 +33,7 @@ export function troubleOf(local: DatabaseState, stream: string): string | undefi
   if (subscription?.enabled !== true) return undefined
   const { errors, running, unready, copying } = subscription
   const isStalled = mark !== undefined && local.nowMs - mark.wallMs > STALLED_MS
+  // `unready` counts the tables whose initial copy has not finished. `copying` is null unless one is being copied now.
   if (unready === 0 && !isStalled) return undefined
   // The error count is cumulative, so it does not show by itself that the subscription fails now.
   const works = running && (unready === 0 || copying !== null)

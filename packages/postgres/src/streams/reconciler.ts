@@ -76,11 +76,12 @@ export class Reconciler {
   readonly #forPauses: Connections
   /** Cancels running batches that a change of the assignments has made pointless. */
   readonly #cancellations = new Map<Batch, AbortController>()
-  #refusedMs = -Infinity
+  #synchronousRefusedMs = -Infinity
   #warmedFor: string | undefined
   #waits: readonly Wait[] = []
+  /** The keys passed to `forbid`, each until its request expires. */
   #forbidden: readonly { readonly keys: readonly KeyRange[]; readonly untilMs: number }[] = []
-  #isUnsettled = false
+  #isPlanWaiting = false
   #changedMs = -Infinity
   /** When the last read of the local state ended. Undefined if the database has changed since that read began. */
   #readMs: number | undefined
@@ -90,10 +91,11 @@ export class Reconciler {
     this.#options = options
     this.#schedule = new Schedule(options.random)
     this.#sleep = new InterruptibleSleep(clock)
+    // `apart` creates a separate pool for the same database.
     this.#forPauses = options.connections.apart()
     this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
-    const onRead = (): void => (this.#isUnsettled ? this.planAgain() : undefined)
+    const onRead = (): void => (this.#isPlanWaiting ? this.planAgain() : undefined)
     this.peers = new Map(
       [...options.peers].map(([node, address]) => [node, new Peer({ node, address, clock, log, isAwaited, onRead })]),
     )
@@ -106,7 +108,7 @@ export class Reconciler {
   }
 
   get #isHurried(): boolean {
-    return this.#isUnsettled && this.#options.clock.nowMs() - this.#changedMs < HURRY_MS
+    return this.#isPlanWaiting && this.#options.clock.nowMs() - this.#changedMs < HURRY_MS
   }
 
   /** The time until the local database is read again. */
@@ -156,7 +158,8 @@ export class Reconciler {
 
   factsOf(observed: DatabaseState, assignments: readonly Assignment[]): Facts {
     const { self, synchronousStandby, isStrict, record, limits, clock } = this.#options
-    const local = clock.nowMs() - this.#refusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
+    const local =
+      clock.nowMs() - this.#synchronousRefusedMs < REFUSAL_KEPT_MS ? { ...observed, maySynchronize: false } : observed
     const peers = new Map([...this.peers].map(([node, { state }]) => [node, state]))
     this.#forbidden = this.#forbidden.filter(({ untilMs }) => untilMs > clock.nowMs())
     const forbidden = union(this.#forbidden.flatMap(({ keys }) => keys))
@@ -178,6 +181,8 @@ export class Reconciler {
     const { observed, assignments: assignmentsNow, clock } = this.#options
     await this.#upkeep.start(signal)
     for (;;) {
+      // Note the running steps before the read. One that ends during the read may be missing from the state, and be planned
+      // again.
       const busy = this.#schedule.running
       const local = this.#restMs > 0 ? observed() : await this.#read()
       this.#options.onState?.(local)
@@ -189,7 +194,7 @@ export class Reconciler {
         const steps = planned.filter((each) => each.kind !== 'wait')
         this.#waits = planned.filter((each) => each.kind === 'wait')
         // The end of a step wakes the loop. Only waits need polling.
-        this.#isUnsettled = planned.some(
+        this.#isPlanWaiting = planned.some(
           (each) =>
             each.kind === 'wait' ||
             ((each.kind === 'begin-ownership' || each.kind === 'seal-copy') && each.afterMs !== undefined),
@@ -203,6 +208,7 @@ export class Reconciler {
   }
 
   async #read(): Promise<DatabaseState> {
+    // Infinity stands for a read in progress. If `wake` clears it meanwhile, the loop reads again at once.
     this.#readMs = Infinity
     const local = await this.#options.observe()
     if (this.#readMs === Infinity) this.#readMs = this.#options.clock.nowMs()
@@ -238,6 +244,8 @@ export class Reconciler {
       ...('why' in step && { why: step.why }),
     }
     const nodes = [self, ...this.peers.keys()].toSorted()
+    // Twins are clones with the same system identifier, which must pick different subscription oids. A peer whose
+    // identifier is not known yet counts as one.
     const hasTwin = [...this.peers.values()].some(({ system = local.system }) => system === local.system)
     const twin = hasTwin ? { place: nodes.indexOf(self), count: nodes.length } : undefined
     const begunMs = clock.nowMs()
@@ -260,8 +268,10 @@ export class Reconciler {
           : 'info'
       log[level]({ ...fields, tookMs: Math.round(clock.nowMs() - begunMs) }, 'step done')
     } catch (error) {
+      // A step that was cancelled, or planned from an outdated state, has not failed, and gets no backoff.
       failure = isOutdatedPlan(error) || calledOff?.aborted ? undefined : messageOf(error)
-      if (step.kind === 'set-synchronous' && isMeridianError(error, 'FORBIDDEN')) this.#refusedMs = clock.nowMs()
+      if (step.kind === 'set-synchronous' && isMeridianError(error, 'FORBIDDEN'))
+        this.#synchronousRefusedMs = clock.nowMs()
       // Log only the message: the details of a PostgreSQL error may contain the application's rows.
       if (!ended.aborted && failure !== undefined) log.warn({ ...fields, reason: failure }, 'step failed')
     }

@@ -32,11 +32,12 @@ const FAILURE_KEPT_MS = 2_000
 const RUNNING_MAX = { long: 6, short: 8 }
 const BATCH_MAX = 4_096
 /**
- * The kinds of running steps that keep a step from starting.
+ * For each kind of step, the kinds of running steps that keep it from starting.
  *
- * - No fence opens beside a pause, or while writes are stopped.
- * - The spare slot must not pass the start of an ownership that the plan does not know yet.
- * - No subscription starts beside a takeover, because it could confirm the former owner's lost commits.
+ * - The fence, the database's check of writes, must not open while another step is pausing or stopping all writes.
+ * - The spare slot keeps WAL for listing the transactions that a failover loses. It must not advance while this database
+ *   begins to own a range, because the plan does not know yet at which LSN that happens.
+ * - No subscription starts during a takeover (failover), because it could confirm the former owner's lost commits.
  */
 const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   'pause-writes': ['begin-ownership', 'open-fence'],
@@ -61,7 +62,10 @@ export type Batch<T = Step> = readonly [T, ...T[]]
 const idOf = ({ kind, on }: Step): string =>
   typeof on === 'string' ? `${kind} ${on}` : `${kind}:${on.start.length}:${on.start}${on.end}`
 
-/** The key by which steps are grouped into batches. */
+/**
+ * The key by which steps are grouped into batches. A step on a named object or on the tenantless rows (`isHome`) runs
+ * alone.
+ */
 function groupOf(step: Step): string {
   if (step.kind === 'narrow-filter') return `narrow ${step.reader}`
   return typeof step.on === 'string' || 'isHome' in step
@@ -136,11 +140,14 @@ export class Schedule {
     for (const step of planned) {
       const id = idOf(step)
       const known = before.get(id)
+      // A step starts once it has been planned for `afterMs`. A change of its `progress`, such as an LSN, restarts that
+      // delay.
       const isSame = known !== undefined && known.step.progress === step.progress && known.step.afterMs === step.afterMs
       const pending: Pending = isSame
         ? { ...known, step, plannedMs: nowMs }
         : { step, dueMs: nowMs + (step.afterMs ?? 0), plannedMs: nowMs, failures: 0 }
       this.#pending.set(id, pending)
+      // `soonerMs` is a shorter delay that replaces `afterMs`. It does not shorten the backoff after a failure.
       const savedMs = step.soonerMs === undefined || pending.failures > 0 ? 0 : (step.afterMs ?? 0) - step.soonerMs
       if (pending.dueMs - savedMs > nowMs) continue
       claims ??= new Claims(busy.flat())

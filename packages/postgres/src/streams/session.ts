@@ -42,6 +42,7 @@ export class Session {
   readonly observe: () => Promise<DatabaseState>
   /** The state that `observe` has read last. */
   state: DatabaseState
+  /** The number (node epoch) of the agent's last registration with its region, and the name of an unfinished attempt. */
   identity: NodeIdentity
   /** A digest of the server's start time and the file of `meridian.agent`. No restored copy has the same value. */
   readonly boot: string
@@ -106,10 +107,12 @@ export class Session {
     if (stored?.node !== node)
       throw new MeridianError('CONFIG_INVALID', `this database belongs to the agent ${stored?.node}, not to ${node}`)
     await control.query(REPAIR_SEQUENCES)
+    // Create the heartbeat row (mark), upgrade an old release's records, and record this start of the server.
     await control.query(OWN_MARK)
     await convert(control, node)
     await recordBoot(control)
     await control.query(`listen ${COPIES_CHANNEL}`)
+    // If a schema change had paused writes, extend the pause: the other databases may have committed that change meanwhile.
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))
     const open = async (until?: AbortSignal): Promise<Client> => {
       const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)

@@ -12,9 +12,10 @@ import { atHome } from './home-copy.ts'
  */
 export async function withHomeLsns(db: Database, state: DatabaseState): Promise<DatabaseState> {
   const copy = state.hasGlobalRows ? atHome(state, state.copies) : undefined
-  const silent = copy?.state === 'following' ? subscriptionOf(state, copy.stream) : undefined
-  if (silent?.receivedLsn !== null) return state
-  const lsn = (await appliedLsn(db, silent.name)) ?? null
-  const withLsns = { ...silent, receivedLsn: lsn, passedLsn: lsn }
-  return { ...state, subscriptions: state.subscriptions.map((each) => (each === silent ? withLsns : each)) }
+  const subscription = copy?.state === 'following' ? subscriptionOf(state, copy.stream) : undefined
+  // Only null needs filling in: the subscription exists, but has no apply worker.
+  if (subscription?.receivedLsn !== null) return state
+  const lsn = (await appliedLsn(db, subscription.name)) ?? null
+  const withLsns = { ...subscription, receivedLsn: lsn, passedLsn: lsn }
+  return { ...state, subscriptions: state.subscriptions.map((each) => (each === subscription ? withLsns : each)) }
 }

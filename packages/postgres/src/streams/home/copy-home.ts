@@ -109,12 +109,13 @@ export async function replaceRows(db: Database, staged: readonly Staged[]): Prom
     const key = keyOf(table, columns)
     const deleteUnless = (match: string): Promise<unknown> =>
       db.query(`delete from ${name} t where ${condition} and not exists (select from ${temporary} s where ${match})`)
-    const present = key === undefined ? 'false' : same(key)
-    await deleteUnless(present)
+    // Without a unique key no rows match, so all are deleted and inserted.
+    const sameKey = key === undefined ? 'false' : same(key)
+    await deleteUnless(sameKey)
     if (key !== undefined) {
       const settable = columns.filter((column) => table.columns.some((it) => it.name === column && !it.isFixed))
       const sets = settable.map((column) => `${quoteName(column)} = s.${quoteName(column)}`)
-      const text = `update ${name} t set ${sets.join()} from ${temporary} s where ${present} and not ${same(settable)}
+      const text = `update ${name} t set ${sets.join()} from ${temporary} s where ${sameKey} and not ${same(settable)}
         and (t.tableoid, t.ctid) in (select tableoid, ctid from ${name} where ${condition})`
       // The update fails if two rows have swapped a unique value. Such rows are then deleted and inserted.
       if (sets.length > 0) await errorOf(db, [{ text }])
@@ -123,14 +124,15 @@ export async function replaceRows(db: Database, staged: readonly Staged[]): Prom
     const list = columns.map(quoteName).join()
     if (columns.length > 0)
       await db.query(`insert into ${name} (${list}) overriding system value select ${list} from ${temporary} s
-        where not exists (select from ${name} t where ${condition} and ${present})`)
+        where not exists (select from ${name} t where ${condition} and ${sameKey})`)
     await db.query(`drop table ${temporary}`)
   }
 }
 
 /** The unique key by which old and new rows are matched. The primary key is preferred, as foreign keys most likely use it. */
 function keyOf({ indexes, columns }: Relation, sent: readonly string[]): readonly string[] | undefined {
-  const isSure = (name: string): boolean => sent.includes(name) && columns.some((it) => it.name === name && it.notNull)
-  const keys = indexes.filter((index) => (index.usable || index.primary) && index.columns.every(isSure))
+  const isSentAndNotNull = (name: string): boolean =>
+    sent.includes(name) && columns.some((it) => it.name === name && it.notNull)
+  const keys = indexes.filter((index) => (index.usable || index.primary) && index.columns.every(isSentAndNotNull))
   return (keys.find(({ primary }) => primary) ?? keys[0])?.columns
 }

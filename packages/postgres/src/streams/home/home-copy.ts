@@ -30,6 +30,7 @@ export function streamsFor<C extends Copy>(state: Overview, copy: C): { on: C; i
 
 /** Whether tenants would find no global rows here. Old ones do not count as missing. */
 export function lacksGlobalRows(local: DatabaseState): boolean {
+  // `unclaimed` keys have the rows that the database had before Meridian was installed.
   if (!local.hasGlobalRows || atHome(local, local.unclaimed) !== undefined) return false
   const copy = atHome(local, local.copies)
   return copy === undefined || (copy.state === 'void' && copy.isEmpty === true)

@@ -13,6 +13,7 @@ const STEPS_MIN = 1_000n
 /** The most calls of `nextval` for one sequence in one poll. */
 const STEPS_MAX = 200_000n
 
+/** Publishes the sequence values, if this database owns a range and has passed the check for a restore (`resumed`). */
 const REPORT_IDS = `select meridian.tell_ids(), meridian.durable() from meridian.boot where ended_ms is null and standing = 'resumed'
   and exists (select from meridian.copy where document ->> 'state' = 'leading')`
 
@@ -57,6 +58,7 @@ export class IdFollower {
       if (why !== undefined) notes.push(why)
       // `nextval` fills a whole cache, and so overshoots its goal. The databases would chase each other if they followed that.
       if (why !== undefined || steps < STEPS_MIN + cache) continue
+      // Close a large gap by `setval` (`jump`), which needs a lock. Otherwise, or if that fails, call `nextval`.
       if (steps <= STEPS_MAX || !(await jump(db, sequence, reported)))
         await withLockTimeout(() => skipValues(db, sequence, reported, STEPS_MAX))
     }

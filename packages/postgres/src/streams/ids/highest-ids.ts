@@ -63,6 +63,7 @@ export async function findHighestIds(
     const sql = `select trunc(max(${column})::numeric) from ${table} where ${column} between ${next} and ${known + (top - known) / 2n}`
     const timeoutMs = Math.ceil(Math.max(endMs - clock.nowMs(), isIndexed ? INDEXED_MS : 0))
     const found = timeoutMs > 0 ? await valueWithin(db, sql, timeoutMs) : undefined
+    // Null: the column has no id that the sequence must pass. Undefined: the scan ran out of time.
     if (found === null) continue
     if (found === undefined) unread.push(table)
     const [margin, share] = [MARGIN.steps * step, (top - known) / MARGIN.partOfRoom]

@@ -21,9 +21,10 @@ const LAST_WAIT = '1s'
 type Context = Pick<StepContext, 'db' | 'clock' | 'log'>
 
 /**
- * Prevents a tenant's ids from going back after a move. If the former owner generated 4,817 and this database is at 34, a reader
- * of `WHERE id > 4817` would miss new rows. So before a range opens here, each sequence advances past the ids of the former
- * owners, at its own offset. A barrier carries an owner's last values. After a takeover, the tables are scanned instead.
+ * Prevents a tenant's ids from going back after a move. If the former owner generated 4,817 and this database is at 34, a
+ * reader of `WHERE id > 4817` would miss new rows. So before a range opens here, each sequence advances past the ids of the
+ * former owners, at its own offset. In a planned move, the owner sends its last values with the barrier, the position at
+ * which it stopped writes. After a failover, the tables are scanned instead.
  *
  * @param bases the positions of the former owners up to which this database has their rows
  */
@@ -40,27 +41,28 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
   const highest = bases.every(isReported) ? undefined : await findHighestIds(db, sequences, clock)
   if (highest?.unread.length)
     log.warn({ tables: highest.unread }, 'the highest ids were not found in time, so the sequences skip a margin')
-  const near = new Map<IdSequence, bigint>()
+  const smallGaps = new Map<IdSequence, bigint>()
   for (const sequence of sequences) {
     const [reported, found] = [sequence.reported, highest?.floors.get(sequence.name)]
+    // The higher of the two, either of which may be missing.
     const floor = found !== undefined && found > (reported ?? found - 1n) ? found : reported
     if (floor === undefined) continue
     const [why, steps] = [whyStuck(sequence, floor), stepsTo(sequence, floor)]
     if (why !== undefined) log.warn({ reason: why }, 'a sequence was not moved on')
-    else if (steps > STEPS.few || sequence.cache > 1n) await pass(context, sequence, floor)
-    else if (steps > 0n) near.set(sequence, floor)
+    else if (steps > STEPS.few || sequence.cache > 1n) await advanceSequence(context, sequence, floor)
+    else if (steps > 0n) smallGaps.set(sequence, floor)
   }
-  if (near.size > 0) await transaction(db, () => skipValuesOfAll(db, near), { lock_timeout: LAST_WAIT })
+  if (smallGaps.size > 0) await transaction(db, () => skipValuesOfAll(db, smallGaps), { lock_timeout: LAST_WAIT })
 }
 
 /** Advances one sequence that is far behind or caches values: by `setval` if it can be locked, and else by `nextval`. */
-async function pass({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
+async function advanceSequence({ db, log }: Context, sequence: IdSequence, floor: bigint): Promise<void> {
   const { name } = sequence
   const steps = stepsTo(sequence, floor)
   if ((await jump(db, sequence, floor)) || steps === 0n) return
   if (steps > STEPS.most) {
     if (await jump(db, sequence, floor, LAST_WAIT)) return
-    // As at a freeze: an error for a few transactions is better than a range that stays closed.
+    // Terminate the sessions that block the lock: an error for a few transactions is better than a range without writes.
     const sessions = await value<number>(db, END_HOLDERS, [name])
     if (sessions) log.warn({ sequence: name, sessions }, 'sessions ended: their transactions held up a sequence')
     if (await jump(db, sequence, floor, LAST_WAIT)) return

@@ -92,6 +92,7 @@ export function changeOf(
   const known = before?.values ?? after ?? []
   const isGlobal = table !== DROPPED && table.tenant === NO_TENANT
   const column = relation.columns.findIndex(({ name }) => name === table.tenant)
+  // Here null means a global row, and undefined that the message lacks the tenant column.
   const [tenant, next] = isGlobal ? [null] : [known[column], after?.[column]]
   return {
     operation: kind,

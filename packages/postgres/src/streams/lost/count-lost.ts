@@ -36,7 +36,7 @@ export async function keepLostCounts(db: Database, condition: string, value: unk
 /**
  * Counts what the requested takeovers have lost. If an exact count is impossible, `unknown` says why.
  *
- * @param local must have been read before the call, so that the tables contain every list that it shows as stored
+ * @param local must have been read before the call, so that lost transactions which it shows as listed are in the tables
  */
 export async function countLost(
   db: Database,
@@ -47,8 +47,10 @@ export async function countLost(
   const taken = request.taken.flatMap(({ keys, generation, boot, markWallMs: wallMs }) =>
     keys ? [{ ...keysOfSpan(keys), generation: Number(generation), boot, wallMs }] : [],
   )
+  // Each takeover names the last heartbeat (mark) that the new owner had received. It must be in this database's past.
   if (taken.some((mark) => stillKnows(local, mark) !== true))
     return { ...none, unknown: 'its database may have been restored or replaced since' }
+  // This database keeps its record of having owned a range until it has listed the range's lost transactions.
   const ownerships = ownOwnerships(local.copies)
   if (taken.some((keys) => overlapping(ownerships, keys).some(({ since }) => since.generation < keys.generation)))
     return { ...none, unknown: 'it has not listed them yet' }
@@ -67,18 +69,18 @@ export async function countLost(
   const all = new Set<string>()
   const byKey = new Map<Key, { readonly tenant: string; readonly transactions: number }>()
   for (const { before, after, tenant, ids } of found) {
-    const isOfIt = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
+    const isLostIn = ({ generation }: { generation: number }): boolean => before < generation && generation <= after
     // An `unlisted` entry that was stored without a known new owner has the same generation in both columns, hence the + 1.
     if (ids.includes(UNLISTED) && taken.some(({ generation }) => before < generation && generation <= after + 1))
       return { ...none, unknown: INCOMPLETE }
     const key = keyOrNone(local.keyType, tenant)
     if (tenant === null || key === undefined) {
-      if (taken.some(isOfIt))
+      if (taken.some(isLostIn))
         return { ...none, unknown: 'it cannot tell the tenant of each: see meridian quarantine list' }
       continue
     }
     const keys = taken[lastAtOrBelow(taken, key)]
-    if (keys === undefined || !rangeContains(keys, key) || !isOfIt(keys)) continue
+    if (keys === undefined || !rangeContains(keys, key) || !isLostIn(keys)) continue
     for (const id of ids) all.add(id)
     byKey.set(key, { tenant, transactions: (byKey.get(key)?.transactions ?? 0) + ids.length })
   }

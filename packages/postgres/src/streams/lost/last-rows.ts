@@ -15,27 +15,31 @@ import { ownRows } from '../verify/compare.ts'
 import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
 import { releaseIfListed } from './quarantine.ts'
 
-// Protects writes that may exist only in a standby's outdated (`void`) copy of a key range, before that copy is
-// deleted. For example, us fails and eu takes over, but ap had received more of us's commits than eu. While us cannot
-// list them, ap saves its rows that differ from eu's in the quarantine: the table `meridian.lost`, which the operator
-// reviews.
+// Protects writes that may exist only in a standby's outdated (`void`) copy of a key range, before that copy is deleted.
+// For example, us-east fails and eu-west takes over, but ap-south had received more of us-east's commits than eu-west.
+// While us-east cannot list them, ap-south saves its rows that differ from eu-west's in the quarantine: the table
+// `meridian.lost`, which the operator reviews.
 
 /** If a copy's differing rows have more characters than this, they stay in their tables instead of being saved. */
 const SAVED_CHARS_MAX = 32 * 2 ** 20
 
-interface Kept {
+interface SavedRows {
   readonly copy: VoidCopy
+  /** The new owner's record of the range, if it is known. */
   readonly successor: Ownership | undefined
   readonly documents: readonly string[]
   /** The rows stay in their tables. */
   readonly keeps: boolean
+  /** How far the copy had the former owner's writes. If set, the entries may be dropped once that database responds. */
   readonly at?: Position | undefined
+  /** The position of the database that the rows were compared with. */
   readonly peerAt?: Position | undefined
 }
 
+/** Stores the quarantine entries. The same commit flags the copy's rows as kept, or allows their deletion. */
 async function store(
   { db, local, log }: StepContext,
-  { copy, successor, documents, keeps, at, peerAt }: Kept,
+  { copy, successor, documents, keeps, at, peerAt }: SavedRows,
 ): Promise<void> {
   const { shard, was } = copy
   const generation = was?.generation ?? 0
@@ -71,9 +75,9 @@ export async function noteUnlisted(context: StepContext, actions: readonly Actio
 /** Puts the rows that the owner lacks, or has with other values, into the quarantine. Then the copy may be deleted. */
 export async function saveRows(context: StepContext, actions: Batch<ActionOf<'save-rows'>>): Promise<void> {
   const owner = await context.connectTo(actions[0].peer)
-  // Of thousands of copies, few have such rows.
+  // Few copies have differing rows, so one scan for all of them first finds out which.
   const copies = actions.map(({ copy }) => copy).toSorted(byStart)
-  const differing = copies.length === 1 ? new Set(copies) : await withOwnRows(context.db, owner, copies)
+  const differing = copies.length === 1 ? new Set(copies) : await differingCopies(context.db, owner, copies)
   const { saved = [], equal = [] } = Object.groupBy(actions, ({ copy }) => (differing.has(copy) ? 'saved' : 'equal'))
   await durably(context.db, () =>
     storeCopies(
@@ -85,13 +89,14 @@ export async function saveRows(context: StepContext, actions: Batch<ActionOf<'sa
   for (const action of saved) await saveCopy(context, owner, action)
 }
 
-async function withOwnRows(
+async function differingCopies(
   db: Database,
   owner: Database,
   copies: readonly VoidCopy[],
 ): Promise<Set<VoidCopy | undefined>> {
   const { keyType } = await readInstallation(db)
   const differing = new Set<VoidCopy | undefined>()
+  // `false` leaves out the tables that are not replicated. `ownRows` yields the rows that only this database has.
   for (const { column = '', rows } of await tablesOf(db, copies, false)) {
     for await (const found of ownRows(rows, db, owner))
       for (const row of found)

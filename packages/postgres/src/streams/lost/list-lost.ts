@@ -21,8 +21,8 @@ import { scriptOf } from './script.ts'
 
 // Prevents a takeover (region failover) from losing acknowledged transactions silently.
 //
-// Example: us has committed up to LSN 900 when it is cut off, and its standby eu takes over at 800. When us returns,
-// its agent decodes the WAL from 800 on, with a copy of a slot that has kept it. It stores each transaction on the
+// Example: us-east has committed up to LSN 900 when it is cut off, and its standby eu-west takes over at 800. When us-east
+// returns, its agent decodes the WAL from 800 on, with a copy of a slot that has kept it. It stores each transaction on the
 // affected keys in the quarantine, the table `meridian.lost`, as JSON and as SQL that the operator can replay.
 //
 // An ownership is the time for which one database takes the writes of a key range, and its successor is the next
@@ -65,13 +65,14 @@ type List = ActionOf<'list-lost'>
 
 /** Stores the transactions that the new owners lack, in one pass over the WAL. The same commit records that they are listed. */
 export async function listLost({ db, local, log }: StepContext, lists: readonly List[]): Promise<void> {
+  // `from` is the slot and LSN at which decoding starts. A list without it has nothing to decode.
   const parts = lists
     .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
     .toSorted(byStart)
   const [earliest] = parts.toSorted((a, b) => a.lsn - b.lsn)
   const slot = `meridian_list_${newId()}`
   if (earliest !== undefined) await copySlot(db, slot, earliest)
-  const losing = new Set<List>()
+  const withLosses = new Set<List>()
   let entries = 0
   const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
     const { copy, successor } = list
@@ -80,7 +81,7 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
        values ($1, $2, $3, $4, $5, $6, $7)`,
       [successor.shard, copy.position.generation, successor.position.generation, id, committedMs, document, statements],
     )
-    losing.add(list)
+    withLosses.add(list)
     entries += 1
   }
   const storeAll = async (): Promise<void> => {
@@ -93,15 +94,15 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     await storeCopies(
       db,
       local,
-      lists.map((list) => listed(list, losing.has(list))),
+      lists.map((list) => listed(list, withLosses.has(list))),
     )
   }
   await durably(db, storeAll, OUTPUT)
   await dropSlot(db, slot)
-  const [first] = losing
+  const [first] = withLosses
   if (first !== undefined)
     log.warn(
-      { shard: first.successor.shard, ranges: losing.size, entries, gap: first.gap },
+      { shard: first.successor.shard, ranges: withLosses.size, entries, gap: first.gap },
       'lost transactions put into quarantine',
     )
 }
@@ -150,6 +151,7 @@ export async function* decode<P extends Part>(
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         for (const part of partsOf(change, keyType, parts)) {
+          // The new owner of this part has received the transaction.
           if (head.commitLsn < part.lsn) continue
           getOrInsert(found, part, () => new Map()).set(place, change)
           // Count twice, because the change's SQL statement is about as long as its JSON.
@@ -157,6 +159,7 @@ export async function* decode<P extends Part>(
         }
       }
     }
+    // Yield at each commit, and inside a transaction that is too large for one entry.
     if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
     for (const [part, byPlace] of found) {
       const changes = [...byPlace.values()]

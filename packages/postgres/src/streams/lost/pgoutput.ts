@@ -31,6 +31,7 @@ const ROW_KINDS = { I: 'insert', U: 'update', D: 'delete' } as const
 
 export function parseMessage(bytes: Buffer): Message {
   let at = 0
+  /** Advances by `count` bytes, and returns the offset before them. */
   const skip = (count: number): number => (at += count) - count
   const letter = (): string => String.fromCodePoint(bytes.readUInt8(skip(1)))
   const int32 = (): number => bytes.readUInt32BE(skip(4))
@@ -52,10 +53,10 @@ export function parseMessage(bytes: Buffer): Message {
       return { kind: 'commit' }
     case 'R': {
       const head = { oid: int32(), schema: name(), name: name() }
-      skip(1)
+      skip(1) // The replica identity setting.
       const columns = many(() => {
         const column = { isKey: (bytes.readUInt8(skip(1)) & 1) === 1, name: name() }
-        skip(8)
+        skip(8) // The type's oid and modifier.
         return column
       })
       return { kind: 'relation', relation: { ...head, columns } }
@@ -64,6 +65,7 @@ export function parseMessage(bytes: Buffer): Message {
     case 'U':
     case 'D': {
       const [kind, oid, first, values] = [ROW_KINDS[type], int32(), letter(), tuple()]
+      // `N` precedes the new row, `O` the whole old row, and `K` the old key.
       if (first === 'N') return { kind, oid, before: undefined, after: values }
       const before = { isWhole: first === 'O', values }
       return { kind, oid, before, after: type === 'U' && letter() === 'N' ? tuple() : undefined }

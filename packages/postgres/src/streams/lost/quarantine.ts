@@ -98,13 +98,13 @@ async function dropWhere(db: Database, condition: string, value: unknown): Promi
 
 /** Gives up the kept rows of those shards that have no entry `unlisted` left. Call it last in a transaction. */
 export async function releaseIfListed(db: Database, shards: readonly ShardId[]): Promise<void> {
-  const free = await rows<{ shard: ShardId }>(
+  const fullyListed = await rows<{ shard: ShardId }>(
     db,
     'select unnest($1::text[]) as shard except select shard from meridian.lost where id = $2',
     [shards, UNLISTED],
   )
-  if (free.length === 0) return
-  const released = new Set(free.map(({ shard }) => shard))
+  if (fullyListed.length === 0) return
+  const released = new Set(fullyListed.map(({ shard }) => shard))
   await changeCopies(db, ({ copies }) =>
     copies.filter((copy) => isKept(copy) && released.has(copy.shard)).map((copy) => voided(copy)),
   )

@@ -69,8 +69,8 @@ function redosOf(change: Change, facts: TableFacts): Redo[] {
 
   // No UPDATE can set a GENERATED ALWAYS identity column to a given value, so the row is deleted and inserted.
   const replaced = (condition: string): Redo => {
-    const kept = facts.columns.filter((column) => !Object.hasOwn(row, column))
-    const insert = `${into([...Object.keys(row), ...kept])} SELECT ${[...values, ...kept.map(name)].join(', ')} FROM gone`
+    const unchanged = facts.columns.filter((column) => !Object.hasOwn(row, column))
+    const insert = `${into([...Object.keys(row), ...unchanged])} SELECT ${[...values, ...unchanged.map(name)].join(', ')} FROM gone`
     const sql = `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING *) ${insert};`
     return { operations: ['delete', 'insert'], sql }
   }
@@ -103,6 +103,7 @@ function whereOf({ key = {}, old }: Change, table: string, { tenant, primaryKey,
 
 const equation = ([column, text]: [string, string | null]): string => `${name(column)} = ${constant(text)}`
 
+/** Control and invisible characters. Constants and names have them as Unicode escapes. */
 const HIDDEN = /[\p{C}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu
 
 const hexOf = (char: string, digits: number): string => (char.codePointAt(0) ?? 0).toString(16).padStart(digits, '0')

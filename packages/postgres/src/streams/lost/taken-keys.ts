@@ -32,9 +32,11 @@ export async function noteTaken(
 ): Promise<void> {
   const taken = steps.flatMap(({ assignment, parts }) =>
     parts.flatMap((part) => {
+      // `base` is the former owner's position from which this database continues, and `since` is when it began to.
       const [base, since] = isOwnership(part)
         ? [part.base, part.since]
         : [part.position, { ...assignment, wallMs: local.nowMs }]
+      // It is a takeover only if another database wrote the rows, and had not stopped its writes at `base` (open-ended).
       if (base === undefined || base.node === self || !isOpenEnded(base)) return []
       if (local.nowMs - since.wallMs > FIRST_OPENING_MS) return []
       const { start, end } = wireKeys(part)

@@ -39,6 +39,7 @@ const SIGNS = `
   where ended_ms is null and id <> ${BOOT_ID_SQL}`
 
 function standingOf({ standing, isUpgraded, lostSlots, isOtherSystem, isPromoted }: Signs): Standing {
+  // `standing` is that of the previous boot. Another restart does not clear the suspicion of a restore.
   if (standing === 'behind' || standing === 'restored') return standing
   // A promotion inside the region is no restore. Whoever operates that failover chooses how much it may lose.
   if (isPromoted && !isOtherSystem) return standing
@@ -67,7 +68,8 @@ export function recordBoot(db: Database): Promise<void> {
     await db.query(`insert into meridian.boot values (${BOOT_ID_SQL}, $1, ${SYSTEM}, meridian.timeline())`, [
       standingOf(signs),
     ])
-    // After a dump or `pg_upgrade`, subscriptions may not know how far they were.
+    // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions
+    // (a hole).
     if (signs.isOtherSystem) {
       await db.query(`delete from meridian.proof;
         insert into meridian.proof (id, has_hole) select term, true from meridian.mark where term <> ''`)

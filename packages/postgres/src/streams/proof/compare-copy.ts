@@ -84,15 +84,16 @@ export async function compareCopies<C extends KeyRange>(
   isCurrent: (copy: C) => boolean,
 ): Promise<[C, Difference][]> {
   const found = new Map<C, Difference>()
-  const open = (): C[] => all.filter((copy) => !found.has(copy) && isCurrent(copy))
-  const parts = partsOf(open())
+  const undecided = (): C[] => all.filter((copy) => !found.has(copy) && isCurrent(copy))
+  const parts = partsOf(undecided())
   if (parts.length === 0) return []
   const tables = await tablesOf(standby, parts, withShared)
-  const [ours, theirs] = await Promise.all([totalsOf(owner, tables), totalsOf(standby, tables)])
-  for (const { table, column, rows: read } of tables.filter((_, at) => ours[at] !== theirs[at])) {
-    if (open().length === 0) break
+  const [atOwner, atStandby] = await Promise.all([totalsOf(owner, tables), totalsOf(standby, tables)])
+  for (const { table, column, rows: read } of tables.filter((_, at) => atOwner[at] !== atStandby[at])) {
+    if (undecided().length === 0) break
     const isShared = column === undefined
     const caughtUp = async (): Promise<void> => {
+      // Wait until the standby has applied a heartbeat row (mark) that the owner writes after now.
       if (isShared || (await reachMark(owner, standby, stream, LAG_MS_MAX))) return
       throw new MeridianError('TOO_STALE', 'the stream does not catch up')
     }
@@ -102,7 +103,7 @@ export async function compareCopies<C extends KeyRange>(
       isShared ? 1 : parts.length,
     )
     const judged = parts.map((part, at) => ({ ...part, kind: kinds.get(isShared ? 0 : at) }))
-    for (const copy of open()) {
+    for (const copy of undecided()) {
       const kind = overlapping(judged, copy).find((part) => part.kind !== undefined)?.kind
       if (kind !== undefined) found.set(copy, differenceOf(table, isShared, kind))
     }

@@ -23,16 +23,17 @@ import type { Difference } from './compare-copy.ts'
 // Prevents a standby whose rows have silently diverged from becoming the owner of a range. For example, somebody skips
 // a transaction with ALTER SUBSCRIPTION ... SKIP: replication goes on, and only a comparison shows the missing rows.
 //
-// A copy is the standby's record of its rows of a key range; its field `unproven` says that it awaits a comparison, or
-// has failed one. A stream is a subscription, and marks are the numbered heartbeat rows in it. A hole is a run of
-// skipped transactions. A transfer, the planned move of a range, polls for a comparison. Other comparisons run in the
-// background.
+// A copy is the standby's record of its rows of a key range; its field `unproven` says that it awaits a comparison, or has
+// failed one. A stream is a subscription, and marks are the numbered heartbeat rows in it. A hole is a run of skipped
+// transactions. A transfer, the planned move of a range, polls for a comparison. Other comparisons run in the background. A
+// copy is in doubt after a manual change, which `unproven.since` dates. An equal comparison ends the doubt, unless it is
+// flagged as `lasts`.
 
 const POLL_EVERY_MS = 500
 /** A stream that lags by more than this is not compared. */
 const BEHIND_MS_MAX = 5_000
 /** A transfer that has not polled for this long counts as ended. */
-const ASKED_MS_MAX = 15_000
+const UNPOLLED_MS_MAX = 15_000
 /** After this time a transfer goes on despite `isReady`, although its standbys will have to copy the rows again. */
 const UNREADY_MS_MAX = 60_000
 /** After a background comparison, the next one waits this many times as long as it took. */
@@ -52,24 +53,24 @@ export interface ComparerOptions {
 }
 
 /** A transfer's request to compare one shard. */
-interface Question {
+interface TransferRequest {
   readonly operation: string
   readonly copies: readonly StreamCopy[]
   readonly stream: string
   readonly worker: string
   readonly failures: string[]
   readonly firstMs: number
-  askedMs: number
+  polledMs: number
   /** `equal`, or what differs. */
   answer?: 'equal' | Difference | undefined
 }
 
-/** One comparison of copies of one stream. A background pass has no questions. */
+/** One comparison of copies of one stream. A background pass has no requests. */
 interface Pass {
   readonly stream: Stream
   readonly copies: readonly StreamCopy[]
-  readonly questions: readonly Question[]
-  readonly form: string
+  readonly requests: readonly TransferRequest[]
+  readonly schemaDigest: string
   readonly stop: LinkedAbort
 }
 
@@ -100,7 +101,8 @@ export function fingerprintOf(
     node === null
   )
     return undefined
-  // A restored owner lacks rows. That difference would bar the one copy that has them from taking over.
+  // A restored owner lacks rows. That difference would bar the one copy that has them from taking over. The standing
+  // `resumed` means that the owner has passed its check for a restore.
   const mark = markOf(local, stream.name)
   if (mark && owner.standing !== 'resumed' && stillKnows(owner, mark) !== true) return undefined
   const publication = owner.publications.find(({ name, current }) => current && name === publicationOf(stream, node))
@@ -123,7 +125,7 @@ export class Comparer {
   readonly #options: ComparerOptions
   readonly #sleep: InterruptibleSleep
   /** The requests of transfers, by shard id. */
-  readonly #questions = new Map<string, Question>()
+  readonly #requests = new Map<string, TransferRequest>()
   readonly #passes = new Set<Pass>()
   /** By stream, since when its copies have been waiting for a background pass. */
   readonly #dueMs = new Map<string, number>()
@@ -137,8 +139,8 @@ export class Comparer {
   }
 
   /**
-   * Adds the state of the comparison to the position that is reported to a transfer. The first call starts the
-   * comparison.
+   * Adds the state of the comparison to the position that is reported to a transfer. The first call starts the comparison.
+   * The transfer waits at `due`, waits without a time limit at `running`, goes on at `passed`, and aborts at `different`.
    *
    * @param isReady while it is false, the transfer is kept waiting, for a limited time
    */
@@ -149,6 +151,7 @@ export class Comparer {
       clock,
     } = this.#options
     const copies = following(state, keys)
+    // All keys must have complete copies that one stream keeps current (`following`).
     const [first] = copies
     if (
       first === undefined ||
@@ -162,28 +165,29 @@ export class Comparer {
     if (isAheadOf(state, first, peers.get(first.source)?.state))
       return { ...position, comparison: 'passed', behindMs: 0 }
     const worker = workerOf(state, first.stream)
-    let question = this.#questions.get(position.shardId)
+    // Start over for another transfer, after a restart of the apply worker, or if a copy no longer follows the same owner.
+    let request = this.#requests.get(position.shardId)
     if (
-      question?.operation !== operation ||
-      question.worker !== worker ||
-      !question.copies.every((copy) => partsNow(state, copy))
+      request?.operation !== operation ||
+      request.worker !== worker ||
+      !request.copies.every((copy) => partsNow(state, copy))
     ) {
-      question = { operation, copies, stream: first.stream, worker, failures: [], firstMs: clock.nowMs(), askedMs: 0 }
-      this.#questions.set(position.shardId, question)
+      request = { operation, copies, stream: first.stream, worker, failures: [], firstMs: clock.nowMs(), polledMs: 0 }
+      this.#requests.set(position.shardId, request)
       this.#sleep.interrupt()
     }
-    question.askedMs = clock.nowMs()
-    const { answer, failures } = question
+    request.polledMs = clock.nowMs()
+    const { answer, failures } = request
     if (answer === 'equal')
       return {
         ...position,
-        comparison: isReady() || question.askedMs - question.firstMs > UNREADY_MS_MAX ? 'passed' : 'running',
+        comparison: isReady() || request.polledMs - request.firstMs > UNREADY_MS_MAX ? 'passed' : 'running',
       }
     if (answer !== undefined) return { ...position, comparison: 'different', obstacle: answer.text }
     const failure = failures.length < FAILURES_MAX ? undefined : `the rows cannot be compared: ${failures.at(-1)}`
     return {
       ...position,
-      comparison: this.#asked.length > 0 ? 'running' : 'due',
+      comparison: this.#transferPasses.length > 0 ? 'running' : 'due',
       obstacle: position.obstacle ?? failure,
     }
   }
@@ -195,69 +199,73 @@ export class Comparer {
         session: { state },
         clock,
       } = this.#options
-      const isOver = ({ askedMs }: Question): boolean => clock.nowMs() - askedMs > ASKED_MS_MAX
-      for (const [shard, question] of this.#questions) if (isOver(question)) this.#questions.delete(shard)
-      for (const { questions, form, stop } of this.#passes) {
-        if (questions.length > 0 && questions.every(isOver)) stop.abort(new Error('nobody needs the comparison'))
-        else if (form !== schemaDigestOf(state)) stop.abort(new Error('the tables changed'))
+      const isOver = ({ polledMs }: TransferRequest): boolean => clock.nowMs() - polledMs > UNPOLLED_MS_MAX
+      for (const [shard, request] of this.#requests) if (isOver(request)) this.#requests.delete(shard)
+      for (const { requests, schemaDigest, stop } of this.#passes) {
+        if (requests.length > 0 && requests.every(isOver)) stop.abort(new Error('nobody needs the comparison'))
+        else if (schemaDigest !== schemaDigestOf(state)) stop.abort(new Error('the tables changed'))
       }
       for (const stream of state.streams) if (stream.kind === 'steady') this.#startDuePass(stream, signal)
     }
   }
 
-  get #asked(): Pass[] {
-    return [...this.#passes].filter(({ questions }) => questions.length > 0)
+  get #transferPasses(): Pass[] {
+    return [...this.#passes].filter(({ requests }) => requests.length > 0)
   }
 
+  /** Starts a pass for the transfers that wait on this stream, or else a background pass if one is due. */
   #startDuePass(stream: Stream, signal: AbortSignal): void {
     const { session, peers, clock, idleMs } = this.#options
     const [local, peer, nowMs] = [session.state, peers.get(stream.source), clock.nowMs()]
-    const [mark, source] = [markOf(local, stream.name), fingerprintOf(local, stream, peer?.state)]
-    if (!peer || !mark || source === undefined || local.nowMs - mark.wallMs > BEHIND_MS_MAX) return
-    const begin = (copies: readonly StreamCopy[], questions: readonly Question[] = []): void =>
+    const [mark, fingerprint] = [markOf(local, stream.name), fingerprintOf(local, stream, peer?.state)]
+    if (!peer || !mark || fingerprint === undefined || local.nowMs - mark.wallMs > BEHIND_MS_MAX) return
+    const begin = (copies: readonly StreamCopy[], requests: readonly TransferRequest[] = []): void =>
       void this.#pass(
-        { stream, copies, questions, form: schemaDigestOf(local), stop: new LinkedAbort(signal, peer.silence) },
+        { stream, copies, requests, schemaDigest: schemaDigestOf(local), stop: new LinkedAbort(signal, peer.silence) },
         peer,
-        source,
+        fingerprint,
       )
 
-    const taken = new Set(this.#asked.flatMap(({ questions }) => questions))
-    const open = [...this.#questions.values()].filter(
-      (each) => each.stream === stream.name && !each.answer && !taken.has(each),
+    const inProgress = new Set(this.#transferPasses.flatMap(({ requests }) => requests))
+    const waiting = [...this.#requests.values()].filter(
+      (each) => each.stream === stream.name && !each.answer && !inProgress.has(each),
     )
-    if (open.length > 0 && this.#asked.length < RUNNING_MAX)
+    if (waiting.length > 0 && this.#transferPasses.length < RUNNING_MAX)
       return begin(
-        open.flatMap(({ copies }) => copies),
-        open,
+        waiting.flatMap(({ copies }) => copies),
+        waiting,
       )
 
     // Copies that differed stay unproven and are compared again, because an operator may have repaired the rows.
-    const isAnew = mark.compared !== source
-    const due = copiesOn(local, stream.name).filter(({ unproven }) => isAnew || (unproven && !unproven.lasts))
-    if (due.length === 0 && !isAnew) return void this.#dueMs.delete(stream.name)
+    const hasNewFingerprint = mark.compared !== fingerprint
+    const due = copiesOn(local, stream.name).filter(
+      ({ unproven }) => hasNewFingerprint || (unproven && !unproven.lasts),
+    )
+    if (due.length === 0 && !hasNewFingerprint) return void this.#dueMs.delete(stream.name)
     // A stream that was compared before and has restarted is the likeliest to have a hole, so it gets no delay.
-    const waitMs = isAnew && (mark.compared || due.length === 0) ? 0 : idleMs
+    const waitMs = hasNewFingerprint && (mark.compared || due.length === 0) ? 0 : idleMs
     const restedMs = Math.max(getOrInsert(this.#dueMs, stream.name, () => nowMs) + waitMs, this.#restsUntilMs)
     // A copy in doubt cannot take over, so it does not wait for the rest to end.
     const isUrgent = due.some(({ unproven }) => unproven?.since !== undefined && !unproven.lasts)
     const atMs = isUrgent ? Math.min(restedMs, this.#urgentFromMs) : restedMs
+    // An odd schema level means that a schema change is half done. The mark has the owner's level.
     if (nowMs >= atMs && this.#passes.size === 0 && local.schema.level % 2 === 0 && mark.level === local.schema.level)
       begin(due)
   }
 
-  async #pass(pass: Pass, peer: Peer, source: string): Promise<void> {
+  async #pass(pass: Pass, peer: Peer, fingerprint: string): Promise<void> {
     const { clock, log } = this.#options
-    const { stream, copies, questions } = pass
+    const { stream, copies, requests } = pass
     const begunMs = clock.nowMs()
     using stop = pass.stop
     this.#passes.add(pass)
     try {
-      const answers = await this.#compare(pass, peer, source)
-      for (const question of questions) {
-        const own = question.copies.map((copy) => answers.get(copy))
-        question.answer = own.every((each) => each === 'equal') ? 'equal' : own.find((each) => typeof each === 'object')
-        // The copy is no longer replicated. Expire the question, so that the transfer's next poll starts a new one.
-        if (question.answer === undefined) question.askedMs = -Infinity
+      const answers = await this.#compare(pass, peer, fingerprint)
+      for (const request of requests) {
+        const own = request.copies.map((copy) => answers.get(copy))
+        request.answer = own.every((each) => each === 'equal') ? 'equal' : own.find((each) => typeof each === 'object')
+        // The copy is no longer replicated. Expire the request, so that the transfer's next poll starts a new one.
+        if (request.answer === undefined) request.polledMs = -Infinity
       }
       const difference = answers.values().find((each) => typeof each === 'object')?.text
       const fields = {
@@ -269,12 +277,12 @@ export class Comparer {
       if (copies.length > 0) log[difference ? 'warn' : 'info'](fields, 'rows compared with the owner')
       this.#sleep.interrupt()
     } catch (error) {
-      for (const { failures } of questions) failures.push(messageOf(error))
+      for (const { failures } of requests) failures.push(messageOf(error))
       if (!stop.signal.aborted) log.warn({ shard: copies[0]?.shard, reason: messageOf(error) }, 'rows not compared')
     }
     stop.abort(new Error('the comparison has ended'))
     this.#passes.delete(pass)
-    if (questions.length > 0) return
+    if (requests.length > 0) return
     this.#dueMs.delete(stream.name)
     if (copies.length === 0) return
     const tookMs = clock.nowMs() - begunMs
@@ -284,9 +292,9 @@ export class Comparer {
 
   /** Compares the copies and stores the results. A copy whose replication has stopped meanwhile gets no answer. */
   async #compare(
-    { stream, copies, questions, form, stop }: Pass,
+    { stream, copies, requests, schemaDigest, stop }: Pass,
     peer: Peer,
-    source: string,
+    fingerprint: string,
   ): Promise<Map<StreamCopy, 'equal' | Difference>> {
     const { session } = this.#options
     const [owner, standby] = await Promise.all([
@@ -301,27 +309,30 @@ export class Comparer {
       if (partsNow(session.state, copy) === undefined) answers.delete(copy)
       return answers.has(copy)
     }
-    const unlisted = questions.length > 0 ? await whyRowsStayBehind(owner) : undefined
+    // A transfer would leave behind the rows of tables that Meridian does not replicate. `isShared` fails the transfer
+    // without flagging the copy.
+    const unlisted = requests.length > 0 ? await whyRowsStayBehind(owner) : undefined
     if (unlisted !== undefined) return new Map(copies.map((copy) => [copy, { isShared: true, text: unlisted }]))
     const differences = await compareCopies(
       { owner, standby, stream: stream.name },
       copies,
-      questions.length > 0,
+      // Only a transfer also compares the shared tables, which the user fills alike in every region.
+      requests.length > 0,
       isCurrent,
     )
     const [theirs, ours] = await Promise.all([readOverview(owner), session.observe()])
-    if (fingerprintOf(ours, stream, theirs) !== source || schemaDigestOf(ours) !== form)
+    if (fingerprintOf(ours, stream, theirs) !== fingerprint || schemaDigestOf(ours) !== schemaDigest)
       throw new MeridianError('UNAVAILABLE', 'the subscription restarted, or its source changed, during the comparison')
     for (const [copy, difference] of differences) if (isCurrent(copy)) answers.set(copy, difference)
     await session.forSteps.use((db) =>
       durably(db, async () => {
-        if (questions.length === 0)
+        if (requests.length === 0)
           await db.query(
             'insert into meridian.proof (id, compared) values ($1, $2) on conflict (id) do update set compared = $2',
-            [idOfStream(stream.name), source],
+            [idOfStream(stream.name), fingerprint],
           )
-        if (copies.some((copy) => judged(ours, copy, answers.get(copy)).length > 0))
-          await changeCopies(db, (state) => copies.flatMap((copy) => judged(state, copy, answers.get(copy))))
+        if (copies.some((copy) => partsToUpdate(ours, copy, answers.get(copy)).length > 0))
+          await changeCopies(db, (state) => copies.flatMap((copy) => partsToUpdate(state, copy, answers.get(copy))))
       }),
     )
     await session.observe()
@@ -330,7 +341,7 @@ export class Comparer {
 }
 
 /** The parts of a copy whose `unproven` changes with this answer. Without an answer, they are flagged for a later pass. */
-function judged(state: DatabaseState, copy: StreamCopy, answer: Question['answer']): StreamCopy[] {
+function partsToUpdate(state: DatabaseState, copy: StreamCopy, answer: TransferRequest['answer']): StreamCopy[] {
   if (answer === undefined)
     return following(state, copy).flatMap((part) => (part.unproven ? [] : [{ ...part, unproven: {} }]))
   const unproven = answer === 'equal' || answer.isShared ? undefined : { difference: answer.text }

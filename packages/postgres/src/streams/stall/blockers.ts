@@ -57,23 +57,23 @@ export class Blockers {
   }
 
   /** Updates the waiting times, and ends blockers at the limit. Call it about twice a second. It never rejects. */
-  async poll(behind: WaitLimits): Promise<void> {
+  async poll(waitLimits: WaitLimits): Promise<void> {
     const { connections, clock, log, signal } = this.#examiner
     const sinceMs = clock.nowMs() - this.#polledMs
     if (this.#isPolling || sinceMs < POLL_EVERY_MS) return
     this.#isPolling = true
     this.#polledMs = clock.nowMs()
     try {
-      const found = behind.size === 0 ? [] : await connections.use((db) => rows<Blocker>(db, ENDABLE))
+      const found = waitLimits.size === 0 ? [] : await connections.use((db) => rows<Blocker>(db, ENDABLE))
       const stepMs = Math.min(sinceMs, STEP_MS_MAX)
       const [before, waiting] = [this.#waitedMs, new Map(found.map((each) => [each.subid, each]))]
       this.#waitedMs = new Map([...before].flatMap(([id, ms]) => (ms > stepMs ? [[id, ms - stepMs]] : [])))
       for (const [id, blocker] of waiting) {
-        const msMax = behind.get(id)
+        const msMax = waitLimits.get(id)
         if (msMax === undefined) continue
         const waitedMs = Math.min(msMax, (before.get(id) ?? 0) + stepMs)
         this.#waitedMs.set(id, waitedMs)
-        if (waitedMs === msMax) await connections.use((db) => this.#free(db, blocker))
+        if (waitedMs === msMax) await connections.use((db) => this.#endBlockers(db, blocker))
       }
     } catch (error) {
       if (!signal.aborted) log.warn({ reason: messageOf(error) }, 'cannot end a transaction that holds up a stream')
@@ -83,12 +83,12 @@ export class Blockers {
   }
 
   /** Ends the transactions that block the apply worker's current transaction. */
-  async #free(db: Database, { worker, transaction }: Blocker): Promise<void> {
+  async #endBlockers(db: Database, { worker, transaction }: Blocker): Promise<void> {
     const { clock, log, signal } = this.#examiner
     const endMs = clock.nowMs() + HOLD_MS_MAX
     const ofWorker = `${ENDABLE} and worker = $1 and transaction = $2`
     /** Waits up to `ms` for the blockers to go, or only for the pid `holder`. Returns one that is still there. */
-    const after = async (ms: number, holder?: number): Promise<Blocker | undefined> => {
+    const blockerAfter = async (ms: number, holder?: number): Promise<Blocker | undefined> => {
       for (const untilMs = clock.nowMs() + ms; ; await clock.sleep(RECHECK_MS, signal)) {
         const found = await rows<Blocker>(db, ofWorker, [worker, transaction])
         const left = found.find((each) => holder === undefined || each.holder === holder)
@@ -96,14 +96,18 @@ export class Blockers {
       }
     }
     await using _ = await this.#holdNewcomers(db, worker)
-    for (let next = await after(GRACE_MS); next !== undefined && clock.nowMs() < endMs; next = await after(0)) {
+    for (
+      let next = await blockerAfter(GRACE_MS);
+      next !== undefined && clock.nowMs() < endMs;
+      next = await blockerAfter(0)
+    ) {
       const { holder, isSuperuser } = next
       log.warn({ process: holder }, 'a transaction has held up a stream for too long, and is ended')
       // A client of a proxy then gets 40001, and keeps its connection.
       await db.query('select pg_notify($1, $2)', [READ_LEASE.channel, `abort ${holder}`])
-      if ((await after(ABORT_MS, holder)) === undefined) continue
+      if ((await blockerAfter(ABORT_MS, holder)) === undefined) continue
       await db.query(`select ${isSuperuser ? 'meridian.end_blocker' : 'pg_terminate_backend'}($1)`, [holder])
-      await after(ABORT_MS, holder)
+      await blockerAfter(ABORT_MS, holder)
     }
   }
 
@@ -117,24 +121,24 @@ export class Blockers {
     const table = await value<string>(db, TABLE_OF_ROW, [worker])
     if (table === undefined) return undefined
     const { connections, log } = this.#examiner
-    const [known, over] = [Promise.withResolvers<number | undefined>(), new AbortController()]
+    const [queuedPid, over] = [Promise.withResolvers<number | undefined>(), new AbortController()]
     const queue = async (other: Database): Promise<void> => {
-      known.resolve(await value<number>(other, 'select pg_backend_pid()'))
+      queuedPid.resolve(await value<number>(other, 'select pg_backend_pid()'))
       try {
         await other.query(
           `begin; set local lock_timeout = ${HOLD_MS_MAX}; lock table only ${table} in exclusive mode; rollback`,
         )
       } finally {
-        // The pool does not reuse a connection after an error, so its backend can be terminated at any time.
+        // The throw below makes the pool discard this connection, so a late `pg_terminate_backend` hits no other work.
         over.abort()
       }
       over.signal.throwIfAborted()
     }
     const queued = connections.use(queue).catch((error: unknown) => {
       if (!over.signal.aborted) log.warn({ reason: messageOf(error) }, 'cannot hold new transactions back')
-      known.resolve(undefined)
+      queuedPid.resolve(undefined)
     })
-    const pid = await known.promise
+    const pid = await queuedPid.promise
     return {
       async [Symbol.asyncDispose]() {
         if (!over.signal.aborted) await db.query('select pg_terminate_backend($1)', [pid])

@@ -37,11 +37,12 @@ export async function readmit(context: Context, copies: readonly RefusedCopy[]):
   const { db, local, badRows } = context
   const tables = (await readRelations(db, copiedTables(await readInstallation(db)))).filter(({ root }) => root === null)
   const changed: Copy[] = []
-  const keep = async (copy: RefusedCopy, bad: BadRow): Promise<void> => {
+  const keepSetAside = async (copy: RefusedCopy, bad: BadRow): Promise<void> => {
     badRows.set(bad.tenant, bad)
     const refusal = refusalOf(bad, await explain(context, local, bad))
     if (refusal.text !== copy.refusal.text) changed.push({ ...copy, refusal })
   }
+  // First retry only the row that failed last, which is cheap. The remaining candidates then get a trial of all their rows.
   const candidates = new Set(copies)
   for (const copy of copies) {
     const known = badRows.get(copy.refusal.tenant)
@@ -51,14 +52,14 @@ export async function readmit(context: Context, copies: readonly RefusedCopy[]):
     const { rival } = await explain(context, local, bad)
     if (copies.some(({ refusal }) => refusal.tenant === rival)) continue
     candidates.delete(copy)
-    await keep(copy, bad)
+    await keepSetAside(copy, bad)
   }
-  // The old rows of a tenant that fails stay, and may be in the way of the others.
+  // The old rows of a tenant that fails stay, and may be in the way of the others. So repeat until no further tenant fails.
   for (let size = Infinity; candidates.size > 0 && candidates.size < size;) {
     size = candidates.size
     for (const [copy, bad] of await tryCopies(context, tables, [...candidates])) {
       candidates.delete(copy)
-      if (bad !== undefined) await keep(copy, bad)
+      if (bad !== undefined) await keepSetAside(copy, bad)
     }
   }
   for (const copy of candidates) changed.push({ ...copy, refusal: undefined })
@@ -74,6 +75,7 @@ async function tryRow(
 ): Promise<BadRow | undefined> {
   const { table, kind } = change
   if (!table.indexes.some(({ primary, identity }) => primary || identity)) return undefined
+  // `fencedBy` is the table's tenant column.
   const key = new Map(namingColumns(table, table.fencedBy ?? '').map((name) => [name, valueOf(change, name) ?? null]))
   // Types that are not built in are compared as text, because their operators are not on the search path.
   const cast = (column: string): string => (table.columns.find(({ name }) => name === column)?.base ? '' : '::text')
@@ -88,6 +90,7 @@ async function tryRow(
     { kind: 'delete', table, key, row: new Map() },
     ...present,
   ]
+  // With no subscription named (`undefined`), the trial skips no tenant's rows.
   return (await inTrial(db, undefined, () => badRowsOf(db, tables, [changes])))[0]
 }
 

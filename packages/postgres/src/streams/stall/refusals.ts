@@ -56,8 +56,9 @@ export class Refusals {
       return
     }
     for (const peer of peers.values()) {
+      // With `differs`, a new copy would delete a row that exists only here. An operator must ask for that.
       const copies = this.copies.filter((copy) => !copy.refusal.differs && this.#isSentBy(peer, local, copy))
-      if (copies.some((copy) => this.#timesOf(copy).dueMs <= nowMs)) return void this.#try(local, peer, copies)
+      if (copies.some((copy) => this.#timesOf(copy).dueMs <= nowMs)) return void this.#runTrial(local, peer, copies)
     }
   }
 
@@ -68,13 +69,16 @@ export class Refusals {
     }))
   }
 
-  /** Whether the peer owns the tenant, publishes it to this database, and has the same schema. */
+  /**
+   * Whether the peer is reachable, has passed its check for a restore (`resumed`), has the same schema, owns the tenant,
+   * and publishes it to this database.
+   */
   #isSentBy({ state }: Peer, local: DatabaseState, copy: RefusedCopy): boolean {
     if (typeof state !== 'object' || state.standing !== 'resumed' || otherForm(local, state) !== undefined) return false
     return holds(ledIn(state, copy), copy) && holds(filterFor(state, this.#examiner.self)?.keys ?? [], copy)
   }
 
-  async #try(local: DatabaseState, peer: Peer, copies: readonly RefusedCopy[]): Promise<void> {
+  async #runTrial(local: DatabaseState, peer: Peer, copies: readonly RefusedCopy[]): Promise<void> {
     const { self, clock, log } = this.#examiner
     const [begunMs, outdated] = [clock.nowMs(), new AbortController()]
     this.#trial = { copies, outdated }

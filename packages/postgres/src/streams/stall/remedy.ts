@@ -31,6 +31,7 @@ interface Explanation {
   readonly differs?: true
 }
 
+/** The columns that identify the row in a message. `fencedBy` is the table's tenant column. */
 const columnsOf = ({ change: { table } }: BadRow): string[] => namingColumns(table, table.fencedBy ?? '')
 
 export function placeOf(bad: BadRow): string {
@@ -104,17 +105,19 @@ async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: 
   const cause = `it conflicts in ${bad.error.constraint} with ${other ? `the row ${formatRow(columns, other)}` : 'another row'}`
   if (other === undefined) return { cause, remedy: ALIGN }
   const rival = other[columns.indexOf(bad.change.table.fencedBy ?? NO_TENANT)] ?? homeTenant(local.keyType)
-  const [holder] = overlapping(local.copies, spanOfTenant(local.keyType, rival))
+  // The remedy depends on what this database does with the conflicting row's tenant: it may write it (`leading`), replicate
+  // it (`following`), have set it aside (`refusal`), or merely have leftover rows.
+  const [rivalCopy] = overlapping(local.copies, spanOfTenant(local.keyType, rival))
   if (rival === bad.tenant) {
     const [ours, theirs] = [await brokenRule(db, bad), await brokenRule(owner, bad)]
-    if (holder?.state !== 'following' || !isDeepStrictEqual(ours, theirs)) return { cause, remedy: ALIGN, rival }
+    if (rivalCopy?.state !== 'following' || !isDeepStrictEqual(ours, theirs)) return { cause, remedy: ALIGN, rival }
     // The owner made the same change under the same constraint, so it did not have the conflicting row.
     const remedy = "If that row is not needed, run `meridian postgres recopy URL` for the standby's database"
     return { cause: `${cause} that the standby has`, remedy, rival, differs: true }
   }
-  if (holder?.refusal !== undefined)
+  if (rivalCopy?.refusal !== undefined)
     return { cause: `${cause}, whose tenant is set aside`, remedy: 'Follow the remedy for that tenant', rival }
-  if (holder?.state === 'leading' || (holder !== undefined && hasStream(holder)))
+  if (rivalCopy?.state === 'leading' || (rivalCopy !== undefined && hasStream(rivalCopy)))
     return { cause, remedy: 'Give the latter another value, at its owner', rival }
   const remedy =
     "If that row is not needed, delete it there as the agent's role, after `set session_replication_role = replica`"

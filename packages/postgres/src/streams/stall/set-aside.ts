@@ -33,7 +33,7 @@ export const OF_THE_TABLE = /^42/
  * Whether a schema version is being rolled out, but is not active yet. It can still be rolled back. The stream then
  * goes on, and nothing has to be copied again.
  */
-async function isBeforeGate(db: Database): Promise<boolean> {
+async function isSchemaPending(db: Database): Promise<boolean> {
   const sql =
     'select exists (select from meridian.schema, meridian.schema_version where version > greatest(active, completed))'
   return (await value(db, sql)) === true
@@ -56,7 +56,7 @@ export async function judgeStream(
   subscription: number,
 ): Promise<Aside | Stop | undefined> {
   const { db } = sides
-  const [local, wasBeforeGate] = [await observe(db), await isBeforeGate(db)]
+  const [local, wasSchemaPending] = [await observe(db), await isSchemaPending(db)]
   const found = await findBadRows(sides, subscription)
   if (typeof found === 'string') return { reason: found }
   if (found[0] === undefined) return undefined
@@ -68,7 +68,7 @@ export async function judgeStream(
       remedy,
     }
   }
-  if (wasBeforeGate || (await isBeforeGate(db)))
+  if (wasSchemaPending || (await isSchemaPending(db)))
     return {
       ...(await stop(found[0])),
       remedy: 'Take the new version of the schema back: see `meridian schema status`',
@@ -91,8 +91,9 @@ export async function judgeStream(
 }
 
 function canLeaveOut({ kind, oldPublication }: Stream, { isSkippable, error }: BadRow): boolean {
-  // An owner that fetches its rows needs them all. A stream of 0.4.0 is handed over whole.
+  // A new owner needs all its rows. A stream of release 0.4.0 (`oldPublication`) can only be replaced as a whole.
   if (kind === 'fetch' || oldPublication !== undefined) return false
+  // An initial copy can also start over without the tenant, unless the error would hit every row of the table.
   return isSkippable || (kind === 'temporary' && !OF_THE_TABLE.test(error.code ?? ''))
 }
 

@@ -31,6 +31,7 @@ export const SILENT = `its stream has applied nothing for more than ${SILENT_MS 
 /** What is known of a stream while it remains at one position. It is replaced when the stream advances. */
 interface StreamWatch {
   readonly stream: Stream
+  /** Identifies the position. `moved` aborts when the stream leaves it. */
   readonly place: string
   readonly sinceMs: number
   readonly moved: AbortController
@@ -62,7 +63,7 @@ export class Stalls {
     this.#blockers = new Blockers(examiner)
   }
 
-  /** Merges the stalls into other obstacles. A shard shows only its first, so a known cause that stops a whole stream leads. */
+  /** Merges the stalls into other obstacles. A shard shows only its first obstacle, so known causes of a stall come first. */
   mergeInto(others: readonly Obstacle[]): Obstacle[] {
     const nowMs = this.#examiner.clock.nowMs()
     const obstaclesOf = (text: (watch: StreamWatch) => string | undefined): Obstacle[] =>
@@ -123,11 +124,11 @@ export class Stalls {
     if (subscription?.enabled !== true) return undefined
     const { oid, unready, errors, running } = subscription
     const nowMs = this.#examiner.clock.nowMs()
-    // Marks also arrive while a first copy fails.
+    // Marks also arrive while an initial copy fails. So while tables are `unready`, only their number counts as progress.
     const place = `${oid} ${unready} ${unready > 0 ? '' : mark?.n}`
     const last = this.#watches.find((each) => each.stream.name === stream.name)
     // Start from the previous error count: the stream may have advanced and failed again since the last poll.
-    const known = last?.subscription.errors ?? errors
+    const previousErrors = last?.subscription.errors ?? errors
     const watch =
       last?.place === place
         ? last
@@ -135,7 +136,7 @@ export class Stalls {
             stream,
             place,
             subscription,
-            errors: known,
+            errors: previousErrors,
             misses: 0,
             sinceMs: nowMs,
             dueMs: nowMs,
@@ -144,7 +145,15 @@ export class Stalls {
           }
     watch.subscription = subscription
     watch.errors = Math.min(watch.errors, errors)
-    if (copiesOn(local, stream.name).length === 0 || unready > 0 || !running || mark?.barrier || errors !== known)
+    // Silence is explained if the stream carries no tenant, still copies, has no worker or has new errors, or if its source
+    // has paused writes for a schema change (`barrier`).
+    if (
+      copiesOn(local, stream.name).length === 0 ||
+      unready > 0 ||
+      !running ||
+      mark?.barrier ||
+      errors !== previousErrors
+    )
       watch.excusedMs = nowMs
     return watch
   }
@@ -153,22 +162,25 @@ export class Stalls {
     const { connections, peers, clock, log, signal } = this.#examiner
     const { stream, subscription } = watch
     const [peer, begunMs] = [peers.get(stream.source), clock.nowMs()]
-    let isFreed = false
+    let hasSetAside = false
+    // Start no other examination of this stream until this one has ended.
     watch.dueMs = Infinity
     try {
       watch.heldLock = await connections.use((db) => heldLock(db, subscription.oid))
+      // A string as its state means that the source is unreachable, which accounts for the errors so far.
       if (peer === undefined || typeof peer.state === 'string')
         Object.assign(watch, { errors: subscription.errors, misses: 0 })
-      else if (watch.heldLock === undefined && hasFailed(watch)) isFreed = await this.#free(watch, peer)
+      else if (watch.heldLock === undefined && hasFailed(watch))
+        hasSetAside = await this.#setBadTenantsAside(watch, peer)
     } catch (error) {
       if (!signal.aborted)
         log.warn({ stream: stream.name, reason: messageOf(error) }, 'a stream that stands still was not examined')
     }
-    watch.dueMs = isFreed ? clock.nowMs() + STILL_MS.failing : afterPause(clock, begunMs)
+    watch.dueMs = hasSetAside ? clock.nowMs() + STILL_MS.failing : afterPause(clock, begunMs)
   }
 
   /** Runs a trial, and returns whether tenants were set aside. */
-  async #free(watch: StreamWatch, peer: Peer): Promise<boolean> {
+  async #setBadTenantsAside(watch: StreamWatch, peer: Peer): Promise<boolean> {
     const { connections, log } = this.#examiner
     const { stream, subscription, moved } = watch
     const found = await withSides(this.#examiner, peer, moved.signal, (sides) =>
@@ -188,6 +200,6 @@ export class Stalls {
   }
 }
 
-/** Whether there are enough new errors for a trial. That of an initial copy takes as long as the copy, so it needs two. */
+/** Whether there are enough new errors for a trial. An initial copy needs two, because its trial takes as long as the copy. */
 const hasFailed = ({ subscription, errors }: StreamWatch): boolean =>
   subscription.errors - errors >= (subscription.unready > 0 ? FAILURES_MIN : 1)

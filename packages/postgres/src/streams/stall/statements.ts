@@ -43,6 +43,7 @@ function insertOf({ table, row }: Pending, all: readonly Pending[], bind: Bind):
 function updateOrDeleteOf(change: Change, bind: Bind): string {
   const { table } = change
   const columnOf = (name: string): Column | undefined => table.columns.find((each) => each.name === name)
+  // No UPDATE can set a GENERATED ALWAYS identity column (`isFixed`). If no other is left, a bare `select` does nothing.
   const settable = [...change.row].filter(([name]) => columnOf(name)?.isFixed !== true)
   if (change.kind === 'update' && settable.length === 0) return 'select'
   const index = table.indexes.find(({ identity }) => identity) ?? table.indexes.find(({ primary }) => primary)

@@ -62,6 +62,7 @@ export async function badRowsOf(
   tables: readonly Relation[],
   batches: AsyncIterable<Pending[]> | Iterable<Pending[]>,
 ): Promise<BadRow[]> {
+  // `fencedBy` is a table's tenant column. Rows without a tenant count as rows of the lowest tenant, `home`.
   const home = homeTenant((await readInstallation(db)).keyType)
   const tenantOf = (change: Change): string => valueOf(change, change.table.fencedBy ?? NO_TENANT) ?? home
   const found = new Map<string, BadRow>()
@@ -76,6 +77,8 @@ export async function badRowsOf(
       await search(changes.splice(0, changes.length / 2))
       return search(changes)
     }
+    // Repeat the change while the guard skips everything. `attempt` is the savepoint of `errorOf`; the rollback undoes
+    // SKIP_ALL.
     const isSkippable = (await errorOf(db, [SKIP_ALL, ...statements, { text: 'rollback to attempt' }])) === undefined
     found.set(tenantOf(change), { tenant: tenantOf(change), change, error, isSkippable })
   }

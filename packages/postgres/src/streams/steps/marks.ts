@@ -11,12 +11,17 @@ import type { Moment, News } from '../news.ts'
 
 /** The columns in which a mark differs from the previous one. */
 export interface MarkChanges {
+  /** With `columns`, digests of the sender's tables. `level` is the progress of its schema changes. */
   readonly tables?: string
   readonly columns?: string
   readonly level?: number
+  /** The standby that the sender's commits wait for. */
   readonly synchronous?: NodeId | null
+  /** The id of a pause of all writes for a schema change. Null ends the pause. */
   readonly barrier?: string | null
+  /** The id of the pause in which the last such change ran. */
   readonly frozen_at?: string | null
+  /** The temporary subscription whose ranges pass to the permanent one at this mark. */
   readonly handover?: { readonly stream: string }
 }
 

@@ -25,10 +25,10 @@ import type { MarkChanges } from './marks.ts'
 // write commits behind a position that standbys take to be final.
 //
 // An ownership is the unbroken time for which one database writes a range. The fence is the check in the database that
-// refuses all other writes. A mark is a heartbeat row that carries announcements to the standbys through replication,
-// and a barrier is a mark after which the range has no writes. In a move from us to eu, us runs `freeze`: it blocks new
-// writes, waits for the writers, and announces a barrier. When eu has applied the barrier it runs `lead`, and us runs
-// `retire`.
+// refuses all other writes. A mark is a heartbeat row that carries announcements to the standbys through replication, and a
+// barrier is a mark after which the range has no writes. In a move from us-east to eu-west, us-east runs `freeze`: it
+// blocks new writes, waits for the writers, and announces a barrier. When eu-west has applied the barrier it runs `lead`,
+// and us-east runs `retire`.
 
 /** Changes ownerships, and announces that to the standbys in the same commit. */
 function announce(
@@ -44,6 +44,7 @@ function announce(
       local,
       changes.map(({ ownership }) => ownership),
     )
+    // The announcement is addressed by the publications' row filters, so fail if one has lost keys since the plan.
     await db.query('select meridian.assert_filters($1)', [version])
     await sendMark(db, {
       kind: mark.handover ? 'handover' : 'terms',
@@ -64,9 +65,11 @@ export async function lead(
   steps: readonly ActionOf<'begin-ownership' | 'open-fence'>[],
 ): Promise<void> {
   const { db, local, leaseLeft } = context
+  // A shard needs no announcement if all its keys have running ownerships that match the assignment.
   const changing = steps.filter(
     ({ assignment, parts }) => !holds(parts, assignment) || !parts.every((part) => isRunningFor(part, assignment)),
   )
+  // A barrier in the database's own mark is left from `pause`, and is withdrawn before any shard opens.
   const hasBarrier = ownMark(local)?.barrier !== null
   const resumes = hasBarrier && steps.some(({ opens }) => opens)
   await passIds(
@@ -79,6 +82,8 @@ export async function lead(
       (at) => changing.flatMap(({ assignment, parts }) => led(at, assignment, parts)),
       resumes ? { barrier: null } : {},
     )
+  // Also open a shard that lacked only the lease, the region's time-limited right to write, if that has arrived since the
+  // plan.
   const opened = steps.filter(
     ({ opens, lacksLease, assignment }) => opens || (lacksLease && !hasBarrier && assignment.leased),
   )
@@ -101,7 +106,11 @@ const fenceRowsOver = ({ local }: StepContext, ranges: readonly KeyRange[]): Sha
   ...new Set(ranges.flatMap((keys) => overlapping(local.fenceRows, keys).map(({ shard }) => shard))),
 ]
 
-/** Blocks new writes to these shards, and waits for running ones. Sessions that take too long are terminated. */
+/**
+ * Blocks new writes to these shards, and waits for running ones. Sessions that take too long are terminated.
+ *
+ * @param keepsReaders proxies may go on reading the shards here, because no other database will open them
+ */
 async function drain(
   { db, log, calledOff }: StepContext,
   shards: readonly ShardId[],
@@ -159,7 +168,7 @@ export async function pause(context: StepContext): Promise<void> {
   await drain(
     context,
     (await readFenceRows(db)).map(({ shard }) => shard),
-    true,
+    true, // keepsReaders
   )
   await durably(db, () => sendHeartbeat(db, { barrier: newPauseBarrier(), tables, columns }))
 }

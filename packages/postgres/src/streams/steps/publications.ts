@@ -77,6 +77,7 @@ export function widen(db: Database, { name, reader, added }: ActionOf<'widen-fil
   if (name === ALL_ROWS) return publish(db, name)
   return withFilters(db, async (filters) => {
     const before = filters.find((each) => each.name === name) ?? (reader && { name, reader, keys: [], settled: [] })
+    // The filter has been dropped since the plan, and the step names no reader for a new one.
     if (!before) return
     const keys = union([...before.keys, ...added])
     await publish(db, name, keys)

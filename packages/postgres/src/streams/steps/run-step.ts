@@ -57,7 +57,8 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   async 'copy-rows'(context, steps) {
     const ownerships = each(steps, 'ownership')
     const successors = ownerships.map(({ position }) => position)
-    // A new copy begins by deleting the old rows, and the owner may be restored before it ends.
+    // A new copy begins by deleting the old rows, and the owner may be restored from a backup before it ends. So first
+    // record the owner's position, on which this deletion relies.
     await recordSuccessors(context.db, successors)
     const stream = { kind: 'temporary', source: steps[0].peer, failover: false } as const
     await makeStream(context, stream, ownerships, steps[0].isHome)
@@ -72,6 +73,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   },
   'seal-copy': ({ db, local }, steps) => seal(db, local, each(steps, 'copy')),
   'abandon-copy': ({ db, local }, steps) => abandon(db, local, each(steps, 'copy')),
+  // These two steps act only on the copies that the control plane confirms it no longer needs (`released`).
   'unfollow-owner': async (context, steps) =>
     detach(context.db, context.local, await released(context, each(steps, 'copy'))),
   'release-copy': async (context, steps) =>
@@ -95,7 +97,9 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'save-rows': saveRows,
   'settle-saved': ({ db }, [{ shard, at, isKnown }]) => settleSaved(db, shard, at, isKnown),
 
+  // Records the result of the check for a restore from a backup.
   'set-standing': ({ db }, [{ standing }]) => setStanding(db, standing),
+  // Ends an operator's `force-open`. A shard goes on under the shortest lease of its assignments, or closes if it has none.
   'release-forced': ({ db, leaseLeft }, [{ released }]) =>
     releaseForced(db, (shard) => {
       const leases = released.get(shard)?.map((assignment) => leaseLeft(assignment))
@@ -113,6 +117,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
 
   'set-synchronous': ({ db }, [{ names }]) => synchronize(db, names),
   'stop-writes': stopWaitingWrites,
+  // The record tells a failover whether commits wait for the synchronous standby (`in-step`) or not (`alone`).
   'read-record': async ({ record, signal }) => await record?.read(signal),
   'record-alone': async ({ record, signal }, [{ standby }]) =>
     await record?.write(standby === undefined ? 'none' : 'alone', standby, signal),

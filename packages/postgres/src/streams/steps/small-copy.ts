@@ -110,7 +110,8 @@ export async function readRows(
   const found = await selected(sender, [
     'savepoint unlocked',
     ...tables.map(([, columns, , source]) => `select ${columns} ${source}; rollback to unlocked`),
-    // A table that a migration has rewritten looks empty in an older snapshot.
+    // A table that a migration has rewritten looks empty in an older snapshot. So leave the snapshot, and check that the
+    // source's counters of schema changes still equal those of this database.
     'rollback',
     `select from meridian.schema where freezes = ${schema.freezes} and expanded + completed = ${schema.level}`,
   ])
@@ -190,6 +191,7 @@ export async function insertRows(
       await db.query(`insert into ${name} (${columns}) overriding system value values ${tuples.join()}`, values)
     }
   }
+  // Fail if the subscription has a table that was not read. `meridian.signal` carries only heartbeats, and needs no copy.
   const lacksTable = await value(
     db,
     `select true from pg_subscription_rel where srsubid = (select oid ${OWN_SUBSCRIPTION}) and srrelid <> all($2::regclass[])`,

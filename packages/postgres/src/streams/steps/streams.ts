@@ -65,34 +65,39 @@ export async function makeStream(
   const { db, self, local, twin } = context
   const { kind, source } = wanted
   const { tables, timeline, schema } = local
-  const [name, keys, copies] = [streamName(newId(), self), union(originals), kind !== 'steady']
-  const bringsTenants = copies && !isHome
+  const [name, keys, hasInitialCopy] = [streamName(newId(), self), union(originals), kind !== 'steady']
+  const bringsTenants = hasInitialCopy && !isHome
   const replaces = bringsTenants && (await tableWithRows(db, keys)) !== undefined
   // Connect in parallel, as each login takes five round trips. But a replacement may wait without limit, and must not
   // hold a WAL sender meanwhile.
-  const [other, early] = await Promise.all([
+  const [sourceDb, earlySender] = await Promise.all([
     context.connectTo(source),
     bringsTenants && !replaces ? openSender(context, source) : undefined,
   ])
-  if (replaces && !(await tryCopy(context, other, keys, kind === 'fetch'))) return
-  if (replaces) await awaitCopyStart(context, other)
-  if (copies) await (isHome ? narrow : deleteRows)(db, keys)
-  const sender = replaces ? await openSender(context, source) : early
-  for (const end of [db, other]) await pinStreamSettings(end)
-  if (copies)
+  // A fetch needs every row. Otherwise the trial excludes the tenants whose rows fail, and the next plan copies the rest.
+  if (replaces && !(await tryCopy(context, sourceDb, keys, kind === 'fetch'))) return
+  if (replaces) await awaitCopyStart(context, sourceDb)
+  // Both remove the keys from this database's own publications. `narrow` leaves the rows in place.
+  if (hasInitialCopy) await (isHome ? narrow : deleteRows)(db, keys)
+  const sender = replaces ? await openSender(context, source) : earlySender
+  for (const end of [db, sourceDb]) await pinStreamSettings(end)
+  if (hasInitialCopy)
     await publishAt(
-      other,
+      sourceDb,
       await readInstallation(db),
       temporaryPublication(name),
       keys,
       kind === 'fetch' ? undefined : self,
     )
+  // The rows arrive in one of three ways. The agent loads global rows from the slot's exported `snapshot`. It reads the
+  // rows of tenants along with the slot if they are few (`small`). Otherwise PostgreSQL's table synchronization copies
+  // them.
   const snapshot = isHome
-    ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), other, name)
+    ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), sourceDb, name)
     : undefined
   const { madeMs, small } = sender
-    ? await createSlotWithRows(context, sender, other, name)
-    : { madeMs: snapshot?.nowMs ?? (await createSlot(other, name)), small: undefined }
+    ? await createSlotWithRows(context, sender, sourceDb, name)
+    : { madeMs: snapshot?.nowMs ?? (await createSlot(sourceDb, name)), small: undefined }
   const stream = { ...wanted, name, tables, timeline, freezes: schema.freezes, madeMs }
   const publication = publicationOf(stream, self)
   const copyOf = ({ shard, history, position, ...range }: FilledCopy): StreamCopy => ({
@@ -109,7 +114,7 @@ export async function makeStream(
   /** @param fill brings the rows, in place of PostgreSQL's first copy */
   const begin = (fill?: () => Promise<void>): Promise<void> => {
     const work = async (): Promise<void> => {
-      await subscribe(db, name, sourceOf(context, source), { publication, copies: copies && !fill, twin })
+      await subscribe(db, name, sourceOf(context, source), { publication, copies: hasInitialCopy && !fill, twin })
       if (fill) await db.query(announceWriteSql('copy'))
       await fill?.()
       await storeStream(db, stream)
@@ -123,7 +128,7 @@ export async function makeStream(
     if (snapshot) {
       // Record the stream before the long load: the source drops a slot for which it sees no stream here.
       await storeStream(db, { ...stream, isFilling: true })
-      const staged = await stageRows({ db, owner: other }, publication, keys, snapshot)
+      const staged = await stageRows({ db, owner: sourceDb }, publication, keys, snapshot)
       await begin(() => replaceRows(db, staged))
     } else if (small) {
       await begin(() => insertRows(context, name, small)).catch((error: unknown) => {
@@ -133,7 +138,7 @@ export async function makeStream(
     } else await begin()
   } catch (error) {
     // Drop the slot now. The source would do so only after a while, and the next attempt creates another.
-    await dropSlot(other, name).catch(() => {})
+    await dropSlot(sourceDb, name).catch(() => {})
     throw error
   }
 }
@@ -142,6 +147,7 @@ export async function start(context: StepContext, { name, source, failover }: St
   const { db, local } = context
   await reconnect(db, name, sourceOf(context, source))
   if (subscriptionOf(local, name)?.enabled === true) return
+  // Each table needs Meridian's replica trigger, which skips rows from a wrong source.
   await db.query(ASSERT_GUARDED)
   // PostgreSQL passes this option on to the slot at the source.
   if (failover) await db.query(`alter subscription ${quoteName(name)} set (failover = true)`)
@@ -151,16 +157,18 @@ export async function start(context: StepContext, { name, source, failover }: St
 /** Subscribes to tables that were added. Until they are copied, no copy of the stream is complete, and no range joins it. */
 export async function refresh(context: StepContext, stream: Stream): Promise<void> {
   const { db, local } = context
-  const learning = { ...stream, tables: '', freezes: local.schema.freezes }
+  // An empty digest of tables matches no source's, so the stream counts as incomplete until the last line.
+  const refreshing = { ...stream, tables: '', freezes: local.schema.freezes }
   await reconnect(db, stream.name, sourceOf(context, stream.source))
   await durably(db, async () => {
     // Wait for an apply worker that is processing a mark (heartbeat row), because it has read the old list of tables.
     await db.query('select meridian.next_version()')
-    await storeStream(db, learning)
+    await storeStream(db, refreshing)
   })
+  // A new table that a migration has filled in every database must not be copied as well.
   const isFilled = await value<boolean>(db, `select ${lacksFilledSql('$1')}`, [stream.name])
   await db.query(`alter subscription ${quoteName(stream.name)} refresh publication with (copy_data = ${!isFilled})`)
-  await durably(db, () => storeStream(db, { ...learning, tables: local.tables }))
+  await durably(db, () => storeStream(db, { ...refreshing, tables: local.tables }))
 }
 
 /** Drops a stream, and commits how far its copies have come. The source drops its slot. */

@@ -54,7 +54,7 @@ export async function subscribe(
   source: Source,
   { publication, copies, twin }: Subscribing,
 ): Promise<void> {
-  const isOwn = (oid = 0): boolean => twin === undefined || oid % twin.count === twin.place
+  const hasOwnRemainder = (oid = 0): boolean => twin === undefined || oid % twin.count === twin.place
   const consumeOid = 'select oid, lo_unlink(oid) from lo_create(0) oid'
   const options = [
     `create_slot = false, enabled = false, streaming = off, copy_data = ${copies}`,
@@ -64,10 +64,10 @@ export async function subscribe(
     `create subscription ${quoteName(name)} connection ${conninfo} publication ${quoteName(publication)}, ${MARKS} with (${options.join(', ')})`
   await db.query('savepoint subscribe')
   for (let tries = 0; tries < OID_TRIES_MAX; tries++) {
-    if (twin !== undefined && !isOwn(((await value<number>(db, consumeOid)) ?? 0) + 1)) continue
+    if (twin !== undefined && !hasOwnRemainder(((await value<number>(db, consumeOid)) ?? 0) + 1)) continue
     await withConninfo(db, source, create)
     // Another session may have taken that oid in between.
-    if (isOwn(await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name]))) {
+    if (hasOwnRemainder(await value<number>(db, `select oid ${OWN_SUBSCRIPTION}`, [name]))) {
       // In the statement above, this option would cause a warning, which the server logs with the password.
       if (source.major >= 16) await db.query(`alter subscription ${quoteName(name)} set (origin = none)`)
       return

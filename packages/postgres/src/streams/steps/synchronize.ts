@@ -36,6 +36,7 @@ export async function synchronize(db: Database, names: string): Promise<void> {
  * standby lacks. The freeze terminates their sessions instead.
  */
 export async function stopWaitingWrites({ db }: StepContext): Promise<void> {
+  // The fence, the database's check of writes, has a row for each shard (range of tenants) that is written here.
   const shards = (await readFenceRows(db)).map(({ shard }) => shard)
   await freezeShards(db, shards, { keepsReaders: true })
   await synchronize(db, '')

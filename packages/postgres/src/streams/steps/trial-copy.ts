@@ -61,6 +61,7 @@ export async function tryCopy(
   calledOff?.throwIfAborted()
   if (found.length === 0) return true
 
+  // Setting tenants aside is no remedy if a column or privilege is missing, or if a table refuses rows of too many tenants.
   const blocking =
     found.find(({ error }) => needsAll || OF_THE_TABLE.test(error.code ?? '')) ?? beyondLimit(local, found)
   if (blocking !== undefined) {
@@ -87,6 +88,7 @@ async function findRefusedRows(context: StepContext, sides: Sides, keys: readonl
     .filter(({ root }) => root === null)
     .map((table): Filtered => ({ ...table, condition: rowsOf(table.fencedBy ?? NO_TENANT) }))
   await owner.query('begin isolation level repeatable read, read only')
+  // `small` has all rows, or is undefined if they are too many or take too long to read.
   const small = await readRows(context, owner, ALL_ROWS, tables).catch((error: unknown) => {
     if (codeOf(error) !== QUERY_CANCELED) throw error
     return undefined

@@ -19,5 +19,6 @@ export async function warmUp(db: Database, local: DatabaseState): Promise<void> 
   await heldLocks(db)
   await readIdSequences(db)
   await storeCopies(db, local, [])
+  // No heartbeat may be sent until the check for a restore from a backup has passed (`resumed`).
   if (local.standing === 'resumed') await sendHeartbeat(db)
 }

@@ -42,6 +42,7 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
   const [{ local }, source] = [facts, peerState(facts, stream.source)]
   if (!isOldStream(stream) || stream.kind === 'fetch' || !local.installed) return undefined
   if (markOf(local, stream.name)?.oldTerm?.ended) return 'its term has ended'
+  // Both databases have the same tables, but the subscription does not. `resumed`: the source has passed its restore check.
   const isLacking = source?.standing === 'resumed' && source.tables === local.tables && stream.tables !== local.tables
   return isLacking ? 'it lacks a table' : undefined
 }
@@ -53,10 +54,12 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
 export function isKeptForList(facts: Facts, slot: Slot): boolean {
   const { local, self } = facts
   if (!isOldSlot(local, slot)) return false
+  /** How far another database's rows have this database's writes. If an old stream ended there, the position names its slot. */
   const placeOf = (copy: Copy): Position | undefined =>
     copy.state === 'void' ? undefined : copy.position.node === self ? copy.position : copy.history[self]
   return ownOwnerships(local.copies).some(
     (ownership) =>
+      // A `retired` ownership has ended, and its lost transactions are not listed yet.
       ownership.state === 'retired' ||
       reachable(facts)
         .flatMap(({ copies }) => overlapping(copies, ownership).map(placeOf))

@@ -21,14 +21,18 @@ import { isOldSlot } from './old-streams.ts'
 export function awaitedWithOld(facts: Facts, joining?: string): Facts['awaited'] {
   const { local, self, synchronousStandby: standby } = facts
   if (standby === undefined) return undefined
-  const theirs = peerState(facts, standby)
+  const standbyState = peerState(facts, standby)
+  // An old stream is over when its range has left this owner, or when the standby no longer replicates any range by it.
   const isOver = (name: string): boolean =>
     markOf(local, name)?.oldTerm?.ended === true ||
-    (theirs !== undefined && steadyFrom(theirs, self)?.name !== name && copiesOn(theirs, name).length === 0)
+    (standbyState !== undefined &&
+      steadyFrom(standbyState, self)?.name !== name &&
+      copiesOn(standbyState, name).length === 0)
   const slots = local.slots
     .filter(({ name }) => name === joining || local.synchronousNames.includes(name))
     .filter(({ name, lost }) => isReadBy(name, standby) && !lost && !isOver(name))
   if (!slots.some((slot) => isOldSlot(local, slot))) return undefined
+  // The signature matches no standby, and only identifies the setting as this agent's. So `ANY` waits for all the slots.
   const names = [...slots.map(({ name }) => name).toSorted(), signatureOf(self)]
   return {
     names: `ANY ${slots.length} (${names.join(', ')})`,

@@ -50,7 +50,7 @@ const SMALL_ROWS = 10_000
  * @returns what it has found in a part of the table
  */
 export async function compare(table: TableRows, pair: Pair, differentMax: number): Promise<(part: number) => Compared> {
-  const { ours, theirs, buckets } = await unequalBuckets(table, pair)
+  const { atOwner, atStandby, buckets } = await unequalBuckets(table, pair)
   const found: [number, DifferentRow][] = []
   /** The part of the first row beyond the limit. */
   let beyond: number | undefined
@@ -63,10 +63,11 @@ export async function compare(table: TableRows, pair: Pair, differentMax: number
   }
   const byPart = Map.groupBy(found, ([part]) => part)
   return (part) => ({
-    rows: ours.parts.get(part)?.count ?? 0,
+    rows: atOwner.parts.get(part)?.count ?? 0,
     different: byPart.get(part)?.map(([, row]) => row) ?? [],
     hasMore:
-      beyond !== undefined && (part === beyond || ours.parts.get(part)?.digest !== theirs.parts.get(part)?.digest),
+      beyond !== undefined &&
+      (part === beyond || atOwner.parts.get(part)?.digest !== atStandby.parts.get(part)?.digest),
   })
 }
 
@@ -77,15 +78,20 @@ export async function differingParts(
   partsMax: number,
 ): Promise<Map<number, DifferentRow['kind']>> {
   const found = new Map<number, DifferentRow['kind']>()
-  const isOpen = ({ part }: Digest): boolean => !found.has(part)
+  const isUndecided = ({ part }: Digest): boolean => !found.has(part)
   const { buckets } = await unequalBuckets(table, pair)
   for await (const gathered of suspects(table, pair, buckets, partsMax > 1 ? GATHERED_KEYS : BATCH_KEYS)) {
-    for (let waiting = inTurns(gathered).filter(isOpen); waiting.length > 0; waiting = waiting.filter(isOpen)) {
-      let left = await lasting(table, pair, waiting.splice(0, BATCH_KEYS))
+    for (
+      let waiting = interleaved(gathered).filter(isUndecided);
+      waiting.length > 0;
+      waiting = waiting.filter(isUndecided)
+    ) {
+      let left = await persistentSuspects(table, pair, waiting.splice(0, BATCH_KEYS))
       while (left.length > 0) {
+        // One confirmed row decides its part, so lock only one row of each part at a time.
         const oneEach = new Set(new Map(left.map((row) => [row.part, row])).values())
         for (const [{ part }, kind] of await decideAll(table, pair, [...oneEach])) found.set(part, kind)
-        left = left.filter((row) => isOpen(row) && !oneEach.has(row))
+        left = left.filter((row) => isUndecided(row) && !oneEach.has(row))
       }
     }
     if (found.size >= partsMax) break
@@ -94,7 +100,7 @@ export async function differingParts(
 }
 
 /** Interleaves rows: the first of each part, then the second of each, and so on. */
-const inTurns = (all: readonly Digest[]): Digest[] =>
+const interleaved = (all: readonly Digest[]): Digest[] =>
   [...Map.groupBy(all, ({ part }) => part).values()]
     .flatMap((some) => [...some.entries()])
     .toSorted(([a], [b]) => a - b)
@@ -118,17 +124,17 @@ export async function* ownRows(table: TableRows, standby: Database, owner: Datab
 async function unequalBuckets(
   table: TableRows,
   { owner, standby, caughtUp }: Pair,
-): Promise<{ ours: Checksums; theirs: Checksums; buckets: number[] }> {
-  const [ours, early] = await Promise.all([table.checksums(owner), table.checksums(standby)])
+): Promise<{ atOwner: Checksums; atStandby: Checksums; buckets: number[] }> {
+  const [atOwner, early] = await Promise.all([table.checksums(owner), table.checksums(standby)])
   const unequal = ({ buckets }: Checksums): number[] =>
     Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
-      (bucket) => ours.buckets.get(bucket)?.digest !== buckets.get(bucket)?.digest,
+      (bucket) => atOwner.buckets.get(bucket)?.digest !== buckets.get(bucket)?.digest,
     )
-  if (unequal(early).length === 0) return { ours, theirs: early, buckets: [] }
+  if (unequal(early).length === 0) return { atOwner, atStandby: early, buckets: [] }
   await caughtUp()
-  const isSmall = ours.parts.values().reduce((sum, { count }) => sum + count, 0) < SMALL_ROWS
-  const theirs = isSmall ? await table.checksums(standby) : early
-  return { ours, theirs, buckets: unequal(theirs) }
+  const isSmall = atOwner.parts.values().reduce((sum, { count }) => sum + count, 0) < SMALL_ROWS
+  const atStandby = isSmall ? await table.checksums(standby) : early
+  return { atOwner, atStandby, buckets: unequal(atStandby) }
 }
 
 /** Yields each row that is confirmed to differ, with its part. */
@@ -138,7 +144,7 @@ async function* differences(
   buckets: readonly number[],
 ): AsyncGenerator<[number, DifferentRow]> {
   for await (const batch of suspects(table, pair, buckets)) {
-    for (const suspect of await lasting(table, pair, batch)) {
+    for (const suspect of await persistentSuspects(table, pair, batch)) {
       const row = await decide(table, pair, suspect)
       if (row !== undefined) yield [suspect.part, row]
     }
@@ -153,9 +159,10 @@ async function* suspects(
   size = BATCH_KEYS,
 ): AsyncGenerator<Digest[]> {
   if (buckets.length === 0) return
-  const [ours, theirs] = [table.digests(owner, buckets), table.digests(standby, buckets)]
+  const [atOwner, atStandby] = [table.digests(owner, buckets), table.digests(standby, buckets)]
   try {
-    let [a, b] = [(await ours.next()).value, (await theirs.next()).value]
+    // A merge join of two cursors that are sorted by the bytes of their keys.
+    let [a, b] = [(await atOwner.next()).value, (await atStandby.next()).value]
     let batch: Digest[] = []
     while (a !== undefined || b !== undefined) {
       const order =
@@ -168,21 +175,21 @@ async function* suspects(
               : Buffer.from(a.key).compare(Buffer.from(b.key))
       const first = order <= 0 ? a : b
       if (first !== undefined && (order !== 0 || a?.digest !== b?.digest)) batch.push(first)
-      if (order <= 0) a = (await ours.next()).value
-      if (order >= 0) b = (await theirs.next()).value
+      if (order <= 0) a = (await atOwner.next()).value
+      if (order >= 0) b = (await atStandby.next()).value
       if (batch.length < size) continue
       yield batch
       batch = []
     }
     yield batch
   } finally {
-    await ours.return(undefined)
-    await theirs.return(undefined)
+    await atOwner.return(undefined)
+    await atStandby.return(undefined)
   }
 }
 
 /** The rows that still differ in each of `ROUNDS` further reads. */
-async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<readonly Digest[]> {
+async function persistentSuspects(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<readonly Digest[]> {
   let left = all
   for (let round = 0; round < ROUNDS && left.length > 0; round++)
     left = (await stillDifferent(table, pair, left)).map(([row]) => row)
@@ -191,19 +198,24 @@ async function lasting(table: TableRows, pair: Pair, all: readonly Digest[]): Pr
 
 type RowDifference = readonly [Digest, DifferentRow['kind']]
 
+/**
+ * Reads the rows at the owner, at the standby once it has caught up, and at the owner again. Returns those that match
+ * neither.
+ */
 async function stillDifferent(table: TableRows, pair: Pair, all: readonly Digest[]): Promise<RowDifference[]> {
   const { owner, standby, caughtUp, trustsUpdates = false } = pair
   const keys = keysOf(all)
   const before = await table.digestsOf(owner, keys)
   await caughtUp()
-  const theirs = await table.digestsOf(standby, keys)
+  const atStandby = await table.digestsOf(standby, keys)
   const after = await table.digestsOf(owner, keys)
   return all.flatMap((row): RowDifference[] => {
-    const [first, held, last] = [before, theirs, after].map((digests) => digests.get(row.key))
-    if (String(held) === String(first) || String(held) === String(last)) return []
-    if (!held || !last) return [[row, held ? 'extra' : 'missing']]
+    const [first, replicated, last] = [before, atStandby, after].map((digests) => digests.get(row.key))
+    if (String(replicated) === String(first) || String(replicated) === String(last)) return []
+    if (!replicated || !last) return [[row, replicated ? 'extra' : 'missing']]
+    // There is a digest for each column. Each must be equal, or have changed at the owner between the two reads.
     const isTrusted =
-      trustsUpdates && first && held.every((digest, at) => digest === first[at] || first[at] !== last[at])
+      trustsUpdates && first && replicated.every((digest, at) => digest === first[at] || first[at] !== last[at])
     return isTrusted ? [] : [[row, 'changed']]
   })
 }
@@ -220,14 +232,16 @@ async function decideAll(table: TableRows, pair: Pair, all: readonly Digest[]): 
   }
 }
 
+/** Compares one row while it is locked at the owner, and describes the difference. Undefined if there is none. */
 async function decide(table: TableRows, pair: Pair, suspect: Digest): Promise<DifferentRow | undefined> {
   const { key } = suspect
   const described = async (): Promise<DifferentRow | undefined> => {
     if ((await stillDifferent(table, pair, [suspect])).length === 0) return undefined
-    const [ours, theirs] = [await table.rowOf(pair.owner, key), await table.rowOf(pair.standby, key)]
-    const shown = table.hasKey ? key : ((ours ?? theirs)?.text ?? key)
-    if (ours === undefined || theirs === undefined) return { kind: ours ? 'missing' : 'extra', key: shown, columns: [] }
-    const columns = Object.keys(ours.values).filter((name) => ours.values[name] !== theirs.values[name])
+    const [atOwner, atStandby] = [await table.rowOf(pair.owner, key), await table.rowOf(pair.standby, key)]
+    const shown = table.hasKey ? key : ((atOwner ?? atStandby)?.text ?? key)
+    if (atOwner === undefined || atStandby === undefined)
+      return { kind: atOwner ? 'missing' : 'extra', key: shown, columns: [] }
+    const columns = Object.keys(atOwner.values).filter((name) => atOwner.values[name] !== atStandby.values[name])
     return { kind: 'changed', key: shown, columns }
   }
   try {

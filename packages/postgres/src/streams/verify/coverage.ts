@@ -47,7 +47,7 @@ export function coverageOf(shards: readonly OwnedShard[], owner: Holdings, stand
   for (const shard of shards) {
     const copies = within(standby.copies, shard)
     if (copies.some((copy) => hasStream(copy) || copy.refusal !== undefined)) coverage.streamed.push(shard.id)
-    // A former standby keeps its rows for a while.
+    // A former standby keeps its rows for a while. They are no gap once the owner has stopped publishing them.
     else if (!copies.some((copy) => overlapping(sent, copy).length > 0)) continue
     const following = copies.filter(hasStream).filter(follows)
     const reasons = new Set(copies.filter((copy) => !follows(copy)).map(reasonOf))

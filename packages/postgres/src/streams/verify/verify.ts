@@ -86,6 +86,7 @@ interface Task extends Required<VerifyOptions> {
   readonly unchecked: string[]
 }
 
+/** Reads which key ranges a database has and publishes, also from the records of release 0.4.0. */
 async function holdingsOf({ db }: Member): Promise<Holdings> {
   const old = await readOldState(db)
   if (old === undefined) return observe(db)
@@ -122,6 +123,8 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const orphans: Verified['orphans'][number][] = []
   const cascades: Verified['cascades'][number][] = []
   for (const owner of members) {
+    // A database counts as a shard's owner if its fence, the check of writes, has not closed the shard and has a valid
+    // lease.
     const shards = (await fencedShards(owner.db)).flatMap(({ id, range, state, leaseLeftMs }) =>
       state === 'closed' || leaseLeftMs === 0 ? [] : [{ id, ...range }],
     )
@@ -141,10 +144,11 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
   const written = union(owned)
   const duplicates = []
   for (const member of members) {
-    const idle = (await holdingsOf(member)).copies.filter(
+    // Ranges that are replicated or recorded as owned here, but for which no owner was found above.
+    const ownerless = (await holdingsOf(member)).copies.filter(
       (copy) => ['following', 'leading'].includes(copy.state) && !holds(written, copy),
     )
-    const ids = [...new Set(idle.map(({ shard }) => shard))]
+    const ids = [...new Set(ownerless.map(({ shard }) => shard))]
     if (ids.length > 0)
       unchecked.push(`${member.name} has ${shardsText(ids)}, whose writes none of these databases takes now`)
     onProgress(`the unique constraints of ${member.name}`)
@@ -193,7 +197,7 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
     await caughtUp()
     const tables = tablesWith(installation, keys)
     for (const table of tables) {
-      const relation = begin(task, table, tables)
+      const relation = beginTable(task, table, tables)
       if (relation === undefined) continue
       const rows = new TableRows(
         relation,
@@ -207,13 +211,13 @@ async function compareShards(task: Task, stream: string, shards: readonly Follow
     unchecked.push(error.message)
   }
   // Discard the results of shards that left the stream meanwhile, by a move or after a bad row. Their rows may rightly differ.
-  const still = (await holdingsOf(standby)).copies.filter(
+  const stillReplicated = (await holdingsOf(standby)).copies.filter(
     (copy) => copy.state === 'following' && copy.stream === stream,
   )
   const gone: ShardId[] = []
   for (const [at, { id, parts, isPartial }] of shards.entries()) {
     const isHome = parts.some((part) => hasHome(keyType, part))
-    if (!parts.every((part) => holds(still, part))) gone.push(id)
+    if (!parts.every((part) => holds(stillReplicated, part))) gone.push(id)
     else
       for (const [table, resultOf] of results.filter(([{ column }]) => isHome || column !== NO_TENANT))
         comparisons.push({ shard: id, ...placeOf(task, table), ...resultOf(at), ...(isPartial && { isPartial }) })
@@ -226,7 +230,7 @@ async function compareShared(task: Task): Promise<void> {
   const pair = { owner: task.owner.db, standby: task.standby.db, caughtUp: () => Promise.resolve() }
   const { shared } = await readInstallation(pair.owner)
   for (const table of shared) {
-    const relation = begin(task, table, shared)
+    const relation = beginTable(task, table, shared)
     const resultOf = relation && (await compare(new TableRows(relation, 'true'), pair, task.differentMax))
     if (resultOf) task.comparisons.push({ shard: undefined, ...placeOf(task, table), ...resultOf(0) })
   }
@@ -239,7 +243,7 @@ const placeOf = ({ owner, standby }: Task, table: QualifiedName): Pick<Compariso
 })
 
 /** Reports progress, and returns the table's definition. If its columns differ, notes it as unchecked and returns undefined. */
-function begin(
+function beginTable(
   { owner, standby, unchecked, onProgress }: Task,
   table: QualifiedName,
   all: readonly QualifiedName[],
