@@ -25,7 +25,7 @@ interface Cancelable {
 export class Cancels {
   readonly #sessions = new Map<bigint, Cancelable>()
   readonly #peers: readonly string[]
-  #passing = 0
+  #forwardingCount = 0
 
   /** @param peers `host:port` of the proxies behind the same address. A host may have many addresses, and may be this one */
   constructor(peers: readonly string[]) {
@@ -54,12 +54,12 @@ export class Cancels {
   async carryOut({ key, isPassed }: CancelRequest, signal: AbortSignal): Promise<void> {
     const session = this.#sessions.get(key.readBigInt64BE())
     if (session !== undefined) return session.cancel(signal)
-    if (isPassed || this.#passing >= PASSING_MAX) return
-    this.#passing++
-    await this.#passOn(key, signal).finally(() => this.#passing--)
+    if (isPassed || this.#forwardingCount >= PASSING_MAX) return
+    this.#forwardingCount++
+    await this.#forwardToPeers(key, signal).finally(() => this.#forwardingCount--)
   }
 
-  async #passOn(key: Buffer, signal: AbortSignal): Promise<void> {
+  async #forwardToPeers(key: Buffer, signal: AbortSignal): Promise<void> {
     const found = await unlessAborted(Promise.all(this.#peers.map(addressesOf)), signal)
     const request = packet(OPENING.passedCancel, key)
     const addresses = found.flat().slice(0, PEERS_MAX)

@@ -120,10 +120,12 @@ export class Destinations implements Disposable {
     if (!found.ok) return WHY[found.reason]
     const { route } = found
     if (!hasDatabase(route)) return 'its leader is no agent of a PostgreSQL database'
+    // An operator can force a fence open in an emergency. That overrides a freeze in the map.
     const isForced = route.frozen === true && this.#watches.get(route.clientAddress)?.isForced(this.routedKey(key))
     return isForced ? { ...route, frozen: false } : route
   }
 
+  /** Returns the key by which a session is routed. One without a tenant gets a key of the proxy's region, if that owns any. */
   routedKey(key: Key | undefined): Key {
     if (key !== undefined) return key
     const own = this.#isUnmapped ? this.#allStarts().find((start) => this.#inOwnFence(start) !== undefined) : undefined
@@ -171,6 +173,8 @@ export class Destinations implements Disposable {
     if (lease?.isOpen !== true || !isValid(lease)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
     if (lease.token.generation === token.generation && this.#watches.get(clientAddress)?.isForced(key)) return lease
+    // A token's generation rises with each change of owner or bounds. An older one is accepted if no failover has happened
+    // since.
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
     return since <= lease.token.generation && lease.token.generation < token.generation ? lease : undefined
   }
@@ -202,6 +206,7 @@ export class Destinations implements Disposable {
     return watch
   }
 
+  /** Unregisters a transaction, and releases its lease if it was the last user of a shard that is moving away. */
   finished(transaction: Running, lease: ReadLease): void {
     this.running.delete(transaction)
     this.unused.used(lease.start)

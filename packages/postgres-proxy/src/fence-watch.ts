@@ -110,8 +110,8 @@ const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
 
 /** Returns the login for a connection of the proxy itself. @param login the credentials of any session */
 export function ownLogin(login: ServerLogin, name: string): ServerLogin {
-  const kept = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
-  return { ...login, parameters: new Map([...kept, ...SETTINGS, ['application_name', name]]) }
+  const identity = [...login.parameters].filter(([name]) => name === 'user' || name === 'database')
+  return { ...login, parameters: new Map([...identity, ...SETTINGS, ['application_name', name]]) }
 }
 
 export interface FenceEvents {
@@ -124,7 +124,7 @@ export interface FenceEvents {
   readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
 }
 
-interface Question {
+interface PendingQuery {
   readonly sentAtMs: number
   readonly onRow: (row: Row, sentAtMs: number) => void
 }
@@ -136,14 +136,14 @@ export class FenceWatch {
   /** Why the watch has ended. It is an SqlError if trying again is of no use. */
   failure: Error | undefined
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
-    if (this.#questions.length < POLLS_MAX) this.#ask(sql, onRow)
+    if (this.#pendingQueries.length < POLLS_MAX) this.#ask(sql, onRow)
   })
   readonly #address: string
   readonly #keyspace: ServedKeyspace
   readonly #events: FenceEvents
   readonly #closed = new AbortController()
   /** The queries that have no response yet, oldest first. */
-  readonly #questions: Question[] = []
+  readonly #pendingQueries: PendingQuery[] = []
   /** Openings that were released: only a poll after this time gives a lease again. Infinity until one is wanted. */
   readonly #releasedAtMs = new Map<number, number>()
   /** Openings that are reported as drained, and since when. */
@@ -155,7 +155,7 @@ export class FenceWatch {
   #polledAtMs = -Infinity
   #confirmed = 0
   /** A recall has named an opening that no poll has shown, so its keys may be under an older lease. */
-  #isBehind = false
+  #hasUnknownRecall = false
   #server: ServerConnection | undefined
   #failedAtMs = Infinity
 
@@ -220,7 +220,7 @@ export class FenceWatch {
       this.#withdraw(opening)
       this.#releasedAtMs.set(opening, systemClock.nowMs())
     }
-    if (this.#questions.length < POLLS_MAX && systemClock.nowMs() - this.#polledAtMs >= FENCE_EVERY_MS) {
+    if (this.#pendingQueries.length < POLLS_MAX && systemClock.nowMs() - this.#polledAtMs >= FENCE_EVERY_MS) {
       this.#polledAtMs = systemClock.nowMs()
       this.#poll('a statement waits')
     }
@@ -256,7 +256,7 @@ export class FenceWatch {
       this.#ask(READ_LEASE.joinSql)
       this.#poll('renewal')
       this.copy.renew()
-      for (;;) this.#hear(await server.peer.next(MESSAGE_BYTES_MAX, signal))
+      for (;;) this.#onMessage(await server.peer.next(MESSAGE_BYTES_MAX, signal))
     } finally {
       clearInterval(renewals)
       this.#server = undefined
@@ -264,14 +264,14 @@ export class FenceWatch {
     }
   }
 
-  #ask(sql: string, onRow: Question['onRow'] = () => {}): void {
+  #ask(sql: string, onRow: PendingQuery['onRow'] = () => {}): void {
     if (this.#server === undefined) return
-    this.#questions.push({ sentAtMs: systemClock.nowMs(), onRow })
+    this.#pendingQueries.push({ sentAtMs: systemClock.nowMs(), onRow })
     this.#server.peer.socket.write(message(CLIENT.query, sql))
   }
 
   #renew(): void {
-    if (systemClock.nowMs() - (this.#questions[0]?.sentAtMs ?? Infinity) > SILENT_MS)
+    if (systemClock.nowMs() - (this.#pendingQueries[0]?.sentAtMs ?? Infinity) > SILENT_MS)
       return this.#closed.abort(new Error('the database does not answer'))
     // Old reports, whose freezes were called off, make room for new ones.
     for (const [opening, atMs] of this.#reports)
@@ -289,20 +289,21 @@ export class FenceWatch {
   /** Polls the fence. @param why a comment that shows in `pg_stat_activity` */
   #poll(why: string, then?: () => void): void {
     this.#ask(`${READ_LEASE.pollSql} -- ${why}`, ([json = ''], sentAtMs) => {
-      this.#note(mirrorFence(this.#fence, json), sentAtMs)
+      this.#applyPoll(mirrorFence(this.#fence, json), sentAtMs)
       then?.()
     })
   }
 
+  /** Withdraws the report that a shard is drained, so that a freeze waits for this proxy again. */
   #withdraw(opening: number): void {
     if (this.#reports.delete(opening)) this.#ask(READ_LEASE.resumeSql(opening))
   }
 
   /** Rows and notifications count in the order of their arrival. */
-  #hear(whole: Buffer): void {
-    const [[type], [question]] = [whole, this.#questions]
+  #onMessage(whole: Buffer): void {
+    const [[type], [question]] = [whole, this.#pendingQueries]
     if (type === SERVER.dataRow) question?.onRow(rowOf(whole), question.sentAtMs)
-    else if (type === SERVER.ready) this.#questions.shift()
+    else if (type === SERVER.ready) this.#pendingQueries.shift()
     else if (type === SERVER.notification) this.#notified(new Fields(whole))
     else if (type === SERVER.error) {
       const error = errorOf(whole)
@@ -312,6 +313,13 @@ export class FenceWatch {
     }
   }
 
+  /**
+   * Handles a NOTIFY. One on the pause channel keeps new transactions from beginning. The payloads on the lease channel are:
+   * - `release OPENING`: give up the lease on this shard.
+   * - `confirm N`: acknowledge the releases so far, as recall number N.
+   * - `abort PID`: roll back the transaction of this backend.
+   * - `changed`: poll the fence.
+   */
   #notified(fields: Fields): void {
     fields.int32()
     if (fields.string() === PAUSE_CHANNEL) {
@@ -319,12 +327,13 @@ export class FenceWatch {
       return this.#leases.forEach(doubt)
     }
     const [order, number] = fields.string().split(' ')
-    // A freeze recalls nothing from a proxy that has drained, and a poll since then may have found the fence still open.
+    // Stop assuming that this database owns all tenants. A proxy that has reported a shard as drained gets no `release` for
+    // it, and its last poll may have come before the freeze.
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
     else if (order === 'release') this.#recall(Number(number))
     else if (order === 'changed') this.#poll('change')
-    else if (order === 'confirm' && this.#isBehind) this.#poll('recall', () => this.#confirm(Number(number)))
+    else if (order === 'confirm' && this.#hasUnknownRecall) this.#poll('recall', () => this.#confirm(Number(number)))
     else if (order === 'confirm') this.#confirm(Number(number))
   }
 
@@ -332,7 +341,7 @@ export class FenceWatch {
     this.copy.doubt()
     const shard = this.#leases.get(opening) ?? this.#fence?.shards.find((each) => each.opening === opening)
     const lease = shard && this.leaseOf(shard.start)
-    if (lease === undefined) this.#isBehind = true
+    if (lease === undefined) this.#hasUnknownRecall = true
     else end(lease, 'recalled')
   }
 
@@ -343,7 +352,8 @@ export class FenceWatch {
     this.#events.onChange()
   }
 
-  #note(fence: FenceMirror, sentAtMs: number): void {
+  /** Applies the result of a poll to all leases. Calls `onChange` if that may concern a waiting or running transaction. */
+  #applyPoll(fence: FenceMirror, sentAtMs: number): void {
     const nowMs = systemClock.nowMs()
     const isUsable = (lease?: ReadLease): boolean => lease?.state === 'held' && lease.isOpen && nowMs < lease.untilMs
     let hasChanged = fence.shards !== this.#fence?.shards || fence.forced?.untilMs !== this.forced?.untilMs
@@ -351,7 +361,7 @@ export class FenceWatch {
     if (fence.isPaused || this.#fence?.isPaused === true) this.copy.forgetFingerprint()
     this.#fence = fence
     this.#sentAtMs = sentAtMs
-    this.#isBehind = false
+    this.#hasUnknownRecall = false
     for (const [opening, before] of this.#leases) {
       const shard = this.#shardOf(before.start)
       if (shard?.opening !== opening) {
@@ -366,7 +376,9 @@ export class FenceWatch {
     if (hasChanged) this.#events.onChange()
   }
 
+  /** Returns a shard's lease after a poll: extended, ended, or a new object in place of one that had ended. */
   #renewed(before: ReadLease | undefined, shard: ShardRow, fence: FenceMirror, sentAtMs: number): ReadLease {
+    // This is the end of the database's own right to write the shard, by its clock. No read lease is extended beyond it.
     const endMs = fence.leases[shard.lease] ?? 0
     const hasExpired = endMs <= fence.nowMs
     let lease = before
@@ -376,7 +388,8 @@ export class FenceWatch {
         return lease === undefined || lease.state === 'expired' ? leaseFor(shard, 'none') : lease
       lease = leaseFor(shard, 'held')
     }
-    // A switchover: the agent has given its lease up, and recalls this one after the last commit.
+    // 0 means a planned switchover: the database's agent has given up the right to write, and will recall this read lease
+    // after the last commit. Until then, running transactions go on, and no new one begins.
     if (endMs === 0 && isValid(lease)) doubt(lease)
     else if (hasExpired || shard.state === 'closed') end(lease, hasExpired ? 'expired' : 'none')
     else {
@@ -387,6 +400,7 @@ export class FenceWatch {
     return lease
   }
 
+  /** Ends the lease on a shard that the fence no longer lists. After a split or a merge, the new shards become its successors. */
   #forgetRemoved(lease: ReadLease, { shards }: FenceMirror): void {
     if (isValid(lease))
       lease.successors = overlapping(shards, lease).flatMap((successor) => this.leaseOf(successor.start) ?? [])

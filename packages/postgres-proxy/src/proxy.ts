@@ -88,7 +88,7 @@ export class PostgresProxy implements AsyncDisposable {
   readonly #cancels: Cancels
   readonly #sessions = new Set<Session>()
   /** Connections that have not proved a password, oldest first. */
-  readonly #strangers = new Set<Socket>()
+  readonly #unauthenticated = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
   readonly #stopping = new AbortController()
   readonly #reviews = setInterval(() => void this.#review(), REVIEW_EVERY_MS).unref()
@@ -155,14 +155,14 @@ export class PostgresProxy implements AsyncDisposable {
    * everybody out.
    */
   #track(socket: Socket): void {
-    if (this.#strangers.size >= this.#limits.connections + SPARE_SOCKETS) {
-      const [oldest = socket] = this.#strangers
-      this.#strangers.delete(oldest.destroy())
+    if (this.#unauthenticated.size >= this.#limits.connections + SPARE_SOCKETS) {
+      const [oldest = socket] = this.#unauthenticated
+      this.#unauthenticated.delete(oldest.destroy())
     }
-    this.#strangers.add(socket)
+    this.#unauthenticated.add(socket)
     this.#sockets.add(socket)
     socket.once('close', () => {
-      this.#strangers.delete(socket)
+      this.#unauthenticated.delete(socket)
       this.#sockets.delete(socket)
     })
   }
@@ -186,7 +186,7 @@ export class PostgresProxy implements AsyncDisposable {
             'Use sslmode=verify-full.',
           )
         const keysFor = await checkLogin(client, users(), opening.user, signal)
-        this.#strangers.delete(plain)
+        this.#unauthenticated.delete(plain)
         return { startup: opening, keysFor }
       } catch (error) {
         if (error !== signal.reason || error instanceof SqlError) throw error
@@ -211,6 +211,7 @@ export class PostgresProxy implements AsyncDisposable {
     if (this.#sessions.size + this.#opening >= connections)
       throw new SqlError(SQLSTATE.tooManyConnections, `the proxy has its limit of ${connections} connections`)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
+    // `watched` makes the database send a notice when a transaction writes a global table, which every region copies.
     const parameters = new Map(startup.parameters).set('database', asBytes(database)).set(GLOBAL_WRITES.watched, 'on')
     if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
     const login = { parameters, keysFor, wayTo }
@@ -259,6 +260,10 @@ export class PostgresProxy implements AsyncDisposable {
     else log.error({ err }, event)
   }
 
+  /**
+   * Prepares for moves that have begun: lets sessions log in early, a few at a time, to the databases that may get their
+   * tenant.
+   */
   #prepareSoon(): void {
     if (this.#willPrepare) return
     this.#willPrepare = true
@@ -273,12 +278,14 @@ export class PostgresProxy implements AsyncDisposable {
     }, PREPARE_EVERY_MS).unref()
   }
 
+  /** Checks that running transactions may still use their databases, and moves idle sessions whose tenant has left. */
   async #review(): Promise<void> {
     if (this.#sessions.size + this.#opening === 0) return this.#destinations.closeWatches()
     for (const transaction of this.#destinations.running) transaction.review()
     this.#prepareSoon()
     if (this.#isReviewing) return
     this.#isReviewing = true
+    // The workers share one iterator, so each session is reviewed once.
     const sessions = this.#sessions.values()
     const work = async (): Promise<void> => {
       for (const session of sessions) {

@@ -43,8 +43,9 @@ export interface Routes extends Pick<Router, 'route' | 'replicas'> {
  */
 export function routesOf(router: Router, region: RegionId | undefined): Routes {
   const { global } = router.map
-  const isHome = (range?: RangeDescriptor): boolean => range?.owner === region && range?.status !== 'vacant'
-  let home: { readonly key: Key; readonly among?: readonly RangeDescriptor[] } = { key: EMPTY_KEY }
+  const isOwnedByRegion = (range?: RangeDescriptor): boolean => range?.owner === region && range?.status !== 'vacant'
+  // The cached key for sessions without a tenant, and the list of ranges from which it was chosen.
+  let defaultRoute: { readonly key: Key; readonly among?: readonly RangeDescriptor[] } = { key: EMPTY_KEY }
   return {
     route: (keyspace, key) => {
       const found = router.route(keyspace, key)
@@ -57,9 +58,9 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
     subscribe: (listener) => router.subscribe(() => listener(changedStarts(router))),
     homeKey: (keyspace) => {
       const among = global.ranges.list(keyspace)
-      if (among !== home.among && !isHome(global.ranges.find(keyspace, home.key)))
-        home = { key: among.find(isHome)?.start ?? EMPTY_KEY, among }
-      return home.key
+      if (among !== defaultRoute.among && !isOwnedByRegion(global.ranges.find(keyspace, defaultRoute.key)))
+        defaultRoute = { key: among.find(isOwnedByRegion)?.start ?? EMPTY_KEY, among }
+      return defaultRoute.key
     },
     hasMap: (keyspace) => router.doubtAbout(keyspace) !== 'no-map',
     isMoving: (keyspace, key) => isInTransfer(global.ranges.find(keyspace, key)),

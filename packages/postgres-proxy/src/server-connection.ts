@@ -135,6 +135,8 @@ export class ServerConnection {
   peek(text: string, values: readonly string[], signal: AbortSignal): Promise<Row[]> {
     return this.#asking(Buffer.concat([statementIn(OWN_STATEMENT, text, [values]), FLUSH]), signal, async () => {
       const rows: Row[] = []
+      // Without a Sync there is no ReadyForQuery. The response ends with the last of the three Closes that `statementIn`
+      // sends.
       for (let closes = 0; closes < 3;) {
         const whole = await this.peer.next(ANSWER_BYTES_MAX, signal)
         if (whole[0] === SERVER.error) throw errorOf(whole)
@@ -218,7 +220,7 @@ export class ServerConnection {
     this.peer.end(isInMessage ? undefined : message(CLIENT.terminate))
   }
 
-  /** Reads up to ReadyForQuery. */
+  /** Reads up to ReadyForQuery. @param isLogin an error is thrown at once, because no ReadyForQuery follows a failed login */
   async #answer(signal: AbortSignal, isLogin = false): Promise<Row[] | SqlError> {
     const rows: Row[] = []
     let error: SqlError | undefined

@@ -50,6 +50,7 @@ export class UnusedLeases {
     const watch = this.#released.get(start)
     this.#released.delete(start)
     watch?.poll(start)
+    // The shard may have left meanwhile, so only a new poll can show that the database still owns all tenants.
     watch?.copy.doubt()
   }
 }

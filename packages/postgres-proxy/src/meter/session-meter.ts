@@ -72,7 +72,8 @@ export class SessionMeter {
   /** The tenant of the previous transaction. */
   #lastTenant: Key | undefined
   #lastOwner: string | undefined
-  #wasLedHome = false
+  /** The previous transaction was rerouted to the home for a global write, so the way back counts as a cost of that write. */
+  #wasReroutedHome = false
 
   constructor(meter: ProxyMeter, link: Link, login: Login | undefined) {
     this.#meter = meter
@@ -97,6 +98,7 @@ export class SessionMeter {
     if (type === SERVER.commandComplete) {
       this.#isUndone = detail === 'ROLLBACK'
       if (detail === 'COMMIT') this.#commit()
+      // The first letter spares the frequent SELECT a regular expression.
       else if (detail[0] !== 'S') this.#hasWritten ||= WROTE_ROWS.test(detail)
     } else if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.ready && detail === 'I') {
@@ -131,22 +133,23 @@ export class SessionMeter {
    */
   moved(to: Link, tenant: Key | undefined): void {
     const from = this.#link
-    const isReturn = this.#wasLedHome && tenant === this.#lastTenant
+    const isReturn = this.#wasReroutedHome && tenant === this.#lastTenant
     const isSwitch = tenant !== this.#lastTenant || this.#replay !== undefined
     this.#link = to
     if (this.#waiting !== 'proxy' || this.#globalAt !== undefined || !(isSwitch || isReturn)) return
     const ms = this.#lap()
     const leavingMs = Math.min(ms, from.distanceMs)
     const comingMs = ms - leavingMs >= to.distanceMs ? to.distanceMs : 0
+    // Leaving is charged to the previous transaction, and arriving to the next. The remaining time counts as a hold.
     const before = new Waits()
-    if (this.#wasLedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
+    if (this.#wasReroutedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
     else addSwitch(before, leavingMs)
     // A tenant that was only named at the login has not brought the session there.
     const leaver = this.#lastOwner === undefined ? undefined : this.#lastTenant
     this.#meter.count(leaver, this.#lastOwner ?? from.region, before)
     if (!isReturn && comingMs > 0) addSwitch(this.#waits, comingMs)
     this.#hold(ms - comingMs - leavingMs)
-    this.#wasLedHome = false
+    this.#wasReroutedHome = false
   }
 
   /** Reports the transaction that has ended. A hold before the next transaction counts with that one. */
@@ -162,6 +165,7 @@ export class SessionMeter {
     if (this.#waits.waitedMs > 0) this.#count(tenant, 0)
   }
 
+  /** Reports the counters, and resets them. @param transactionsMin 1 counts a transaction even if its end was not seen */
   #count(tenant: Key | undefined, transactionsMin: number): void {
     if (this.#waiting !== 'nobody') this.#endWait()
     const [waits, globalAt] = [this.#waits, this.#globalAt]
@@ -171,7 +175,7 @@ export class SessionMeter {
     if (globalAt !== undefined) asGlobalWrite(waits)
     this.#lastTenant = tenant
     this.#lastOwner = (globalAt ?? this.#link).region
-    this.#wasLedHome = globalAt !== undefined && globalAt !== this.#link
+    this.#wasReroutedHome = globalAt !== undefined && globalAt !== this.#link
     this.#waits = new Waits()
     this.#globalAt = this.#replay = undefined
     this.#meter.count(tenant, this.#lastOwner, waits)
@@ -185,6 +189,7 @@ export class SessionMeter {
     this.#hasWritten = this.#isUndone = false
   }
 
+  /** Returns the milliseconds since the previous call. */
   #lap(): number {
     const sinceMs = this.#sinceMs
     this.#sinceMs = performance.now()
@@ -234,6 +239,7 @@ function addSwitch(waits: Waits, ms: number): void {
   waits.distanceMs += ms
 }
 
+/** Moves a transaction's distance and standby costs to the counters for global writes. */
 function asGlobalWrite(waits: Waits): void {
   waits.globalWrites = 1
   waits.globalRoundTrips = Math.max(waits.roundTrips - waits.switchRoundTrips, waits.globalEarlyRoundTrips)

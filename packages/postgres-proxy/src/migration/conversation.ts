@@ -103,6 +103,7 @@ export class Conversation {
         if (other !== undefined)
           throw new SqlError(SQLSTATE_OF.syntax, 'cannot insert multiple commands into a prepared statement')
         const types = Array.from({ length: fields.int16() }, () => fields.int32())
+        // The OID 0 lets each database infer a user-defined type.
         this.#statements.set(name, { parsed, types: types.map((oid) => (oid >>> 0 < FIRST_OWN_OID ? oid : 0)) })
         return this.#add([message(SERVER.parseComplete)])
       }
@@ -173,6 +174,7 @@ export class Conversation {
     if (parsed !== undefined && takesData(parsed))
       throw new SqlError(SQLSTATE.notSupported, 'meridian: send COPY FROM STDIN as a simple query')
     const encode = (sql: string): Buffer => bound(portal, sql, message(CLIENT.execute, '', 0))
+    // The first Execute runs the statement to its end. Later ones fetch from the stored rows; a `rowsMax` of 0 fetches all.
     portal.rest ??=
       parsed === undefined
         ? [message(SERVER.emptyQuery)]

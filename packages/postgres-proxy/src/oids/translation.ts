@@ -79,6 +79,7 @@ export class Translation {
 
   /** Translates a whole Parse. A named statement keeps its text: it outlives the stay in this database. */
   parse(whole: Buffer): Buffer | undefined {
+    // The first byte is 0 only for the empty name.
     if (whole[HEADER_BYTES] !== 0) return parseFor(whole, undefined, this.oids)
     const sql = (this.#unnamed = textOfParse(whole))
     // A longer statement about types is refused when it is bound.
@@ -110,6 +111,7 @@ export class Translation {
     if (type === SERVER.parameterDescription) return parametersFor(whole, this.oids)
     const { description, changes } = descriptionFor(whole, this.#running, this.oids)
     this.#changes = changes
+    // An Execute never returns a description, so this one answers the Describe that `#execute` has added.
     return asked === CLIENT.execute ? 'own' : description
   }
 
@@ -140,8 +142,11 @@ export class Translation {
       return untranslatable(`the parameters of this statement about types have more than ${STATEMENT_BYTES_MAX} bytes`)
     const whole = reader.whole(STATEMENT_BYTES_MAX)
     if (whole === undefined) return 'incomplete'
-    const isFree = (at: number): boolean => !query.values.some((each) => 'parameter' in each && each.parameter === at)
-    const takesOids = types.some((type, at) => (type === BUILT_IN.oid || type === BUILT_IN.oids) && isFree(at))
+    // An OID parameter that is not known to mean a type may reach the result, so computed OIDs there need not be types
+    // (`isPure`).
+    const isUntranslated = (at: number): boolean =>
+      !query.values.some((each) => 'parameter' in each && each.parameter === at)
+    const takesOids = types.some((type, at) => (type === BUILT_IN.oid || type === BUILT_IN.oids) && isUntranslated(at))
     if (this.#portals.size >= PORTALS_MAX) this.#portals.delete(this.#portals.keys().next().value ?? '')
     this.#portals.set(portal, takesOids ? { ...query, isPure: false } : query)
     return bindFor(whole, query, types, this.oids)

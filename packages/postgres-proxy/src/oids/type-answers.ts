@@ -59,6 +59,8 @@ export function descriptionFor(
     const table = whole.readUInt32BE(at + AT.table)
     const isBinary = whole.readInt16BE(at + AT.format) === 1
     const isOid = type === BUILT_IN.oid || type === BUILT_IN.oids
+    // Table 0 means an expression. Its OIDs are translated if the query can only yield OIDs of types (`isPure`). Otherwise
+    // they pass as they are, and one that might need a translation raises an error.
     const isComputed = isOid && table === 0 && query?.mayWrite === false
     const isType =
       (isOid && TYPE_COLUMNS.get(table)?.includes(whole.readInt16BE(at + AT.number))) ||

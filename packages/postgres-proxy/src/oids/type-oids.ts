@@ -8,7 +8,7 @@ type ReportedOids = ReadonlyMap<string, number>
 
 const NOTHING_REPORTED: ReportedOids = new Map()
 const NO_TYPES: TypeList = new Map()
-const made = new WeakMap<ReportedOids, WeakMap<TypeList, TypeOids>>()
+const mappingCache = new WeakMap<ReportedOids, WeakMap<TypeList, TypeOids>>()
 
 /**
  * Maps the OIDs of user-defined types between a client and the database to which its session has moved, by the types' names.
@@ -29,7 +29,8 @@ export class TypeOids {
   private constructor(reported: ReportedOids, types: TypeList) {
     this.types = types
     this.#reported = reported
-    // This also covers types that only one side has, and those that the database gets later.
+    // First, each OID that the client knows is exchanged with a substitute, so that no unrelated type of this database,
+    // present or future, is taken for it. Then types of the same name are paired, and pairs with equal OIDs are dropped.
     for (const oid of reported.values()) {
       this.#toClient.set(oid, SPARE_OIDS - oid)
       this.#toServer.set(SPARE_OIDS - oid, oid).set(oid, SPARE_OIDS - oid)
@@ -57,9 +58,9 @@ export class TypeOids {
   next(left: TypeList = NO_TYPES, entered: TypeList = NO_TYPES): TypeOids {
     const reported = this.#reportedBy.get(left) ?? this.#seen(left)
     this.#reportedBy.set(left, reported)
-    const known = made.get(reported) ?? new WeakMap<TypeList, TypeOids>()
+    const known = mappingCache.get(reported) ?? new WeakMap<TypeList, TypeOids>()
     const oids = known.get(entered) ?? new TypeOids(reported, entered)
-    made.set(reported, known.set(entered, oids))
+    mappingCache.set(reported, known.set(entered, oids))
     return oids
   }
 

@@ -59,6 +59,7 @@ export function mapBinary(value: Buffer, map: OidMap): Buffer | undefined {
     else if (number.length === 2 && map(number.readInt16BE()) < 2 ** 15) number.writeInt16BE(map(number.readInt16BE()))
     else if (number.length === 2) fits = false
   }
+  // An array's header alone has 12 bytes, so a shorter value is a single number.
   if (copy.length < 12) mapOne(copy)
   else for (let at = firstElement(copy); at + 4 <= copy.length;) at = withValue(copy, at, mapOne)
   return fits ? copy : undefined

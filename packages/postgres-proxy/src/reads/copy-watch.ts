@@ -64,6 +64,7 @@ const UNCHECKED: CopyView = {
 
 /** Whether the copy is complete and recent enough for a statement at `nowMs`. */
 export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, floorMs }: Demand): boolean {
+  // A session that allows older rows than the default does not rely on writers having waited for this copy.
   const atMs = maxAgeMs > COPY_LEASE.ageMs ? view.currentAtMs : view.leasedAtMs
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
@@ -79,6 +80,7 @@ export function viewAfter(before: typeof NEVER, status: CopyStatus, sentAtMs: nu
     receipts,
     polledAtMs: sentAtMs,
   }
+  // An incomplete copy has no age.
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
   const atMs = sentAtMs - ageMs
   return {
@@ -105,7 +107,7 @@ export class CopyWatch {
   #needsFingerprint = false
   #purges: number | undefined
   #askedAtMs = -Infinity
-  #doubtedAtMs = -Infinity
+  #ownershipStaleAtMs = -Infinity
   #fingerprint: CatalogFingerprint | undefined
   #fingerprintWantedAtMs = -Infinity
 
@@ -116,7 +118,7 @@ export class CopyWatch {
   /** Whether the database owns every tenant, and no move has begun to take one away since the last poll. */
   get ownsAll(): boolean {
     const { view } = this
-    return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#doubtedAtMs
+    return view?.state === 'owner' && view.completeAtMs >= view.polledAtMs && view.polledAtMs > this.#ownershipStaleAtMs
   }
 
   /** Returns the catalog's fingerprint, if a poll has read it since `sinceMs`. Later polls keep reading it. */
@@ -127,12 +129,13 @@ export class CopyWatch {
     return isKnown ? this.#fingerprint : undefined
   }
 
+  /** Sends the periodic poll. Until the database is known to have the polling function, it asks for that first. */
   renew(): void {
     const isDue = systemClock.nowMs() - (this.#fingerprint?.atMs ?? -Infinity) > FINGERPRINT.everyMs
     if (this.#isInstalled) return this.#poll(isDue)
     this.#ask(COPY_LEASE.isInstalledSql, ([answer]) => {
       if (answer === 'f' && isDue) this.#readFingerprint()
-      if (answer === 'f') return this.#show(UNCHECKED)
+      if (answer === 'f') return this.#publish(UNCHECKED)
       this.#isInstalled = true
       this.#poll(true)
     })
@@ -150,7 +153,7 @@ export class CopyWatch {
 
   /** Notes that some tenants are about to leave the database, so `ownsAll` needs a new poll. */
   doubt(): void {
-    this.#doubtedAtMs = systemClock.nowMs()
+    this.#ownershipStaleAtMs = systemClock.nowMs()
   }
 
   /** Invalidates the view, because the monitoring connection has ended. */
@@ -201,6 +204,7 @@ export class CopyWatch {
   }
 
   #note(status: CopyStatus, sentAtMs: number): void {
+    // `purges` changes when the database deletes copied rows. Earlier polls then say nothing about the copy.
     const isSame = status.purges === this.#purges
     if (!isSame) {
       this.era.isOver = true
@@ -208,10 +212,10 @@ export class CopyWatch {
     }
     this.#purges = status.purges
     this.era.untilMs = sentAtMs + POLL_VALID_MS
-    this.#show(viewAfter((isSame && this.view) || NEVER, status, sentAtMs))
+    this.#publish(viewAfter((isSame && this.view) || NEVER, status, sentAtMs))
   }
 
-  #show(view: CopyView): void {
+  #publish(view: CopyView): void {
     this.view = view
     for (const wake of this.#listeners) wake()
   }

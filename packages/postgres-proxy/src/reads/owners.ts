@@ -32,12 +32,15 @@ export function ownerOf(
     if (tenant === undefined) continue
     const key = destinations.keyOf(tenant)
     const route = destinations.find(key)
-    // A session that is led to a range without an owner waits for one.
+    // A string means that the tenant has no owner now. That counts as `elsewhere`: the session is routed by its key, and
+    // waits.
     const there = typeof route === 'string' ? '' : route.clientAddress
+    // All tenants must have the same owner. `frozen` means that this database is the owner, but cannot serve one of them now.
     if (there !== (only ??= there)) return { owner: 'unknown' }
     if (typeof route === 'string' || there !== address) place = { owner: 'elsewhere', key }
     else if (route.frozen === true || destinations.openLease(route, key) === undefined) place = { owner: 'frozen', key }
   }
+  // An undefined tenant comes from a look-up that has found no row.
   if (!tenants.includes(undefined)) return place
   return { owner: place.owner === 'here' ? 'missing' : 'unknown' }
 }

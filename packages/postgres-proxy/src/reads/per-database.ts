@@ -21,6 +21,7 @@ export interface Place {
 
 /** Decides whether a statement that uses these features runs here, waits for missing facts, or fails. The function is pure. */
 export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wait' | SqlError {
+  // The caller lists `tables` only where local tables are the wrong ones, so nothing but the opt-out allows that use.
   const isMet = (use: PerDatabase): boolean | undefined =>
     at.regional.includes(use) || (use === 'ids' ? at.ownsRows : use !== 'tables' && at.isHome)
   const unmet = uses.find((use) => isMet(use) === false)

@@ -57,6 +57,7 @@ export const settingChangesIn = (sql: string): SettingChanges => ({
 /** Whether a statement may change a setting of {@link SETTINGS_SQL}. */
 function mayChange(sql: string, { isAtomic, hasProcedure }: Statement['shape'], changesSettings: boolean): boolean {
   if (sql.length > SEARCHED_CHARS_MAX) return !isAtomic || changesSettings || sql.includes('set_config')
+  // An atomic text is a single query or data change. Any other may contain SET, RESET or BEGIN.
   if (!isAtomic) return MAY_CHANGE.test(sql) || COMPUTED_NAME.test(sql) || (hasProcedure && changesSettings)
   // If the text has no call, a function makes the change.
   return sql.includes('set_config') ? NAMES_ONE.test(sql) || COMPUTED_NAME.test(sql) : changesSettings
@@ -72,7 +73,7 @@ export class ReadSettings {
   /** The isolation level that the transaction has chosen explicitly. */
   #level: string | undefined
   /** The end of the transaction may change the settings again. */
-  #isPassing = false
+  #mayRevert = false
 
   get allowsOld(): boolean {
     return typeof this.maxAgeMs === 'number' && this.maxAgeMs > COPY_LEASE.ageMs
@@ -96,7 +97,7 @@ export class ReadSettings {
     const words = regional.toLowerCase().split(/[\s,]+/)
     this.regional = PER_DATABASE.filter((use) => this.keepsToOwned || words.includes(use))
     this.#isolation = isolation
-    this.#isPassing ||= this.#level !== undefined
+    this.#mayRevert ||= this.#level !== undefined
     this.#level = undefined
   }
 
@@ -109,7 +110,7 @@ export class ReadSettings {
     return {
       isSerializable: this.isSerializable || changes?.becomesSerializable === true,
       keepsToOwned:
-        this.keepsToOwned && changes?.leavesOwned !== true && !(this.#isPassing && shape.afterEnd === 'work'),
+        this.keepsToOwned && changes?.leavesOwned !== true && !(this.#mayRevert && shape.afterEnd === 'work'),
     }
   }
 
@@ -120,18 +121,19 @@ export class ReadSettings {
    */
   sent({ sql, shape }: Statement, changesSettings = false): void {
     if (sql === undefined) return
-    const isUndone = this.#isPassing && (shape.rewinds || shape.afterEnd !== undefined)
+    const isUndone = this.#mayRevert && (shape.rewinds || shape.afterEnd !== undefined)
     if (!isUndone && !mayChange(sql, shape, changesSettings)) return
     const level = sql.length > LEVEL_CHARS_MAX ? undefined : LEVEL.exec(sql)?.[1]?.toLowerCase()
     this.#level = level
+    // A statement that only chooses the isolation level is understood without asking the database.
     if (level !== undefined) return
     this.isKnown = false
-    this.#isPassing = true
+    this.#mayRevert = true
   }
 
   endTransaction(): void {
-    if (this.#isPassing) this.isKnown = false
-    this.#isPassing = false
+    if (this.#mayRevert) this.isKnown = false
+    this.#mayRevert = false
     this.#level = undefined
   }
 }

@@ -18,6 +18,8 @@ import { failedReplay } from './replay/replay.ts'
 export function abort(session: SessionContext, why: string | SqlError): void {
   const { phase, server, tenancy } = session
   if (isBusy(phase)) return session.deferLoss(why)
+  // A replay (a second run in another database) that has not yet reproduced all the client's responses ends the session
+  // instead.
   if (phase.name === 'replaying' && !phase.replay.isHeard)
     return session.events.onEnd(typeof why === 'string' ? failedReplay(why, phase.replay.isChecking) : why)
   const aborted = new AbortedTransaction(why)
@@ -29,6 +31,7 @@ export function abort(session: SessionContext, why: string | SqlError): void {
     session.toServer.flush(server.peer.socket)
     session.events.onResume()
     const isWriting = (): boolean => session.client.reader.isInMessage
+    // The rollback returns the errors and ReadyForQuery messages that the client gets in place of dropped responses.
     const owed = await session.step((signal) => aborted.rollBack(server, session.exchange, isWriting, signal))
     session.transaction.finishAbort()
     session.reportParameters(before)
@@ -50,6 +53,8 @@ export function answerAborted(session: SessionContext, aborted: AbortedTransacti
   if (watch.read(reader) === 'incomplete') return false
   const ending = watch.ending()
   const close = reader.type === CLIENT.close ? reader.peek(reader.size) : undefined
+  // `isListening`: the client is in the failed block, and its messages are not being skipped up to a Sync. A Close works in
+  // that state, and must reach the database, because prepared statements outlive the transaction.
   if (aborted.isListening && close !== undefined) {
     reader.pass(undefined)
     toClient.add(message(SERVER.closeComplete))

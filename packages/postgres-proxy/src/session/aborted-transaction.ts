@@ -40,7 +40,7 @@ export class AbortedTransaction {
   readonly #error: SqlError
   readonly #refusal: Buffer
   /** The messages that the client gets in place of dropped responses. Undefined if none was dropped. */
-  #owed: Buffer[] | undefined
+  #substitutes: Buffer[] | undefined
   /** What the dropped responses of the current batch have shown. */
   #dropped: 'nothing' | 'work' | 'rollback' = 'nothing'
   #mayHaveCommitted = false
@@ -98,14 +98,17 @@ export class AbortedTransaction {
   passes(type: number, detail: string, isCovered: boolean): boolean {
     if (type === SERVER.parameter) return true
     if (type === SERVER.notice || type === SERVER.notification) return isCovered
+    // Under a lease, only the error of a cancel is hidden, since the proxy sends cancels itself. Without one, rows may be
+    // stale.
     const isFine = isCovered ? detail !== SQLSTATE.canceled : HARMLESS.has(type) || HARMLESS.has(detail)
-    if (isFine && this.#owed === undefined) return true
-    this.#owed ??= []
+    if (isFine && this.#substitutes === undefined) return true
+    this.#substitutes ??= []
     if (type === SERVER.ready) {
       const isIdle = detail.charCodeAt(0) === IDLE
+      // Successful work that leaves the database idle was an implicit transaction, and has committed.
       this.#mayHaveCommitted ||= isIdle && this.#dropped === 'work'
-      if (this.#dropped !== 'nothing') this.#owed.push(this.#refusal)
-      this.#owed.push(ready(isIdle ? IDLE : FAILED))
+      if (this.#dropped !== 'nothing') this.#substitutes.push(this.#refusal)
+      this.#substitutes.push(ready(isIdle ? IDLE : FAILED))
       this.#dropped = 'nothing'
     } else {
       // A COPY swallows the Sync for whose response the client waits, so that session ends too.
@@ -131,8 +134,8 @@ export class AbortedTransaction {
     while (isWriting()) await systemClock.sleep(POLL_EVERY_MS, signal)
     await interrupt(server, exchange, signal)
     if (this.#mayHaveCommitted || exchange.isLost) throw this.lastError(exchange)
-    const owed = this.#owed ?? []
-    if (this.#dropped !== 'nothing') owed.push(this.#refusal)
+    const substitutes = this.#substitutes ?? []
+    if (this.#dropped !== 'nothing') substitutes.push(this.#refusal)
     if (this.#dropped !== 'nothing' || exchange.isSkipping) this.#batch = 'failed'
     else if (exchange.isInBatch && !exchange.isIdle && !exchange.hasJustCommitted) this.#batch = 'open'
     let status = exchange.status
@@ -144,7 +147,7 @@ export class AbortedTransaction {
     }
     exchange.restart(IDLE)
     this.#status = status === IDLE ? IDLE : FAILED
-    return owed
+    return substitutes
   }
 
   /** Returns the proxy's own response to a message of the client, after the rollback. */
@@ -156,6 +159,7 @@ export class AbortedTransaction {
     }
     const isSilent = [CLIENT.flush, CLIENT.copyData, CLIENT.copyDone, CLIENT.copyFail].includes(type)
     if (isSilent || batch === 'failed') return []
+    // COMMIT and ROLLBACK both end the failed block, but only a plain ROLLBACK in a simple Query gets no error.
     if (ending !== undefined) this.#status = IDLE
     this.#batch = type === CLIENT.query || type === CLIENT.functionCall ? undefined : 'failed'
     if (this.#batch === 'failed') return [this.#refusal]

@@ -2,6 +2,16 @@
 // Two cases need more. If the fence (the database's check of tenant ownership) refuses a write, the error is held back so
 // that the transaction can be sent to the owner. During such a replay, responses that the client already has are compared
 // and dropped.
+//
+// Forwarding a message only puts it into the buffer `session.toClient`. The caller writes that buffer to the socket later,
+// unless the session's phase holds it back. The phases that matter here:
+// - `passing`: the normal phase, in which nothing is held back.
+// - `rerouting`: the fence has refused a write that belongs in another database, and the buffer is held back. Once all
+//   responses are in, the caller discards them, rolls back, and starts the replay at the owner.
+// - `refused`: the fence has refused a write for a reason that may be temporary, such as a move of the tenant. The buffer is
+//   held back until ReadyForQuery, when the statement is retried once if that is safe.
+// - `replaying`: the recorded messages of the transaction are being sent again.
+// - `aborting`: the proxy is rolling the transaction back, and drops responses that may be stale.
 
 import { rejectionError } from '../scan/rejection.ts'
 import { errorResponse, SERVER } from '../wire/messages.ts'
@@ -27,63 +37,84 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   const { server, phase, meter } = session
   const { reader } = server.peer
   const { type } = reader
+  // The detail is the message's command tag, SQLSTATE or transaction status.
   const detail = detailOf(reader)
   if (detail === undefined) return false
   const isError = type === SERVER.error
+  // After a move, type OIDs are rewritten to those that the client knows. `own` is the response to a Describe of the proxy.
   const translated = session.translation?.answer(reader, session.exchange.oldest)
   if (translated === 'incomplete') return false
   if (translated === 'own') {
     reader.pass(undefined)
     return true
   }
-  let changed = isError ? (session.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
-  if (isError && session.hasMoved) changed ??= lostId(reader, detail)
+  // The proxy refuses a statement by sending one that must fail. The database's error for that is replaced by the real
+  // reason.
+  let replacement = isError ? (session.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
+  if (isError && session.hasMoved) replacement ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
     if (whole === undefined) return false
     server.noteParameter(whole)
   }
   const replay = phase.name === 'replaying' ? phase.replay : undefined
+  // While a replay is checking, it has sent nothing that could commit, so it can still fail safely.
   const wasChecking = replay?.isChecking === true
-  const clientHasIt = isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, changed) : false)
+  // The client must not get a response twice: neither the ParseComplete of a statement that the proxy has prepared again, nor
+  // a replayed response. `hear` compares the latter with the original, until all have come again (`isHeard`). It returns
+  // undefined for an incomplete message.
+  const clientHasIt =
+    isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, replacement) : false)
   if (clientHasIt === undefined) return false
+  // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy.
   const isGlobalWrite = session.transaction.globalWrite.heard(reader, detail)
-  const passes =
+  const isForClient =
     !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
-  if (replay !== undefined) leaveReplay(session, replay)
+  // The phase is updated first, because a refusal is acted on only in `passing`.
+  if (replay !== undefined) endReplayIfMatched(session, replay)
   else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {
     session.replayStatistics.hasPipelineFailed = true
+    // A statement that was pipelined behind the refused one has run, so no replay is possible, and the client gets the
+    // refusal.
     session.enter(PASSING)
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
-  if (refusal !== undefined) changed = onRefusal(session, refusal, passes)
+  if (refusal !== undefined) replacement = onRefusal(session, refusal, isForClient)
+  // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
   if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
 
-  const isKept = keepsAnswers(session.phase)
+  // Each `heard` below shows the response to one tracker of the session's state, and sends nothing.
+  const isHeldBack = keepsAnswers(session.phase)
   session.noteResponse(type)
-  if (isError && passes && !isKept) session.endCancel()
+  // An error that reaches the client also satisfies its pending cancel request.
+  if (isError && isForClient && !isHeldBack) session.endCancel()
   if (isError || detail === 'ROLLBACK') session.tenancy.noteRollback()
-  session.recorder.heard(type, detail, isKept)
+  session.recorder.heard(type, detail, isHeldBack)
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
-  if (passes && !isKept) meter?.heard(type, detail)
+  if (isForClient && !isHeldBack) meter?.heard(type, detail)
   session.exchange.received(type, detail)
+  // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
   session.watch.heard(type, detail, session.exchange.isAnswered, session.recorder.isKept)
   session.reads.heard(type, detail)
-  if (passes && changed !== undefined) session.toClient.add(changed)
-  reader.pass(passes && changed === undefined ? session.toClient : undefined)
+  if (isForClient && replacement !== undefined) session.toClient.add(replacement)
+  // This consumes the original message. Without a destination, it is dropped.
+  reader.pass(isForClient && replacement === undefined ? session.toClient : undefined)
 
+  // A replay with a different response fails once its check is over. In `refused`, `repeat` retries, or releases the error.
   if (replay !== undefined && session.phase.name === 'replaying') {
     if (session.exchange.isAnswered) replay.answered()
     if (replay.differs && !replay.isChecking) giveUp(session, replay, wasChecking)
-    else leaveReplay(session, replay)
+    else endReplayIfMatched(session, replay)
   } else if (type === SERVER.ready && session.phase.name === 'refused') repeat(session)
   return true
 }
 
 /** Ends the replay if every response that the client already has has come again unchanged. */
-function leaveReplay(session: SessionContext, replay: Replay): void {
+function endReplayIfMatched(session: SessionContext, replay: Replay): void {
   if (!replay.isHeard || replay.differs || !session.transaction.hasSent) return
+  // `kind` is a hash of the statements, or empty if there were no results to compare. `false` counts a replay that did not
+  // differ.
   if (replay.kind !== '') session.replayStatistics.noteReplay(replay.kind, false)
   session.enter(PASSING)
 }
@@ -97,22 +128,40 @@ function leaveReplay(session: SessionContext, replay: Replay): void {
 function onRefusal(
   session: SessionContext,
   { tenant, second, isGlobal }: Refusal,
-  passes: boolean,
+  isForClient: boolean,
 ): Buffer | undefined {
   const { upstream, recorder, destinations } = session
-  const isFree = tenant !== undefined && (isGlobal || session.tenancy.current === undefined)
-  const written = tenant ?? second
-  const key = written === undefined ? undefined : destinations.keyOf(written)
-  const isApart = key !== undefined && upstream.staysApartFrom(key)
-  if (!isApart && (!isFree || key === upstream.key)) upstream.doubt()
-  if (isFree && !isGlobal) session.reads.refused(tenant)
-  if (!passes || session.phase.name !== 'passing') return undefined
+  // The error names the refused row's tenant: as `second` if the transaction has written another tenant before, else as
+  // `tenant`.
+  const mayChangeDatabase = tenant !== undefined && (isGlobal || session.tenancy.current === undefined)
+  const refusedTenant = tenant ?? second
+  const key = refusedTenant === undefined ? undefined : destinations.keyOf(refusedTenant)
+  // True if the session is in its proper database, the row belongs in another, and neither tenant is paused for a move.
+  const isOwnedElsewhere = key !== undefined && upstream.staysApartFrom(key)
+  // If the routes do not explain the refusal, they may be stale. New transactions then wait until the fence is seen open
+  // again.
+  if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()
+  if (mayChangeDatabase && !isGlobal) session.reads.refused(tenant)
+  if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer
   const error = reader.peek(reader.size)
-  if (isFree && key !== undefined && error !== undefined && recorder.isKept && recorder.reroutes < REROUTES_MAX)
+  // The four outcomes, in order:
+  // 1. The transaction can be replayed at the row's owner.
+  // 2. It has no recording, because it was pipelined behind another (`isShared`). The client gets the fence's retryable
+  // error, and from now on the proxy sends such transactions one at a time.
+  // 3. Every retry would be refused too, so the client gets a permanent error.
+  // 4. The refusal may be temporary.
+  if (
+    mayChangeDatabase &&
+    key !== undefined &&
+    error !== undefined &&
+    recorder.isKept &&
+    recorder.reroutes < REROUTES_MAX
+  )
     session.enter({ name: 'rerouting', reroute: { key, isGlobal, error } })
-  else if (isFree && !recorder.isKept && recorder.isShared) session.replayStatistics.hasPipelineFailed = true
-  else if (isApart && recorder.reroutes < REROUTES_MAX) return errorResponse('ERROR', permanentRefusal(isFree))
+  else if (mayChangeDatabase && !recorder.isKept && recorder.isShared) session.replayStatistics.hasPipelineFailed = true
+  else if (isOwnedElsewhere && recorder.reroutes < REROUTES_MAX)
+    return errorResponse('ERROR', permanentRefusal(mayChangeDatabase))
   else session.enter({ name: 'refused' })
   return undefined
 }

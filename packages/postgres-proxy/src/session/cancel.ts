@@ -57,6 +57,7 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
     const isSending = phase.name === 'passing' || phase.name === 'replaying'
     // An error among the statements whose responses a replay compares fails the whole transaction.
     const checking = phase.name === 'replaying' && phase.replay.isChecking ? phase.replay : undefined
+    // In the phase `ahead`, the statement has been sent to the tenant's new owner, and waits there for the move to end.
     const isRunning = phase.name === 'ahead' || (isSending && !exchange.isAnswered && !server.hasBackgroundRequest)
     session.interruptWait()
     if (isOverdue) session.interruptHold(CANCELED)
@@ -70,6 +71,8 @@ async function enforce(session: SessionContext, request: PendingCancel, onForwar
       session.events.onResume()
     } else if (isOverdue && isSending && exchange.isAnswered && session.transaction.permit?.maySend() === false) {
       session.endCancel()
+      // The statement is waiting for proof that the database still owns its tenant, so not even a failing stand-in can be
+      // sent.
       session.transaction.permit.end()
       abort(session, CANCELED)
     } else await systemClock.sleep(POLL_EVERY_MS, session.ended.signal)
@@ -88,6 +91,7 @@ export function cancellationOf(session: SessionContext): SqlError | 'waits' | un
   // An earlier statement may still fail, and one request cancels only one statement.
   if (!session.isAnswered()) return 'waits'
   if (type !== CLIENT.execute) pendingCancel.hasSparedBegin = watch.isBegin && isFollowed(session)
+  // The request spares a BEGIN with statements behind it, a ROLLBACK, and a replayed message whose response the client has.
   if (pendingCancel.hasSparedBegin || watch.ending() === 'rollback' || replay?.letFail(type) === false) return undefined
   return CANCELED
 }

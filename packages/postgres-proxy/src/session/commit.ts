@@ -25,9 +25,10 @@ type Wait = () => Promise<void>
 
 /** Returns everything that the response to a commit waits for. Called once, when a transaction has ended and before `finish`. */
 function waitsOf(session: SessionContext): Wait[] | undefined {
-  const ofTenants = session.reads.commitWait()
-  if (!session.transaction.globalWrite.end()) return ofTenants && [ofTenants]
-  return [() => awaitGlobalRows(session), ...(ofTenants ? [ofTenants] : [])]
+  // There are up to two waits: for tenant rows to reach this region's copy, and for global rows to reach all regions.
+  const tenantRowsWait = session.reads.commitWait()
+  if (!session.transaction.globalWrite.end()) return tenantRowsWait && [tenantRowsWait]
+  return [() => awaitGlobalRows(session), ...(tenantRowsWait ? [tenantRowsWait] : [])]
 }
 
 /** Holds the last responses back if a transaction has just ended and they have to wait. No response may be outstanding. */
@@ -70,6 +71,7 @@ async function closeBoundary(session: SessionContext, isChained: boolean): Promi
     return rows.map(([mode]) => mode)
   })
   session.exchange.restart(IDLE)
+  // After a chain, the phase `begun` holds an equivalent BEGIN until the next statement shows which database must get it.
   if (modes === undefined) return PASSING
   const [isolation, isReadOnly, isDeferrable] = modes
   const sql = `begin isolation level ${isolation}, read ${isReadOnly === 'on' ? 'only' : 'write'}, ${isDeferrable === 'on' ? '' : 'not '}deferrable`
@@ -91,16 +93,17 @@ async function awaitGlobalRows(session: SessionContext): Promise<void> {
 
 /** Inserts a warning before the final ReadyForQuery. A driver would show a later warning with the next statement, or never. */
 function warn({ toClient }: SessionContext, warning: Buffer): void {
-  const kept = toClient.take()
-  const endsReady = kept.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
-  const at = kept.length - (endsReady ? READY.length : 0)
-  toClient.add(Buffer.concat([kept.subarray(0, at), warning, kept.subarray(at)]))
+  const heldBack = toClient.take()
+  const endsReady = heldBack.subarray(-READY.length, -1).equals(READY.subarray(0, -1))
+  const at = heldBack.length - (endsReady ? READY.length : 0)
+  toClient.add(Buffer.concat([heldBack.subarray(0, at), warning, heldBack.subarray(at)]))
 }
 
 /** Resets the transaction's state. The session calls this whenever the database is idle and the client has all responses. */
 export function finish(session: SessionContext): void {
   const { tenancy } = session
   const { boundaries } = session.transaction
+  // If a rollback or a function may have changed the session's tenant, the database is asked for it below.
   const isUnsure = tenancy.change === 'undone' || boundaries.isUnsure
   session.transaction.endPermit()
   session.refusals.clear()

@@ -91,6 +91,7 @@ export class Exchange {
     return this.#isCopying
   }
 
+  /** Whether a response has matched no message, so that the state of the protocol is unknown. */
   get isLost(): boolean {
     return this.#isLost
   }
@@ -112,6 +113,7 @@ export class Exchange {
       else if (!this.isAnswered) this.#open.push(CLIENT.copyDone)
       return
     }
+    // The server ignores a Sync during COPY, and everything but a Sync after an error.
     if (type === CLIENT.sync ? this.#isCopying : this.#isSkipping) return
     this.#isSkipping = false
     this.#hasRun = (this.#isInBatch && this.#hasRun) || type === CLIENT.bind || type === CLIENT.execute
@@ -160,6 +162,7 @@ export class Exchange {
     this.#hasResult = false
   }
 
+  /** Handles an error. In the extended protocol, the messages before the next Sync will get no response. */
   #failed(oldest: number | undefined): void {
     this.#isCopying = false
     if (oldest === CLIENT.query) this.#hasResult = true
@@ -169,6 +172,7 @@ export class Exchange {
     if (sync < 0) this.#isSkipping = this.#isInBatch = true
   }
 
+  /** Starts COPY FROM STDIN. The server ignores each Sync before the CopyDone, so those expect no response any more. */
   #copyIn(): void {
     const done = this.#open.indexOf(CLIENT.copyDone)
     this.#isCopying = done < 0
@@ -177,8 +181,9 @@ export class Exchange {
     this.#isInBatch = !endsBatch(this.#open.findLast((type) => type !== CLIENT.copyDone))
   }
 
-  #answer(fits: boolean): void {
-    if (!fits) {
+  /** Removes the oldest message, which is now answered. A response of the wrong type ends the tracking for good (`isLost`). */
+  #answer(isExpected: boolean): void {
+    if (!isExpected) {
       this.#isLost = true
       this.#open = []
     }

@@ -23,6 +23,7 @@ export function leaveFormerHome(session: SessionContext): Promise<void> | undefi
   if (typeof home === 'string' || home.clientAddress === homeUsedAt) return undefined
   session.forgetHomeUse()
   if (server.address !== homeUsedAt) return undefined
+  // The locks are queried only between transactions, so a busy session is assumed to have some.
   if (!session.isIdle) {
     session.stopAfterTransaction(session.stopReason ?? leftBehind('may have advisory locks or LISTEN'))
     session.transaction.permit?.lose('the home has moved during a transaction that may hold an advisory lock')

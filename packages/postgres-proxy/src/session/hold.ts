@@ -54,6 +54,8 @@ export async function hold(
   using paused = new LinkedAbort(signal, interruption)
   for (;;) {
     const { version } = destinations
+    // `find` returns a string, the reason, if the tenant has no database. While the proxy has no routes at all, `watchOwn`
+    // asks the databases of its own region what they own.
     const found = destinations.find(key)
     if (typeof found !== 'string' && found.region !== undefined)
       destinations.link(found.clientAddress).region = found.region

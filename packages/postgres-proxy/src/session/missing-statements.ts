@@ -16,6 +16,7 @@ export function prepareMissing(session: SessionContext): boolean {
   const { type } = reader
   const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
   const { statement } = session.watch
+  // This is the name that the statement deallocates, or true if it deallocates all.
   const dropped =
     statement && (deallocatedBy(statement)?.find((name) => missing.has(name)) ?? statement.shape.deallocates)
   if (session.exchange.isSkipping) return true

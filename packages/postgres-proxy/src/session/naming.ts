@@ -31,9 +31,9 @@ export function followTenant(session: SessionContext, meaning: Meaning): Scope |
   const naming = meaning === 'reset' ? undefined : meaning
   if (naming?.isLocal !== true) {
     // Pools send a reset together with other statements, and it rarely changes the tenant.
-    const isFutile = naming === undefined && tenancy.hasLoginTenant
-    if (!isFutile && !exchange.isRunningBatch && !session.isAnswered()) return 'waits'
-    if (isFutile || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
+    const isNoOpReset = naming === undefined && tenancy.hasLoginTenant
+    if (!isNoOpReset && !exchange.isRunningBatch && !session.isAnswered()) return 'waits'
+    if (isNoOpReset || (exchange.isIdle && phase.name !== 'replaying' && watch.statement?.shape.begins !== true)) {
       if (naming !== undefined) tenancy.willSet(naming.setting, tenancy.keyOf(naming))
       return 'session'
     }
@@ -49,11 +49,13 @@ export function nameTenant(session: SessionContext, naming: Naming): SqlError | 
   if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) return undefined
   if (tenancy.named !== undefined && !session.isAnswered()) return 'waits'
   const outcome = leadTo(session, key, 'named')
+  // A transaction that was pipelined behind another has no recording to replay. The proxy stops such pipelining from now on.
   if (outcome === 'stuck' && session.recorder.isShared) {
     session.replayStatistics.hasPipelineFailed = true
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
   }
   if (outcome === 'stuck') return namedTooLate(session.transaction.globalWrite.table)
+  // The phase `aside` shows that the move to the owner has begun.
   if (outcome === 'there' || (outcome === 'waits' && session.phase.name === 'aside')) tenancy.name(key)
   return outcome === 'waits' ? outcome : undefined
 }
@@ -73,6 +75,7 @@ export async function findTenant(session: SessionContext): Promise<void> {
   const isCleared = changed.some(
     ({ setting, key }) => key === undefined && tenancy.currentIn(setting) === tenancy.current,
   )
+  // A changed setting names the new tenant. If the tenant's setting was emptied, any other that has a value does.
   const next = [...changed, ...(isCleared ? all : [])].find(({ key }) => key !== undefined)
   // The setting's new value is not noted until the transaction has followed it, so that it is found again.
   if (next !== undefined && next.key !== tenancy.current) {
@@ -119,6 +122,7 @@ export function leadTo(
   const isHere = typeof found !== 'string' && found.clientAddress === session.server.address
   if (!(isHere && exchange.isRunningBatch) && !session.isAnswered()) return 'waits'
   if (session.hasFailed) return 'failed'
+  // Try the new route. It needs no replay if no transaction runs yet, or if this database serves the key too (`isSettled`).
   const before = tenancy.route
   tenancy.divert(key)
   if (permit === undefined || upstream.isSettled || exchange.isIdle) {
@@ -127,11 +131,13 @@ export function leadTo(
     if (permit !== undefined && upstream.isSettled) session.transaction.admit(upstream.permit(session.events))
     return 'there'
   }
+  // Otherwise the transaction must be rolled back and replayed. `relocate` returns undefined once it has started that.
   tenancy.divert(before)
   if (!session.isAnswered()) return 'waits'
   if (!isHere && (session.recorder.hasWritten || session.transaction.globalWrite.table !== undefined)) return 'stuck'
   if (relocate(session, key, reason) === undefined) return 'waits'
   if (!isHere) return 'stuck'
+  // The tenant belongs here, but is unavailable at the moment, so the transaction fails with a retryable error.
   permit.lose('its tenant is not open')
   return 'waits'
 }

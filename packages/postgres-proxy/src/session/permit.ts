@@ -73,6 +73,10 @@ export class Permit implements Running {
     return state === 'recalled' ? systemClock.nowMs() < untilMs || this.#wait() : this.maySend()
   }
 
+  /**
+   * Checks the permit after the routes or leases may have changed: the transaction resumes, goes on waiting, or is rolled
+   * back.
+   */
   review(): void {
     if (this.#hasEnded) return
     const { destinations, login, holdMs } = this.#options
@@ -115,10 +119,12 @@ export class Permit implements Running {
     this.#options.destinations.finished(this, this.#lease)
   }
 
+  /** Whether no recent poll rules out that the database has deleted copied rows under a running statement. */
   get #mayMeetPurge(): boolean {
     return this.#era !== undefined && systemClock.nowMs() >= this.#era.untilMs
   }
 
+  /** Schedules a review, and returns false for the caller to return. */
   #wait(): false {
     if (this.#hasEnded) return false
     this.#lapsedAtMs ??= systemClock.nowMs()

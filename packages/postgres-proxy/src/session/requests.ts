@@ -74,10 +74,12 @@ export function takeRequest(session: SessionContext): boolean {
 
 function whileReplaying(session: SessionContext, replay: Replay): boolean {
   if (!replay.isWaiting) return whilePassing(session)
+  // The replay waits for responses to compare. This call sends a Flush if they would not come otherwise.
   session.isAnswered()
   return session.block()
 }
 
+/** Handles the message after a BEGIN that the proxy has answered itself: takes its tenant, and then sends that BEGIN first. */
 function whileBegun(session: SessionContext, begun: Recording): boolean {
   const { watch, tenancy, prelude } = session
   const meaning = watch.read(session.client.reader)
@@ -115,14 +117,15 @@ function whilePassing(session: SessionContext): boolean {
   // The new transaction may have to go elsewhere, so it must not share the database with the one before.
   if (mayName && !exchange.isAnswered) return session.block()
   const begun = mayName ? plainBegin(reader) : undefined
-  if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return keepBegin(session, begun)
-  const followed = failure ?? followTenant(session, meaning)
-  if (followed === 'waits') return session.block()
+  if (begun !== undefined && session.tenancy.namesTransactions && session.isIdle) return deferBegin(session, begun)
+  // If the message sets the tenant, the route changes now. The result says whether for the session or for the transaction.
+  const scopeOrFailure = failure ?? followTenant(session, meaning)
+  if (scopeOrFailure === 'waits') return session.block()
 
   const { statement } = watch
   const refusal =
-    followed instanceof SqlError
-      ? followed
+    scopeOrFailure instanceof SqlError
+      ? scopeOrFailure
       : statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return session.block()
@@ -141,7 +144,7 @@ function whilePassing(session: SessionContext): boolean {
   }
   // The prelude is sent inside a batch too: an error can show that the previous batch has not ended.
   if (!prelude.isEmpty) session.sendPrelude()
-  const scope = followed instanceof SqlError ? undefined : followed
+  const scope = scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure
   // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
@@ -246,6 +249,7 @@ async function wait(session: SessionContext, until: (signal: AbortSignal) => Pro
   session.events.onHeld(systemClock.nowMs() - startMs)
 }
 
+/** Forwards an admitted message, with its type OIDs translated if necessary, and records what it does to the tenant. */
 function send(session: SessionContext, meaning: Meaning, scope: Scope | undefined): boolean {
   const { tenancy, translation, watch } = session
   const { reader } = session.client
@@ -266,6 +270,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   return true
 }
 
+/** Returns how a message changes its transaction's tenant: it `names` one, or the database has to be asked (`unread`). */
 function changeBy({ tenancy }: SessionContext, meaning: Meaning, scope: Scope | undefined): TenantChange | undefined {
   if (meaning === 'unclear') return 'unread'
   if (scope !== 'transaction' || (typeof meaning === 'object' && meaning.isComment === true)) return undefined
@@ -284,6 +289,7 @@ function mayChangeSession({ tenancy }: SessionContext, meaning: Meaning): boolea
 const namesTenant = ({ tenancy }: SessionContext, meaning: Meaning): boolean =>
   typeof meaning === 'object' && meaning.isLocal && tenancy.keyOf(meaning) !== undefined
 
+/** Sends a stand-in that fails in the database. The client gets `error` in place of that failure. */
 function refuse(session: SessionContext, error: SqlError): true {
   const shape = session.watch.statement?.shape
   const begins = error === CANCELED && shape?.begins === true && !shape.isBegin
@@ -306,7 +312,8 @@ function mayNameTenant({ tenancy, stopReason, phase, exchange, prelude }: Sessio
   return stopReason === undefined && phase.name !== 'replaying' && !exchange.isInBatch && prelude.isEmpty
 }
 
-function keepBegin(session: SessionContext, begun: Recording): true {
+/** Answers a BEGIN in place of a database, because only the next statement may show which database must get it. */
+function deferBegin(session: SessionContext, begun: Recording): true {
   session.enter({ name: 'begun', begun })
   session.client.reader.pass(undefined)
   session.client.socket.write(Buffer.concat(begun.received))
@@ -317,9 +324,9 @@ function keepBegin(session: SessionContext, begun: Recording): true {
  * Whether a batch may go to the present database. If not, this starts the wait or the move that will let it go.
  *
  * @param meaning what the batch's first message means for the route
- * @param runs that message may be sent ahead to a new owner without a further check
+ * @param maySendAhead that message may be sent ahead to a new owner without a further check
  */
-function mayBegin(session: SessionContext, meaning: Meaning, runs: boolean): boolean {
+function mayBegin(session: SessionContext, meaning: Meaning, maySendAhead: boolean): boolean {
   const { tenancy, exchange, phase } = session
   const isReplayed =
     phase.name === 'replaying' &&
@@ -332,12 +339,13 @@ function mayBegin(session: SessionContext, meaning: Meaning, runs: boolean): boo
   const isStopped = session.stopReason !== undefined && !isReplayed
   if (!isStopped && isTenantKnown && session.upstream.isSettled) return true
   if (!exchange.isAnswered) return false
+  // An open transaction block continues where it is. The session moves or stops only between transactions.
   if (exchange.status !== IDLE) return true
   if (isStopped) throw session.stopReason
   if (session.isIdle) {
     const startMs = systemClock.nowMs()
     const isAlone =
-      runs && meaning === 'none' && session.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
+      maySendAhead && meaning === 'none' && session.prelude.isEmpty && !exchange.isInBatch && phase.name === 'passing'
     const ahead = isAlone ? aheadOf(session) : undefined
     const isBegun = phase.name === 'replaying' && phase.replay.isOnlyBegin
     const settle = async (): Promise<Resumed | void> => {

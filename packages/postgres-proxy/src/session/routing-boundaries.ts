@@ -55,6 +55,7 @@ export class RoutingBoundaries {
     if (statement !== undefined) {
       const boundary = this.#boundaryOf(statement, change)
       if (type === CLIENT.bind) this.#bound = boundary && { portal: portalOf(reader), boundary }
+      // A simple Query gets its own ReadyForQuery, as does a Sync, so an `end` needs no extra check there.
       else if (boundary !== 'end') this.#due = boundary ?? this.#due
     } else if (type === CLIENT.sync && this.#due === 'end') this.#due = undefined
     else if (type === CLIENT.execute && this.#bound !== undefined && this.#bound.portal === portalOf(reader)) {
@@ -85,6 +86,7 @@ export class RoutingBoundaries {
     this.isUnsure ||= maySetKey
     this.#hasSavepoint ||= shape.hasSavepoint
     this.#isUndoable ||= this.#hasSavepoint && (change !== undefined || maySetKey)
+    // `afterEnd` says what follows a COMMIT or ROLLBACK in the text. `rewinds` means ROLLBACK TO.
     if (shape.afterEnd === 'begin') return 'chain'
     if (shape.afterEnd === 'nothing') return 'end'
     return maySetKey || change === 'unread' || (shape.rewinds && this.#isUndoable) ? 'tenant' : undefined

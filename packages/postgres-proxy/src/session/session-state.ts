@@ -101,7 +101,7 @@ export function stateOf(
       prepared.set(name, parseStatement(name, value, types))
     }
   }
-  // `statement_timeout` is set last.
+  // The timeouts are the one-column rows of SHOW before the first setting. They are reversed to set `statement_timeout` last.
   const end = rows.findIndex(([kind]) => kind === 'setting')
   const start = rows.slice(0, end).findLastIndex((row) => row.length !== 1) + 1
   const shown = rows.slice(start, end).map(([value = ''], at) => [toHex(TIMEOUTS[at] ?? ''), toHex(value)])

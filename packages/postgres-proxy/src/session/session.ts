@@ -61,8 +61,8 @@ export class Session {
     const parameters = [...context.server.parameters].map((pair) => message(SERVER.parameter, ...pair))
     client.socket.write(Buffer.concat([...parameters, message(SERVER.backendKey, cancelKey), ready(IDLE)]))
     client.listener = {
-      onInput: () => (context.isBlocked ? this.#regulate() : this.#fromClient()),
-      onDrain: () => this.#regulate(),
+      onInput: () => (context.isBlocked ? this.#applyBackpressure() : this.#fromClient()),
+      onDrain: () => this.#applyBackpressure(),
       onClose: () => this.end(),
     }
     this.#listen()
@@ -135,6 +135,7 @@ export class Session {
     if (context.pendingCancel !== undefined && !isClientWaiting(context)) context.endCancel()
   }
 
+  /** Reports to the latency meter what the client is waiting for now. */
   #noteWait(): void {
     const { meter, exchange, phase, isBlocked, server } = this.#context
     if (meter === undefined) return
@@ -156,7 +157,7 @@ export class Session {
       this.end(abortedIn(context.phase)?.lastError(context.exchange) ?? error)
     }
     server.onNotification = (whole) => context.client.socket.write(whole)
-    server.peer.listener = { onInput: () => this.#fromServer(), onDrain: () => this.#regulate(), onClose }
+    server.peer.listener = { onInput: () => this.#fromServer(), onDrain: () => this.#applyBackpressure(), onClose }
     this.#fromServer()
     if (server.peer.isClosed) onClose()
   }
@@ -192,7 +193,7 @@ export class Session {
     this.#expireCancel()
     this.#noteWait()
     context.toServer.flush(context.server.peer.socket)
-    this.#regulate()
+    this.#applyBackpressure()
   }
 
   #fromServer(): void {
@@ -208,7 +209,7 @@ export class Session {
     this.#expireCancel()
     if (context.stopReason !== undefined && this.#isBetweenTransactions) this.end(context.stopReason)
     else if (context.isBlocked && !isBusy(context.phase)) this.#fromClient()
-    else this.#regulate()
+    else this.#applyBackpressure()
   }
 
   #readAnswers(): void {
@@ -221,6 +222,8 @@ export class Session {
       !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
     while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(context, isCovered));
     const { phase } = context
+    // In `rerouting` and `refused`, the database has refused a write for a tenant that it does not serve, and the error is
+    // held back. `reroute` replays the transaction at the owner, once all responses are in.
     if (phase.name === 'rerouting') {
       if (context.isAnswered()) reroute(context, phase.reroute)
       else context.toServer.flush(server.peer.socket)
@@ -229,6 +232,7 @@ export class Session {
     else if (phase.name === 'refused' && context.exchange.isInBatch) context.enter(PASSING)
   }
 
+  /** Writes the buffered responses to the client, unless the phase holds them back, as while a commit waits for replication. */
   #forwardAnswers(): void {
     const context = this.#context
     const { toClient, meter } = context
@@ -248,13 +252,14 @@ export class Session {
    * Applies backpressure. Each side is read only as fast as the other takes. A client that waits is read a little, to notice
    * when it leaves.
    */
-  #regulate(): void {
+  #applyBackpressure(): void {
     const { client, phase, isBlocked } = this.#context
     const { permit } = this.#context.transaction
     const { peer: server, isAsking } = this.#context.server
     const isDropped = phase.name === 'aborting' && permit?.mayAnswer() === false
     const isFull = client.socket.writableNeedDrain || (this.#isWithheld && server.reader.unread > READ_AHEAD_BYTES)
     server.flow(isAsking || isDropped || !isFull)
+    // In an aborted transaction the proxy itself responds, so the client's own socket is the one that can fill up.
     const taker = phase.name === 'aborted' ? client : server
     client.flow(!taker.socket.writableNeedDrain && !(isBlocked && client.reader.unread > READ_AHEAD_BYTES))
   }

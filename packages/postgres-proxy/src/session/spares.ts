@@ -16,15 +16,15 @@ export interface Spare {
  */
 export class Spares {
   /** The connections by address. A promise resolves to undefined if connecting has failed. */
-  readonly #kept = new Map<string, Promise<Spare | undefined>>()
+  readonly #byAddress = new Map<string, Promise<Spare | undefined>>()
 
   has(address: string): boolean {
-    return this.#kept.has(address)
+    return this.#byAddress.has(address)
   }
 
   /** @param spare may fail; the session then logs in when it needs that database */
   keep(address: string, spare: Promise<Spare>): void {
-    this.#kept.set(
+    this.#byAddress.set(
       address,
       spare.catch(() => undefined),
     )
@@ -32,9 +32,9 @@ export class Spares {
 
   /** Removes and returns the spare connection to an address if it is still open, and otherwise logs in. */
   async take(address: string, logIn: () => Promise<ServerConnection>): Promise<Spare> {
-    const kept = this.#kept.get(address)
-    this.#kept.delete(address)
-    const spare = await kept
+    const pending = this.#byAddress.get(address)
+    this.#byAddress.delete(address)
+    const spare = await pending
     if (spare?.server.peer.isClosed === false) return spare
     const server = await logIn()
     server.keepAwake()
@@ -42,7 +42,7 @@ export class Spares {
   }
 
   close(): void {
-    for (const kept of this.#kept.values()) void kept.then((spare) => spare?.server.close())
-    this.#kept.clear()
+    for (const pending of this.#byAddress.values()) void pending.then((spare) => spare?.server.close())
+    this.#byAddress.clear()
   }
 }

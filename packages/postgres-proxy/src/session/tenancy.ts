@@ -24,20 +24,23 @@ export class Tenancy {
   change: 'set' | 'reset' | 'undone' | undefined
   /** The setting through which the session last set its tenant. */
   setting: string = KEY_SETTING
-  /** The tenant in each setting, outside a transaction, if the session has set it. */
-  readonly #values = new Map<string, Key | undefined>()
+  /**
+   * The session-level value of each tenant setting that the session has set. There can be two such settings: `meridian.key`,
+   * and the application's own, such as `app.tenant_id`.
+   */
+  readonly #sessionValues = new Map<string, Key | undefined>()
   /** The tenant in each setting that the running transaction has changed. */
-  readonly #changed = new Map<string, Key | undefined>()
+  readonly #transactionValues = new Map<string, Key | undefined>()
   /** The transaction has emptied the setting that had its tenant. */
   #isCleared = false
   /** The transaction has named tenants of different owners, one after the other. */
   hasChangedOwner = false
-  /** The proxy has led the transaction away from the owner of this key. */
-  #left: { readonly key: Key | undefined } | undefined
+  /** The tenant that the transaction had when its visit began. The wrapper distinguishes "no tenant" from "no visit". */
+  #visitOrigin: { readonly key: Key | undefined } | undefined
   /** The transaction is placed by this key, and not by that of the session. */
   #route: Key | undefined
   /** Restores the tenant that the session had before a SET that has not reached a database yet. */
-  #restore: (() => void) | undefined
+  #undoPendingSet: (() => void) | undefined
   readonly #loginKey: Key | undefined
   readonly #upstream: Upstream
   readonly #destinations: Destinations
@@ -55,7 +58,7 @@ export class Tenancy {
 
   /** Whether a reset would leave the tenants of the session and of its transaction as they are. */
   get hasLoginTenant(): boolean {
-    return this.key === this.#loginKey && this.#changed.size === 0
+    return this.key === this.#loginKey && this.#transactionValues.size === 0
   }
 
   get route(): Key | undefined {
@@ -68,37 +71,43 @@ export class Tenancy {
 
   /** The proxy has led the transaction to another database than its tenant, or its session, would have. */
   get isVisiting(): boolean {
-    return this.#left !== undefined && this.isAwayFrom(this.#left.key)
+    return this.#visitOrigin !== undefined && this.isAwayFrom(this.#visitOrigin.key)
   }
 
   /** Whether the transaction is placed in another database than that of this key. */
   isAwayFrom(key: Key | undefined): boolean {
     const [there, here] = [this.#destinations.find(key), this.#destinations.find(this.#upstream.key)]
+    // `find` returns a string, the reason, for a key that has no database at the moment.
     return typeof there === 'string' || typeof here === 'string' || there.clientAddress !== here.clientAddress
   }
 
   /** The tenant that this setting has outside a transaction, as far as the proxy knows. */
   keyIn(setting: string): Key | undefined {
-    return this.#values.has(setting) ? this.#values.get(setting) : this.#loginKey
+    return this.#sessionValues.has(setting) ? this.#sessionValues.get(setting) : this.#loginKey
   }
 
   /** The tenant that this setting has in the running transaction, as far as the proxy knows. */
   currentIn(setting: string): Key | undefined {
-    return this.#changed.has(setting) ? this.#changed.get(setting) : this.keyIn(setting)
+    return this.#transactionValues.has(setting) ? this.#transactionValues.get(setting) : this.keyIn(setting)
   }
 
-  /** Notes a setting whose tenant the transaction has followed. A comment sets none. */
+  /**
+   * Records the value that a statement gives to a tenant setting, if that tenant is by now the transaction's own (the routing
+   * has "followed" it). A tenant in a SQL comment changes no setting, and is not recorded.
+   */
   noteFollowed(naming: Naming): void {
     const key = this.keyOf(naming)
     if (key !== undefined && key === this.current && naming.isComment !== true) this.noteCurrent(naming.setting, key)
   }
 
+  /** Records a setting's value for the running transaction only. {@link currentIn} returns it; the route does not change. */
   noteCurrent(setting: string, key: Key | undefined): void {
-    this.#changed.set(setting, key)
+    this.#transactionValues.set(setting, key)
   }
 
+  /** Records a setting's session-level value. {@link keyIn} returns it; the route does not change. */
   noteKey(setting: string, key: Key | undefined): void {
-    this.#values.set(setting, key)
+    this.#sessionValues.set(setting, key)
   }
 
   /**
@@ -108,6 +117,7 @@ export class Tenancy {
    * @throws SqlError
    */
   keyOf({ tenant, setting }: Pick<Naming, 'tenant' | 'setting'>): Key | undefined {
+    // Only `meridian.key` can name the tenant whose id is the empty text.
     const isTenant = tenant !== '' || (setting === KEY_SETTING && this.#destinations.keyspace.keyType === 'text')
     return tenant !== undefined && isTenant ? this.#destinations.keyOf(tenant) : undefined
   }
@@ -118,11 +128,14 @@ export class Tenancy {
     this.#upstream.key = this.#route ?? this.key
   }
 
-  /** Places the session for a SET that is about to be sent. */
+  /**
+   * Switches the session to the tenant of a SET before that is sent, so that the SET itself goes to the new tenant's
+   * database. Either {@link hasSet} or {@link takeBack} comes next. An undefined key restores the tenant of the login.
+   */
   willSet(setting: string, key: Key | undefined): void {
-    const before = { key: this.key, setting: this.setting, values: [...this.#values] }
-    this.#restore ??= () => {
-      this.#values.clear()
+    const before = { key: this.key, setting: this.setting, values: [...this.#sessionValues] }
+    this.#undoPendingSet ??= () => {
+      this.#sessionValues.clear()
       for (const [name, value] of before.values) this.noteKey(name, value)
       this.setting = before.setting
       this.set(before.key)
@@ -133,16 +146,16 @@ export class Tenancy {
     this.set(key)
   }
 
-  /** Notes that the SET of {@link willSet} goes to the database. */
+  /** Makes {@link willSet} final, because its SET is now being sent. {@link takeBack} no longer undoes it. */
   hasSet(): void {
-    this.#restore = undefined
+    this.#undoPendingSet = undefined
     this.change ??= 'set'
   }
 
   /** Undoes {@link willSet}, because the current statement fails without running. */
   takeBack(): void {
-    this.#restore?.()
-    this.#restore = undefined
+    this.#undoPendingSet?.()
+    this.#undoPendingSet = undefined
   }
 
   /** Notes an error or a rollback, which may have undone a change of the session's tenant. */
@@ -154,16 +167,18 @@ export class Tenancy {
     this.change = undefined
   }
 
+  /** Returns the session to the tenant of its login, as RESET and DISCARD ALL do. */
   reset(): void {
-    this.#values.clear()
+    this.#sessionValues.clear()
     if (this.key === this.#loginKey) return
     this.set(undefined)
     if (this.change !== 'undone') this.change = 'reset'
   }
 
+  /** Gives the running transaction a tenant of its own, as SET LOCAL does, and routes it by that tenant. */
   name(key: Key): void {
     this.namesTransactions = true
-    if (this.#isCleared) this.#left = undefined
+    if (this.#isCleared) this.#visitOrigin = undefined
     this.#isCleared = false
     this.divert(key)
     this.hasChangedOwner ||= this.named !== undefined && this.isAwayFrom(this.named)
@@ -178,9 +193,10 @@ export class Tenancy {
     this.divert(this.#route ?? this.current)
     this.named = undefined
     this.#isCleared = true
-    this.#left = { key: undefined }
+    this.#visitOrigin = { key: undefined }
   }
 
+  /** Routes the transaction by this key, without changing its tenant. Undefined routes it by the session's tenant again. */
   divert(key: Key | undefined): void {
     this.#route = key
     this.#upstream.key = key ?? this.key
@@ -188,14 +204,14 @@ export class Tenancy {
 
   /** Routes the transaction by this key, although the application has not asked for it. */
   visit(key: Key): void {
-    this.#left ??= { key: this.current }
+    this.#visitOrigin ??= { key: this.current }
     this.divert(key)
   }
 
   endTransaction(): void {
-    this.#route = this.named = this.#left = undefined
+    this.#route = this.named = this.#visitOrigin = undefined
     this.#isCleared = this.hasChangedOwner = false
-    if (this.#changed.size > 0) this.#changed.clear()
+    if (this.#transactionValues.size > 0) this.#transactionValues.clear()
     this.#upstream.key = this.key
   }
 }

@@ -22,6 +22,7 @@ export function admissionOfUnclear({ destinations, upstream, server, transaction
   const { login, holdMs } = upstream.options
   const { copy } = destinations.watch(server.address, login)
   if (copy.ownsAll) return RUN
+  // The last poll of the database may be stale, so the statement is refused only after a new one, or at the time limit.
   const until = async (signal: AbortSignal): Promise<void> => {
     const sinceMs = systemClock.nowMs()
     while (!copy.ownsAll && !signal.aborted) {

@@ -39,7 +39,7 @@ export interface UpstreamOptions extends PermitOptions {
 export type Ahead = (wait: Buffer, permit: (events: PermitEvents) => Permit) => Promise<boolean>
 
 /** The state of one call of `settle`. */
-interface Journey {
+interface SettleState {
   readonly watch: StatementWatch
   readonly onMove: (left: ServerConnection) => void
   readonly signal: AbortSignal
@@ -64,7 +64,7 @@ export class Upstream {
   #key: Key | undefined
   /** The key for which `server` was last right. */
   #placedKey: Key | undefined
-  /** The version of the map at which the session was last found in the right database. */
+  /** The version of the map at which the session was last found in the right database. -1 forces a new check. */
   #settledAt = -1
   /** The key and the read lease that were found at `#settledAt`. */
   #settled: { readonly key: Key; readonly lease: ReadLease } | undefined
@@ -151,7 +151,7 @@ export class Upstream {
     if (this.#settled !== undefined) doubt(this.#settled.lease)
   }
 
-  /** Whether the session is where it belongs, and `key` is in another database. So it is not a move that keeps them apart. */
+  /** Whether the session is in its proper database, `key` belongs in another, and neither is frozen for a move. */
   staysApartFrom(key: Key): boolean {
     const [own, other] = [this.#key, key].map((each) => this.#options.destinations.find(each))
     if (typeof own !== 'object' || typeof other !== 'object' || own.frozen === true || other.frozen === true)
@@ -212,24 +212,31 @@ export class Upstream {
    */
   async settle(
     watch: StatementWatch,
-    onMove: Journey['onMove'],
+    onMove: SettleState['onMove'],
     signal: AbortSignal,
     ahead?: Ahead,
     interruption?: AbortSignal,
   ): Promise<void> {
-    const journey: Journey = { watch, onMove, signal, ahead, interruption, mayReturn: this.#key !== this.#placedKey }
+    const settling: SettleState = {
+      watch,
+      onMove,
+      signal,
+      ahead,
+      interruption,
+      mayReturn: this.#key !== this.#placedKey,
+    }
     const { destinations, login } = this.#options
     this.server.keepAwake()
     const attempt = async (destination: Destination, step: Step): Promise<NotYet | ServerConnection> => {
-      if (destination.frozen === true) return this.#waitOutFreeze(journey, destination, step)
+      if (destination.frozen === true) return this.#waitOutFreeze(settling, destination, step)
       const key = destinations.routedKey(this.#key)
       const fence = destinations.watch(destination.clientAddress, login)
       if (destinations.openLease(destination, key) === undefined) fence.poll(key)
       if (destination.clientAddress !== this.server.address) {
-        await this.#moveTo(journey, destination.clientAddress, step)
-        if (await this.#sendAhead(journey, destination, fence, key)) return this.server
+        await this.#moveTo(settling, destination.clientAddress, step)
+        if (await this.#sendAhead(settling, destination, fence, key)) return this.server
       }
-      return this.#waitForFence(journey, fence, key)
+      return this.#waitForFence(settling, fence, key)
     }
     await hold(this.#options, this.#key, signal, attempt, interruption)
   }
@@ -254,13 +261,13 @@ export class Upstream {
    * Copies the session's state to the standbys while the tenant is frozen. That takes a round trip to each database, for
    * which the freeze has time.
    */
-  async #waitOutFreeze(journey: Journey, destination: Destination, step: Step): Promise<NotYet> {
-    const standbys = journey.isWarm === true ? [] : this.#standbys(destination)
+  async #waitOutFreeze(settling: SettleState, destination: Destination, step: Step): Promise<NotYet> {
+    const standbys = settling.isWarm === true ? [] : this.#standbys(destination)
     if (standbys.length > 0) {
-      journey.isWarm = true
-      const reading = journey.state ?? this.#readState(journey.watch, step).catch(ignore)
-      for (const address of standbys) this.#spares.keep(address, this.#warm(address, reading, journey.watch, step))
-      journey.state = await reading
+      settling.isWarm = true
+      const reading = settling.state ?? this.#readState(settling.watch, step).catch(ignore)
+      for (const address of standbys) this.#spares.keep(address, this.#warm(address, reading, settling.watch, step))
+      settling.state = await reading
     }
     return this.#frozen
   }
@@ -270,8 +277,8 @@ export class Upstream {
   }
 
   /** Connects, and restores the state there. */
-  async #moveTo(journey: Journey, address: string, step: Step): Promise<void> {
-    const { watch } = journey
+  async #moveTo(settling: SettleState, address: string, step: Step): Promise<void> {
+    const { watch } = settling
     const opening = this.#connect(address, step)
     // The connection is awaited only if the state can move.
     opening.catch(() => {})
@@ -279,14 +286,14 @@ export class Upstream {
       opening.then(({ server }) => server.close(), ignore)
       throw error
     }
-    const state = (journey.state ??= await this.#readState(watch, step).catch(giveUp))
-    const opened = await unlessAborted(opening, journey.interruption ?? journey.signal).catch(giveUp)
+    const state = (settling.state ??= await this.#readState(watch, step).catch(giveUp))
+    const opened = await unlessAborted(opening, settling.interruption ?? settling.signal).catch(giveUp)
     const { server, missing } = await this.#restore(opened, state, watch.unnamed, step)
     const left = { server: this.server, had: state, missing: this.missing }
     this.server = server
     this.missing = missing
-    journey.onMove(left.server)
-    if (journey.mayReturn && !journey.signal.aborted)
+    settling.onMove(left.server)
+    if (settling.mayReturn && !settling.signal.aborted)
       this.#spares.keep(left.server.address, this.#leave(left, state, step))
     else left.server.close()
   }
@@ -305,7 +312,7 @@ export class Upstream {
 
   /** Sends the waiting batch to the new owner before its fence is open, if that is allowed. Returns whether the batch has run. */
   async #sendAhead(
-    { ahead, mayReturn }: Journey,
+    { ahead, mayReturn }: SettleState,
     { token }: Destination,
     fence: FenceWatch,
     key: Key,
@@ -319,7 +326,7 @@ export class Upstream {
     return await ahead(wait, (events) => this.#permitAhead(key, token, events))
   }
 
-  #waitForFence(journey: Journey, fence: FenceWatch, key: Key): NotYet | ServerConnection {
+  #waitForFence(settling: SettleState, fence: FenceWatch, key: Key): NotYet | ServerConnection {
     const { server } = this
     if (server.peer.isClosed)
       throw new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`)
@@ -330,8 +337,9 @@ export class Upstream {
         why: 'the database of its owner has no lease (see meridian status, and meridian postgres force-open)',
         pauseMs: EXPIRED_EVERY_MS,
       }
-    journey.failure = fence.failure ?? (fence.leaseOf(key) ? undefined : journey.failure)
-    return { why: journey.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
+    // The last failure is remembered for the error message while a new connection to the fence has no result yet.
+    settling.failure = fence.failure ?? (fence.leaseOf(key) ? undefined : settling.failure)
+    return { why: settling.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
   }
 
   async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {

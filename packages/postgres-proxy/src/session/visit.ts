@@ -20,6 +20,7 @@ export function refusalAway(
   { tenancy, destinations, transaction }: SessionContext,
   statement: Statement,
 ): SqlError | undefined {
+  // A transaction is diverted if it is routed apart from its session, and visiting if the application has not asked for that.
   if (!tenancy.isDiverted) return undefined
   const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
   if (statement.shape.afterEnd === 'work' && hasLeftOwner())

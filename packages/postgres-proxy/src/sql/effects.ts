@@ -39,7 +39,7 @@ export interface KeyFunctions {
 /** Nearly all statements fail this test, and are not read further. */
 const MAY_MATTER =
   /set_config|\b(?:discard|reset)\s*(?:all|\/\*|--)|\bset\s*(?:session\s*)?(?:\/\*|--|"[^".]*(?:"\s*)?\.|[\w$\x80-\xff]{1,63}\s*\.)/i
-/** How many tokens are kept of the start of a statement. A longer one cannot set the tenant. */
+/** How many tokens of a statement are stored. If a longer statement sets the tenant, its value is not read: it is `refused`. */
 const HEAD_TOKENS = 256
 export const SETTINGS_MAX = 256
 /** PostgreSQL takes longer names, but they would fill the memory of the proxy. */
@@ -77,19 +77,28 @@ export function sqlEffects(
     outlastsTransaction: false,
     hasUnknownSetting: false,
   }
-  let hasEnded = false
+  // These two flags describe the earlier statements of the text.
+  let hasEndedTransaction = false
   let hasUsedRows = false
   let head: SqlToken[] = []
   let calls = new SettingCalls(effects, names, functions)
-  const add = (key: KeyEffect | undefined): void => {
+  /** Merges the effect of one statement or comment into `effects.key`, the effect of the whole text. */
+  const mergeKeyEffect = (key: KeyEffect | undefined): void => {
     if (key === undefined) return
     const before = effects.key
-    // The whole text goes to one database, so only its first transaction can choose that.
-    const fits = key.kind === 'assignments' && !hasEnded && (!hasUsedRows || key.assignments.every(isForTransaction))
+    // The whole text goes to one database, so only an assignment in its first transaction can choose that. After a statement
+    // that uses rows, the assignment must also be local to the transaction.
+    const isRoutable =
+      key.kind === 'assignments' && !hasEndedTransaction && (!hasUsedRows || key.assignments.every(isForTransaction))
+    // A refusal is final. Routable assignments accumulate, and a reset counts unless it is mixed with assignments. In any
+    // other case the proxy asks the database for the tenant afterwards (`maySetKey`). That cannot work for a comment, which
+    // sets nothing.
     if (before?.kind === 'refused' || key.kind === 'refused') effects.key = REFUSED
-    else if (fits && before?.kind === 'assignments')
+    else if (isRoutable && before?.kind === 'assignments')
       effects.key = { kind: key.kind, assignments: [...before.assignments, ...key.assignments].slice(0, SETTINGS_MAX) }
-    else if (before === undefined ? fits || key.kind === 'reset' : before.kind === key.kind && key.kind === 'reset')
+    else if (
+      before === undefined ? isRoutable || key.kind === 'reset' : before.kind === key.kind && key.kind === 'reset'
+    )
       effects.key = key
     else if (key.kind === 'assignments' && key.assignments.some(({ isComment }) => isComment)) effects.key = REFUSED
     else effects.maySetKey = true
@@ -99,17 +108,18 @@ export function sqlEffects(
     const form = formOf(head)
     const assignments = head.length < HEAD_TOKENS ? assignmentsOf(head, form) : undefined
     const key = keyEffect(form, assignments, calls.setsKey, names)
+    // An example is `SELECT set_config('meridian.key', lower($1), true)`, whose value can safely be asked for afterwards.
     const isComputed = key === REFUSED && head.length < HEAD_TOKENS && onlySets(head)
     const usesRows = assignments === undefined && !WITHOUT_ROWS.test(form)
-    // The database can only be asked after the whole text.
-    if (effects.maySetKey && usesRows) add(REFUSED)
+    // This statement would use rows under an unknown tenant, because the database can only be asked after the whole text.
+    if (effects.maySetKey && usesRows) mergeKeyEffect(REFUSED)
     if (isComputed) effects.maySetKey = true
-    else add(key)
-    // The name of such an assignment is read when it is bound.
+    else mergeKeyEffect(key)
+    // A parsed assignment whose name is a parameter is not unknown: its Bind shows the name.
     effects.hasUnknownSetting ||= calls.hasUnnamed && assignments === undefined
     effects.outlastsTransaction ||= calls.hasNamed && assignments?.every(isForTransaction) !== true
     effects.maySetKey ||= calls.maySetKey && assignments === undefined && RUNS.test(form)
-    hasEnded ||= /^(?:commit|end|rollback|abort)\b/.test(form)
+    hasEndedTransaction ||= /^(?:commit|end|rollback|abort)\b/.test(form)
     hasUsedRows ||= usesRows
     head = []
     calls = new SettingCalls(effects, names, functions)
@@ -117,8 +127,8 @@ export function sqlEffects(
   for (const token of sqlTokens(sql, backslashes, true)) {
     if (token.kind === 'comment') {
       const assignments = assignmentsOfComment(token.text, names)
-      if (assignments === undefined) add(REFUSED)
-      else if (assignments.length > 0) add({ kind: 'assignments', assignments })
+      if (assignments === undefined) mergeKeyEffect(REFUSED)
+      else if (assignments.length > 0) mergeKeyEffect({ kind: 'assignments', assignments })
     } else if (is(token, ';')) endStatement()
     else {
       if (head.length < HEAD_TOKENS) head.push(token)
@@ -142,6 +152,7 @@ function onlySets([first, ...rest]: readonly SqlToken[]): boolean {
   )
 }
 
+/** Whether an assignment is known to be local to its transaction. An argument has `bytes` if it is a literal. */
 const isForTransaction = ({ isLocal }: Assignment): boolean => 'bytes' in isLocal && isTrue(isLocal.bytes)
 
 /** How the first statement ends a transaction. `rollback and more`: another statement or a chained transaction follows. */
@@ -157,6 +168,13 @@ export function endingOf(sql: string): Ending | undefined {
   return next === undefined ? 'rollback' : 'rollback and more'
 }
 
+/**
+ * Returns what one statement does to the tenant.
+ *
+ * @param form the statement's tokens as one normalized line
+ * @param all its assignments to any setting, or undefined if it is more than a plain SET or `set_config`
+ * @param setsKey a SET or `set_config` of a tenant setting occurs somewhere in it
+ */
 function keyEffect(
   form: string,
   all: readonly Assignment[] | undefined,
@@ -164,6 +182,7 @@ function keyEffect(
   names: KeyNames,
 ): KeyEffect | undefined {
   if (['reset all', 'discard all', ...names.all.map((name) => `reset ${name}`)].includes(form)) return { kind: 'reset' }
+  // A SET clause of ALTER ROLE or CREATE FUNCTION does not change this session.
   if (all === undefined) return setsKey && !/^(?:alter|create) /.test(form) ? REFUSED : undefined
   const assignments = all.filter(
     ({ name }) => !('bytes' in name) || names.all.includes(name.bytes?.toLowerCase() ?? ''),
@@ -171,7 +190,10 @@ function keyEffect(
   return assignments.length === 0 ? undefined : { kind: 'assignments', assignments }
 }
 
-/** Finds `SET a.b` and `set_config(...)` in the tokens of one statement. Too many names do no harm. */
+/**
+ * Finds `SET a.b` and `set_config(...)` in the tokens of one statement. It may collect a name that is no setting, as in
+ * `UPDATE t SET a.b = 1`. A move then only asks the database for one more setting, and finds no value.
+ */
 class SettingCalls {
   setsKey = false
   maySetKey = false
@@ -212,6 +234,7 @@ class SettingCalls {
         this.maySetKey ||= !call.isNamed
       }
     } else if (call?.depth === this.#depth && is(beforeLast, '(') && last?.kind === 'string') {
+      // The first argument is a literal name only if a comma or a cast follows the string.
       call.isNamed = is(token, ',') || is(token, ':')
       if (call.isNamed) this.#note(last.text.toLowerCase())
     }

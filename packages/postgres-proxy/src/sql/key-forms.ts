@@ -5,7 +5,10 @@ import type { SqlToken } from './tokens.ts'
 // Parses the forms in which an application names its tenant to the proxy: `SET meridian.key = 42`,
 // `SELECT set_config('meridian.key', $1, true)`, and a SQL comment that contains `meridian.key='42'`.
 
-/** A literal, which is undefined for NULL, or a parameter with the type of its first cast. */
+/**
+ * A literal or a parameter. `bytes` is the literal's undecoded text, with one character for each byte, or undefined for NULL
+ * and DEFAULT. `number` is the n of `$n`, and `cast` the type of the parameter's first cast.
+ */
 export type Argument = { readonly bytes: string | undefined } | { readonly number: number; readonly cast?: string }
 
 /** One assignment to a setting, by `SET`, a call of `set_config`, or a comment. */
@@ -35,6 +38,7 @@ const ONLY_CALLS = new RegExp(`^select ${CALL}(?: , ${CALL})*$`)
 export function formOf(tokens: readonly SqlToken[]): string {
   const words = tokens.map(({ kind, text }, at) => {
     if (kind === 'name') return /^[\w.]+$/.test(text) ? text : '_'
+    // A `sign` is punctuation. An `opaque` string has backslash escapes, and gets a form that no pattern accepts as a value.
     return kind === 'sign' ? text : kind === 'opaque' ? "'" : `?${at}`
   })
   return words
@@ -66,9 +70,13 @@ export function assignmentsOf(tokens: readonly SqlToken[], form: string): Assign
   }))
 }
 
-/** In a comment: a quoted value, which is passed over, or a word with the sign of a pair after it. */
+/**
+ * Matches the next part of a comment: either `='...'`, a quoted value whose content must not be taken for a name, or a word.
+ * Group 1 is the word, and group 2 the `=` or `:` after it, if it begins a name-value pair.
+ */
 const COMMENT_PART = /[=:]\s*'(?:\\'|[^'])*'|([\w.%-]+)("?\s*[=:](?!:))?/g
 const PAIRS_MAX = 256
+/** Matches a quoted or bare value that is followed by a comma, the next pair, or the end of the comment. */
 const PAIR_VALUE = /\s*(?:'((?:\\'|[^'])*)'|([^\s,'"]+))(?=\s*(?:,|$)|\s+[^\s,=:]+\s*[=:])/y
 
 /**
@@ -78,22 +86,25 @@ const PAIR_VALUE = /\s*(?:'((?:\\'|[^'])*)'|([^\s,'"]+))(?=\s*(?:,|$)|\s+[^\s,=:
 export function assignmentsOfComment(text: string, names: KeyNames): Assignment[] | undefined {
   const found: Assignment[] = []
   const parts = new RegExp(COMMENT_PART)
-  let isSet = false
+  let followsSet = false
   for (let part = parts.exec(text); part !== null; part = parts.exec(text)) {
-    const [all, word = '', sign] = part
+    const [all, word = '', separator] = part
     const name = word.toLowerCase()
-    // `SET meridian.key = 1` is a statement that somebody has switched off.
-    const isPair = sign !== undefined && names.all.includes(name) && !isSet
-    isSet = sign === undefined && (name === 'set' || (isSet && (name === 'local' || name === 'session')))
-    if (sign !== undefined) parts.lastIndex--
-    if (!isPair) continue
+    // `SET meridian.key = 1` in a comment is a commented-out statement, and names no tenant.
+    const isTenantPair = separator !== undefined && names.all.includes(name) && !followsSet
+    followsSet = separator === undefined && (name === 'set' || (followsSet && (name === 'local' || name === 'session')))
+    // The next match starts at the separator, so that it skips a quoted value as a whole.
+    if (separator !== undefined) parts.lastIndex--
+    if (!isTenantPair) continue
     PAIR_VALUE.lastIndex = part.index + all.length
     const [, quoted, bare] = PAIR_VALUE.exec(text) ?? []
+    // The name may be a part of another value, as in `url=/x?meridian.key=1`.
     const isInValue = /[^\s,']/.test(text.charAt(part.index - 1))
     if ((quoted ?? bare) === undefined || isInValue || found.length >= PAIRS_MAX) return undefined
     const bytes = (quoted ?? bare ?? '')
       .replaceAll("\\'", "'")
       .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+    // A comment names the tenant only for its transaction, like SET LOCAL.
     found.push({ ...assignment(name, literal(bytes), true), isComment: true })
   }
   return found
@@ -119,6 +130,7 @@ export function boundValues(bind: Buffer, types: readonly number[]): (argument: 
     const at = argument.number - 1
     const value = parameters[at]?.value?.toString('latin1', 0, VALUE_BYTES_MAX)
     if (value === undefined || parameters[at]?.isBinary !== true || value.length > UUID_BYTES) return value
+    // The OID 0 means that the Parse has left the type open.
     const [type, hex] = [types[at] || argument.cast, Buffer.from(value, 'latin1').toString('hex')]
     if (INTEGERS.has(type)) return String(BigInt.asIntN(8 * value.length, BigInt(`0x0${hex}`)))
     return UUIDS.has(type) ? hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-') : value

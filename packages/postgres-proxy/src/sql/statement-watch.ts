@@ -134,6 +134,7 @@ export class StatementWatch {
     }
     if (type === CLIENT.execute && reader.unread < reader.size)
       return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'none'
+    // A Describe waits for the next message only if some prepared statement may set the tenant.
     if (type !== CLIENT.describe || (this.#named.keyCount === 0 && this.#unnamedStatement?.effect === undefined))
       return 'none'
     return reader.whole(SHORT_BYTES_MAX) === undefined ? 'incomplete' : 'prelude'
@@ -147,7 +148,13 @@ export class StatementWatch {
     this.#isDiscarding = this.statement.shape.deallocates === true
   }
 
-  /** Notes a response of the database. See `NamedStatements.heard`. */
+  /**
+   * Notes a response of the database, which may confirm a DEALLOCATE or a DISCARD ALL.
+   *
+   * @param detail the response's command tag, SQLSTATE or transaction status
+   * @param isAnswered no other response is due
+   * @param mayReplay the transaction may still be replayed in another database, and then needs its deallocated statements
+   */
   heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
     this.#named.heard(type, detail, isAnswered, mayReplay)
     if (detail !== 'DISCARD ALL' || !this.#isDiscarding) return
@@ -256,6 +263,7 @@ export class StatementWatch {
     return effects
   }
 
+  /** Remembers the name of a custom setting. The name is cloned, because a substring would keep its whole SQL text in memory. */
   #note(setting: string): void {
     if (this.#settings.has(setting) || !setting.includes('.')) return
     if (this.#settings.size < SETTINGS_MAX && setting.length <= SETTING_BYTES_MAX)
@@ -279,6 +287,7 @@ export class StatementWatch {
         throw new SqlError(SQLSTATE.limitExceeded, `a tenant has at most ${TENANT_BYTES_MAX} bytes`)
       const tenant = bytes === undefined ? undefined : asText(bytes, 'the tenant')
       isUnclear ||= found !== undefined && found.tenant !== tenant
+      // A session-level assignment wins over local ones. The result counts as a comment only if all assignments are comments.
       if (found?.isLocal !== false)
         found = { ...scope, tenant, isComment: isComment && (found === undefined || found.isComment) }
     }

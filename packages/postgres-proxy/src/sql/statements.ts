@@ -58,13 +58,17 @@ export class NamedStatements {
   keyCount = 0
   readonly #byName = new Map<string, Statement>()
   /** The names that the client has tried to deallocate. That may fail, so their texts are kept at first. */
-  readonly #dropped = new Set<string>()
-  /** The names in `#dropped` whose DEALLOCATE the database has not answered yet. */
-  readonly #dropping = new Set<string>()
-  /** The names in `#dropped` that the database no longer has. Only a replay can still need them. */
-  readonly #gone = new Set<string>()
+  readonly #dropRequested = new Set<string>()
+  /** The names in `#dropRequested` whose DEALLOCATE the database has not answered yet. */
+  readonly #dropUnanswered = new Set<string>()
+  /** The names in `#dropRequested` that the database no longer has. Only a replay can still need them. */
+  readonly #dropConfirmed = new Set<string>()
   /** How many DEALLOCATE and DISCARD ALL statements have been sent, and have not succeeded. */
   #dropsDue = 0
+  /**
+   * What `get` returns for a name without an entry. It becomes `FORGOTTEN` once the memory limit has evicted one that
+   * matters.
+   */
   #unknown = UNKNOWN
   #bytes = 0
 
@@ -79,16 +83,16 @@ export class NamedStatements {
   /** Remembers a Parse. A second Parse of a name fails, unless the first has. So it is not known which text the database has. */
   add(name: string, statement: Statement): void {
     const known = this.#byName.get(name)
-    const isSure = known === undefined || this.#dropped.has(name) || known.sql === statement.sql
-    const kept = isSure ? statement : { ...statement, sql: undefined, scanned: undefined, shape: UNKNOWN_SHAPE }
+    const isSure = known === undefined || this.#dropRequested.has(name) || known.sql === statement.sql
+    const entry = isSure ? statement : { ...statement, sql: undefined, scanned: undefined, shape: UNKNOWN_SHAPE }
     this.delete(name)
-    this.#byName.set(name, kept)
-    this.#bytes += bytesOf(kept)
-    if (kept.effect !== undefined) this.keyCount++
+    this.#byName.set(name, entry)
+    this.#bytes += bytesOf(entry)
+    if (entry.effect !== undefined) this.keyCount++
     while (this.#bytes > TEXTS_BYTES_MAX) {
-      const [oldest = name] = this.#dropped.size > 0 ? this.#dropped : this.#byName.keys()
+      const [oldest = name] = this.#dropRequested.size > 0 ? this.#dropRequested : this.#byName.keys()
       const { effect, maySetKey } = this.#byName.get(oldest) ?? UNKNOWN
-      if (effect !== undefined || maySetKey || !this.#dropped.has(oldest)) this.#unknown = FORGOTTEN
+      if (effect !== undefined || maySetKey || !this.#dropRequested.has(oldest)) this.#unknown = FORGOTTEN
       this.delete(oldest)
     }
   }
@@ -96,13 +100,15 @@ export class NamedStatements {
   delete(name: string): void {
     const known = this.#byName.get(name)
     if (known === undefined) return
-    for (const names of [this.#byName, this.#dropped, this.#dropping, this.#gone]) names.delete(name)
+    for (const names of [this.#byName, this.#dropRequested, this.#dropUnanswered, this.#dropConfirmed])
+      names.delete(name)
     this.#bytes -= bytesOf(known)
     if (known.effect !== undefined) this.keyCount--
   }
 
   /** Notes a statement that goes to the database, if it deallocates others. */
   sent(statement: Statement): void {
+    // `deallocates` is a name, or true for all statements.
     const { deallocates } = statement.shape
     if (deallocates === undefined) return
     const exact = deallocatedBy(statement)
@@ -111,8 +117,8 @@ export class NamedStatements {
     this.#dropsDue += exact?.length ?? 1
     for (const name of exact ?? (deallocates === true ? this.#byName.keys() : [deallocates])) {
       if (!this.#byName.has(name)) continue
-      this.#dropped.add(name)
-      if (isSure) this.#dropping.add(name)
+      this.#dropRequested.add(name)
+      if (isSure) this.#dropUnanswered.add(name)
     }
   }
 
@@ -126,16 +132,16 @@ export class NamedStatements {
   heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
     if (this.#dropsDue > 0) {
       if (type === SERVER.commandComplete && /^(?:DEALLOCATE|DISCARD ALL)/.test(detail) && --this.#dropsDue === 0)
-        for (const name of this.#dropping) this.#gone.add(name)
+        for (const name of this.#dropUnanswered) this.#dropConfirmed.add(name)
       else if (type === SERVER.ready && isAnswered) this.#dropsDue = 0
-      if (this.#dropsDue === 0) this.#dropping.clear()
+      if (this.#dropsDue === 0) this.#dropUnanswered.clear()
     }
-    if (this.#gone.size > 0 && !mayReplay) for (const name of this.#gone) this.delete(name)
+    if (this.#dropConfirmed.size > 0 && !mayReplay) for (const name of this.#dropConfirmed) this.delete(name)
   }
 
   /** The statements that the running transaction has deallocated. A rollback does not bring them back. */
   get deallocated(): [string, Statement][] {
-    return [...this.#gone].map((name) => [name, this.get(name)])
+    return [...this.#dropConfirmed].map((name) => [name, this.get(name)])
   }
 }
 

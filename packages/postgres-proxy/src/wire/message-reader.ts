@@ -41,7 +41,7 @@ export class MessageReader {
     this.#discarding -= discarded
     const { unread } = this
     if (unread === 0) return this.#use(chunk, chunk.length)
-    // A chunk is full. So only a buffer that was made here has room.
+    // A socket's chunk has no spare room, so bytes are only ever appended to a buffer that was allocated here.
     if (this.#end + chunk.length > this.#buffer.length) {
       const larger = Buffer.allocUnsafeSlow(Math.max(2 * unread, this.#awaited) + chunk.length)
       this.#use(larger, this.#buffer.copy(larger, 0, this.#at, this.#end))

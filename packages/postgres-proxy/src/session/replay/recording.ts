@@ -39,10 +39,11 @@ export class Recorder {
   readonly #received = new Outbox()
   /** How many more bytes may be recorded. 0 means that the recording is dropped. */
   #room = 0
-  #readies = 0
+  #readyCount = 0
   #hasEnded = false
   #firstTag: string | undefined
 
+  /** Whether the recording is still complete, so that a replay is possible. */
   get isKept(): boolean {
     return this.#room > 0
   }
@@ -66,7 +67,7 @@ export class Recorder {
     this.unnamed = unnamed
     this.hasWritten = this.isShared = this.#hasEnded = false
     this.#room = RECORDING_BYTES_MAX
-    this.#readies = 0
+    this.#readyCount = 0
     this.#firstTag = undefined
     for (const whole of received) this.received(whole)
   }
@@ -79,23 +80,23 @@ export class Recorder {
 
   /** Records the client's current message, which is going to the database. */
   sending(reader: MessageReader): void {
-    if (!this.#takes(reader.size) || !reader.share(this.#sent)) this.forget()
+    if (!this.#reserve(reader.size) || !reader.share(this.#sent)) this.forget()
   }
 
   sent(whole: Buffer): void {
-    if (this.#takes(whole.length)) this.#sent.add(whole)
+    if (this.#reserve(whole.length)) this.#sent.add(whole)
   }
 
   received(bytes: Buffer): void {
-    if (this.#takes(bytes.length)) this.#received.add(bytes)
+    if (this.#reserve(bytes.length)) this.#received.add(bytes)
   }
 
   /**
    * Notes each response, also one that the client does not get.
    *
-   * @param isKeptBack it is held back, like all since the fence's refusal
+   * @param isHeldBack it is held back, like all since the fence's refusal
    */
-  heard(type: number, detail: string, isKeptBack: boolean): void {
+  heard(type: number, detail: string, isHeldBack: boolean): void {
     if (type === SERVER.commandComplete) {
       // A replay puts a setting before the BEGIN.
       if (detail !== 'SET') this.#firstTag ??= detail
@@ -103,11 +104,12 @@ export class Recorder {
       if (detail === 'COMMIT' || detail === 'PREPARE TRANSACTION' || (detail === 'ROLLBACK' && !this.#isBlock))
         this.forget()
     } else if (type === SERVER.ready) {
-      this.#readies++
+      this.#readyCount++
       this.#hasEnded ||= detail.charCodeAt(0) === IDLE
     } else if (type === SERVER.copyIn || type === SERVER.notification) this.forget()
-    // The client learns how the transaction has ended. A replay could commit what it takes for failed.
-    if (!this.#hasEnded || isKeptBack) return
+    // Once the client sees the transaction's end, the recording is dropped: a replay could commit what it believes has
+    // failed.
+    if (!this.#hasEnded || isHeldBack) return
     this.isShared = true
     this.forget()
   }
@@ -118,7 +120,7 @@ export class Recorder {
     const isSilent = this.#received.isEmpty
     const [sent, received] = [messagesIn(this.#sent), isSilent ? [] : messagesIn(this.#received)]
     // A Query that the database has skipped would shift the batches.
-    if (sent.filter(([type]) => endsBatch(type)).length !== this.#readies) return undefined
+    if (sent.filter(([type]) => endsBatch(type)).length !== this.#readyCount) return undefined
     return received.length === 0 && !isSilent ? undefined : { sent, received }
   }
 
@@ -133,7 +135,8 @@ export class Recorder {
     return this.#firstTag === 'BEGIN' || this.#firstTag === 'START TRANSACTION'
   }
 
-  #takes(bytes: number): boolean {
+  /** Reserves room for more bytes. Without room, it drops the recording and returns false. */
+  #reserve(bytes: number): boolean {
     if (bytes < this.#room) this.#room -= bytes
     else this.forget()
     return this.isKept

@@ -100,9 +100,9 @@ export function reroute(session: SessionContext, { key, isGlobal, error }: Rerou
 function completeAnswer({ recorder, toClient, client }: SessionContext, refusal: Buffer): void {
   const recording = recorder.read()
   if (recording !== undefined && Replay.of(recording) !== undefined) return
-  const kept = toClient.take()
-  const before = kept.subarray(0, Math.max(0, kept.indexOf(refusal)))
-  toClient.add(kept, before.length)
+  const heldBack = toClient.take()
+  const before = heldBack.subarray(0, Math.max(0, heldBack.indexOf(refusal)))
+  toClient.add(heldBack, before.length)
   if (before.length === 0) return
   recorder.received(before)
   client.socket.write(before)
@@ -128,6 +128,8 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   // A replay would run the canceled statement again, and nobody would cancel it a second time.
   if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
+  // This replay only shows that one is possible, and stands in during the move. The real one may begin with an added SET
+  // LOCAL.
   const provisional = Replay.of(taken)
   if (
     provisional === undefined ||
@@ -135,17 +137,18 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   )
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
-  const isAway = session.upstream.staysApartFrom(key)
+  // True if the key belongs in another database than the session, and no move of a tenant is the cause.
+  const isOwnedElsewhere = session.upstream.staysApartFrom(key)
   const use = statements
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
     .find(Boolean)
-  if (use !== undefined && isAway) return usesLocal(use)
+  if (use !== undefined && isOwnedElsewhere) return usesLocal(use)
 
   const { isSkipping } = exchange
   // No ReadyForQuery has reported a BEGIN in the open batch yet.
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
-  const kept = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
+  const heldBack = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
   const mayHaveWritten = reason === 'named' && statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
   session.transaction.endPermit()
   session.transaction.globalWrite.forget()
@@ -153,36 +156,40 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   else tenancy.visit(key)
   session.meter?.replays()
 
-  const stay = (error: SqlError): Resumed => {
-    session.toClient.add(replaced(kept, refusal, error))
+  /** Gives the replay up after the rollback: the client sees its transaction fail with this error. */
+  const failWith = (error: SqlError): Resumed => {
+    session.toClient.add(replaced(heldBack, refusal, error))
     const aborted = AbortedTransaction.after(error, status, isSkipping)
     // Without a refusal to replace, the error answers the next message of the client.
     if (refusal === undefined) session.client.reader.unshift(Buffer.concat(session.prelude.take()))
     return aborted.isOver && refusal !== undefined ? PASSING : { name: 'aborted', aborted }
   }
+  /** Rolls back, checks that the session may leave, moves it, and starts the replay. The client waits meanwhile. */
   const work = async (): Promise<Resumed> => {
     const hasWritten =
       mayHaveWritten && (await session.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0
     await session.step((signal) => undoAttempt(session, isSkipping, signal))
     session.reportParameters(before)
-    if (hasWritten) return stay(isAway ? namedTooLate(undefined) : TENANT_IS_MOVING)
-    if (refusal !== undefined && isAway && watch.mayHaveObstacle) {
+    if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
+    if (refusal !== undefined && isOwnedElsewhere && watch.mayHaveObstacle) {
       const obstacles = await session.step((signal) => readObstacles(server, watch, signal))
-      if (obstacles.length > 0) return stay(cannotLeave(obstacles))
+      if (obstacles.length > 0) return failWith(cannotLeave(obstacles))
     }
+    // A global write may refer to rows of this database, so the home must have applied them. Undefined means canceled.
     const isCurrent = reason !== 'global' || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
-    if (isCurrent !== true) return stay(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
+    if (isCurrent !== true) return failWith(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
+    // Prepared statements survive a rollback, and the replay will prepare these again.
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await session.step((signal) => server.ask(closes, signal))
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
     if ((await unlessCanceled(session, () => session.settle().then(() => true))) === undefined) {
       keepPrepared(session, taken)
-      return stay(CANCELED)
+      return failWith(CANCELED)
     }
     // The replay uses and deallocates these statements once more.
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
-    const recording = marked(session, taken, reason === 'global' ? tenant : undefined)
+    const recording = withCommitCheck(session, taken, reason === 'global' ? tenant : undefined)
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
@@ -206,9 +213,10 @@ function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {
 /** Fails a replay whose responses differ from those that the client has. @param wasChecking nothing was sent that could commit */
 export function giveUp(session: SessionContext, replay: Replay, wasChecking: boolean): void {
   const why = 'the transaction had to go to another database, and got other answers there'
-  const isHopeless =
+  // If such transactions have differed several times and never matched, the error does not ask the client to retry.
+  const alwaysDiffers =
     wasChecking && replay.refusal === undefined && session.replayStatistics.noteReplay(replay.kind, true)
-  const error = isHopeless
+  const error = alwaysDiffers
     ? cannotReplay(
         'it gets other answers there each time, as from now(), nextval(), or a write that ROLLBACK TO has undone',
       )
@@ -233,10 +241,10 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
 /**
  * Returns the error that replaces the fence's 40001 when no retry would help.
  *
- * @param isFree a replay at the owner would have helped
+ * @param neededReplay true if a replay at the owner would have helped, false if the transaction needs two owners
  */
-export const permanentRefusal = (isFree: boolean): SqlError =>
-  isFree
+export const permanentRefusal = (neededReplay: boolean): SqlError =>
+  neededReplay
     ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
     : new SqlError(
         SQLSTATE.notSupported,
@@ -249,7 +257,7 @@ export const permanentRefusal = (isFree: boolean): SqlError =>
  *
  * @param visitor the tenant of a transaction that goes to the home
  */
-function marked({ tenancy }: SessionContext, taken: Recording, visitor: Key | undefined): Recording {
+function withCommitCheck({ tenancy }: SessionContext, taken: Recording, visitor: Key | undefined): Recording {
   if (visitor !== undefined)
     return withSetting(taken, GLOBAL_WRITES.visitor, `x${Buffer.from(keyBytes(visitor)).toString('hex')}`) ?? taken
   return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken

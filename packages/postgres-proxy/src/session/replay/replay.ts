@@ -71,14 +71,14 @@ export const isAftermath = (type: number, detail: string): boolean =>
   HARMLESS.has(type) || type === SERVER.parameter || detail === 'ROLLBACK' || detail === SQLSTATE.inFailedTransaction
 
 /** Whether a response is asynchronous: it can come at any time, or not at all. */
-const isAside = (type: number | undefined): boolean =>
+const isAsynchronous = (type: number | undefined): boolean =>
   type === SERVER.notice || type === SERVER.notification || type === SERVER.parameter
 
 /**
  * Returns the part of a response that must be equal. Descriptions have OIDs, and errors have details, that differ between
  * databases.
  */
-function essenceOf(whole: Buffer): string {
+function comparablePart(whole: Buffer): string {
   const [type] = whole
   if (type === SERVER.rowDescription || type === SERVER.parameterDescription) return whole.toString('latin1', 0, 1)
   return type === SERVER.error ? `E${errorOf(whole).code}` : whole.toString('latin1')
@@ -136,19 +136,20 @@ export class Replay {
   kind = ''
   /** The client knows of statements that a failed replay may not prepare. */
   readonly hasPrepared: boolean
-  readonly #wanted: string[] = []
-  #heard = 0
+  /** The responses that the client has, in the form in which they are compared. */
+  readonly #expected: string[] = []
+  #comparedCount = 0
   readonly #rows: string[] = []
   #rowBytes = 0
   /** The number of messages whose responses are compared before the rest is sent. */
   readonly #checked: number
   readonly #recorded: number
-  #messages = 0
+  #sentCount = 0
 
   private constructor({ sent, received }: Recording, checked: number) {
     for (const whole of received) {
-      if (isRow(whole[0])) this.#rows.push(essenceOf(whole))
-      else if (!isAside(whole[0])) this.#wanted.push(withRows(this.#rows, essenceOf(whole)))
+      if (isRow(whole[0])) this.#rows.push(comparablePart(whole))
+      else if (!isAsynchronous(whole[0])) this.#expected.push(withRows(this.#rows, comparablePart(whole)))
     }
     this.#checked = checked
     this.#recorded = sent.filter(([type]) => !isSilent(type)).length
@@ -163,7 +164,8 @@ export class Replay {
 
   /** Creates a replay. Returns undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
-    const last = recording.received.findLastIndex((whole) => !isAside(whole[0]) && reportsRows(whole))
+    const last = recording.received.findLastIndex((whole) => !isAsynchronous(whole[0]) && reportsRows(whole))
+    // The client has seen nothing that depends on rows, so no message has to wait for a comparison.
     if (last < 0) return new Replay(recording, 0)
     const { messages, answers } = answeredPart(recording)
     return last < answers ? new Replay(recording, messages) : undefined
@@ -171,17 +173,17 @@ export class Replay {
 
   /** The next message is one of the recording. */
   get isRepeating(): boolean {
-    return this.#messages < this.#recorded
+    return this.#sentCount < this.#recorded
   }
 
   /** No further message may be sent yet. */
   get isWaiting(): boolean {
-    return this.isChecking && this.#messages >= this.#checked
+    return this.isChecking && this.#sentCount >= this.#checked
   }
 
   /** Whether all responses that the client already has have come again, so that the next one is new to it. */
   get isHeard(): boolean {
-    return !this.isChecking && this.#heard >= this.#wanted.length
+    return !this.isChecking && this.#comparedCount >= this.#expected.length
   }
 
   /** Allows the next message to fail, unless the client has its response already. All earlier messages must be answered. */
@@ -189,7 +191,7 @@ export class Replay {
     if (this.isHeard) return true
     if (
       type !== CLIENT.query ||
-      this.#wanted.slice(this.#heard).some((answer) => answer.charCodeAt(0) === SERVER.ready)
+      this.#expected.slice(this.#comparedCount).some((answer) => answer.charCodeAt(0) === SERVER.ready)
     )
       return false
     this.isUnseen = true
@@ -197,7 +199,7 @@ export class Replay {
   }
 
   sent(type: number): void {
-    if (!isSilent(type)) this.#messages++
+    if (!isSilent(type)) this.#sentCount++
   }
 
   /** Notes that the database has answered every message sent so far. */
@@ -208,10 +210,11 @@ export class Replay {
   /** Compares the current message of the database. @returns whether the client has it; undefined until it has arrived */
   hear(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
     const { type, size } = reader
-    if (isAside(type)) return type === SERVER.notice
+    // Asynchronous messages are not compared. A notice is assumed to be a repetition; the others go to the client.
+    if (isAsynchronous(type)) return type === SERVER.notice
     // A Query fails as a whole, together with the setting before it.
     if (this.isUnseen && type === SERVER.error) {
-      this.#heard = this.#wanted.length
+      this.#comparedCount = this.#expected.length
       return false
     }
     const whole = translated ?? reader.peek(size)
@@ -219,8 +222,8 @@ export class Replay {
     if (isRow(type)) this.#rowBytes += size
     if (whole === undefined || this.#rowBytes > RECORDING_BYTES_MAX || (isRow(type) && !this.isChecking))
       this.differs = true
-    else if (isRow(type)) this.#rows.push(essenceOf(whole))
-    else if (withRows(this.#rows, essenceOf(whole)) !== this.#wanted[this.#heard++]) this.differs = true
+    else if (isRow(type)) this.#rows.push(comparablePart(whole))
+    else if (withRows(this.#rows, comparablePart(whole)) !== this.#expected[this.#comparedCount++]) this.differs = true
     return true
   }
 }

@@ -18,13 +18,14 @@ type StatementOf = (whole: Buffer) => Statement | undefined
  */
 export function mayReplay({ sent }: Recording, statementOf: StatementOf): boolean {
   let isBlock = false
-  let isPrepared = false
+  let hasPreparedProcedure = false
   for (const whole of sent) {
     const [[type], shape] = [whole, statementOf(whole)?.shape]
     // A Parse runs nothing, and its statement may be bound at any later time.
-    if (type === CLIENT.parse) isPrepared ||= shape?.hasProcedure === true
+    if (type === CLIENT.parse) hasPreparedProcedure ||= shape?.hasProcedure === true
     else if (shape?.hasProcedure === true && (!(isBlock || shape.begins) || shape.afterEnd !== undefined)) return false
-    if (type === CLIENT.execute && isPrepared && !isBlock) return false
+    if (type === CLIENT.execute && hasPreparedProcedure && !isBlock) return false
+    // `afterEnd` is set for any text that ends a transaction.
     if (shape?.afterEnd !== undefined) isBlock = false
     else if (shape?.begins === true && (type !== CLIENT.parse || new Fields(whole).string() === '')) isBlock = true
   }
@@ -56,6 +57,7 @@ const isPlain = (statement: Statement | undefined): boolean =>
 function isOneStatement(messages: readonly Buffer[], statementOf: StatementOf): boolean {
   const [first] = messages
   const types = messages.length > 7 ? '' : String.fromCharCode(...messages.map((whole) => whole.readUInt8()))
+  // The letters are message types: one Query, or [Parse] [Describe] Bind [Describe] Execute [Flush] Sync.
   if (first === undefined || !/^(?:Q|P?D?BD?EH?S)$/.test(types)) return false
   if (types === 'Q') return isPlain(statementOf(first))
   const bound = messages.map((whole) => whole[0] === CLIENT.bind && statementOf(whole)).find((each) => each !== false)

@@ -74,16 +74,17 @@ export const aheadOf =
     const batch = mayGoAhead(reader, session.watch.statementOf)
     if (session.pendingCancel !== undefined) return false
     if (batch === undefined || session.hasEnded || destinations.ahead >= AHEAD_MAX) return false
+    // The batch is sent as it is, so it must need neither a statement prepared again nor its type OIDs translated.
     if (session.upstream.missing.size > 0 || session.translation?.changes(batch, session.watch.statement) === true)
       return false
-    const onPassed = (): void => {
+    const onFenceOpen = (): void => {
       session.ended.signal.throwIfAborted()
       session.transaction.admit(permit(session.events))
       session.begin()
       for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) session.pass(undefined)
       session.meter?.wait('database')
     }
-    const hasRun = session.step((signal) => sendAhead(session.server, wait, batch, onPassed, signal))
+    const hasRun = session.step((signal) => sendAhead(session.server, wait, batch, onFenceOpen, signal))
     destinations.ahead++
     session.enter({ name: 'ahead', hasRun })
     try {
@@ -101,7 +102,7 @@ export const aheadOf =
  * Sends one batch of a client right behind `wait`, which saves a round trip to the new owner. No Sync stands between them. So if
  * the wait fails for any reason, the database skips the batch.
  *
- * @param onPassed called before any answer to the batch is read
+ * @param onFenceOpen called before any answer to the batch is read
  * @returns false if the batch was skipped; the session is then as before
  * @throws if it is not known whether the batch has run
  */
@@ -109,7 +110,7 @@ async function sendAhead(
   server: ServerConnection,
   wait: Buffer,
   batch: Buffer,
-  onPassed: () => void,
+  onFenceOpen: () => void,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { peer } = server
@@ -119,10 +120,11 @@ async function sendAhead(
   }
   server.isAsking = true
   peer.socket.write(Buffer.concat([wait, FLUSH, batch]))
+  // The responses to `wait` end with the CloseComplete after its COMMIT. All later ones belong to the client's batch.
   for (let hasCommitted = false, whole = await next(); whole[0] !== SERVER.error; whole = await next()) {
     hasCommitted ||= whole[0] === SERVER.commandComplete && new Fields(whole).string() === 'COMMIT'
     if (!hasCommitted || whole[0] !== SERVER.closeComplete) continue
-    onPassed()
+    onFenceOpen()
     server.isAsking = false
     return true
   }
