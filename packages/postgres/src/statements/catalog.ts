@@ -67,6 +67,7 @@ type Listed = StoredCatalog['listed'][number]
 
 function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   const column = listed?.column
+  // An unlisted table has no entry. In an entry, null and `NO_TENANT` stand in for the tenant column of the other two kinds.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
   const isUnique = (name: string): boolean =>
     stored.root === stored.id &&
@@ -123,7 +124,9 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
       const [[own, more], [column]] = [key.columns, key.targetColumns]
       if (table.kind !== 'tenant' || target?.kind !== 'tenant' || target.stored.root !== key.target) continue
       if (own === undefined || column === undefined || more !== undefined || !key.isValid) continue
-      // Any tenant may refer to a global row. And a second reference to the table of tenants is there to name another one.
+      // A foreign key is assumed to stay within a tenant, with two exceptions. Any tenant may refer to a row without a
+      // tenant. And a reference to a tenant column, such as `partner_id references tenants (id)`, exists to name another
+      // tenant.
       const staysWithin = column !== target.tenant && hasOnlyTenantRows(table) && hasOnlyTenantRows(target)
       if (staysWithin || own === viaOf(table)) table.parents.set(own, { table: target, column })
     }

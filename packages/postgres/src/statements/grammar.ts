@@ -23,6 +23,7 @@ const NEW_FUNCTION_KEYWORDS: readonly string[] =
 export function isTooDeep(shape: string): boolean {
   if (shape.length <= DEPTH_MAX) return false
   const outer: (readonly [floor: number, depth: number])[] = []
+  // `floor` is the depth at which each member of the current list starts.
   let [floor, depth] = [0, 0]
   for (const [token] of shape.matchAll(SHAPE_TOKEN)) {
     if (token === '(' || token === '[') {

@@ -47,7 +47,7 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
 }
 
 /** Whether the statement writes or locks tables of this kind, or needs their owner for another reason. */
-const holds = ({ writes, locks, ownerOnly, homeOnly, unproven }: StatementAnalysis, kind: TableKind): boolean =>
+const needsOwnerOf = ({ writes, locks, ownerOnly, homeOnly, unproven }: StatementAnalysis, kind: TableKind): boolean =>
   writes.has(kind) || locks.has(kind) || (kind === 'tenant' ? (ownerOnly ?? unproven) : homeOnly) !== undefined
 
 /**
@@ -68,14 +68,16 @@ export function needsOf(
   regional: readonly PerDatabase[] = [],
 ): Needed[] {
   const needs: Needed[] = []
-  const isOwn = hasTenant && ((analysis.bySettings ?? analysis).reach !== 'open' || analysis.onlyInserts === true)
-  for (const part of isOwn
+  // In a session with a tenant, a confined statement or a mere INSERT is assumed to use only that tenant's rows.
+  const usesOnlySessionTenant =
+    hasTenant && ((analysis.bySettings ?? analysis).reach !== 'open' || analysis.onlyInserts === true)
+  for (const part of usesOnlySessionTenant
     ? []
     : partsOf(hasTenant ? { ...analysis, ...analysis.bySettings, unproven: undefined } : analysis)) {
     const need = hasTenant && part.reach !== 'open' ? undefined : needOfRows(part)
     if (need !== undefined) needs.push({ need, why: reasonOf(part, need) })
   }
-  if (!hasTenant && analysis.regional !== undefined && holds(analysis, 'global'))
+  if (!hasTenant && analysis.regional !== undefined && needsOwnerOf(analysis, 'global'))
     needs.push({ need: 'at-home', why: `${analysis.regional}, and writes or locks global rows` })
   if (hasTenant && analysis.writes.has('local') && analysis.localNames?.length && !regional.includes('tables'))
     needs.push({ need: 'tenant-at-home', why: USES.tables })
@@ -94,8 +96,9 @@ function needOfRows(analysis: StatementAnalysis): Need | undefined {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     return writes.has('tenant') ? 'rows-of-one-owner' : 'complete-copy'
   }
-  const staysBehind = regional !== undefined || holds(analysis, 'global')
-  if (staysBehind && holds(analysis, 'tenant')) return 'tenant-at-home'
+  // The statement also uses something that does not move with its tenant, such as a local table or global rows.
+  const staysBehind = regional !== undefined || needsOwnerOf(analysis, 'global')
+  if (staysBehind && needsOwnerOf(analysis, 'tenant')) return 'tenant-at-home'
   return staysBehind || pins.some(({ key }) => key) ? 'row-in-copy' : undefined
 }
 

@@ -56,6 +56,7 @@ function sharesTenant(a: Column, b: Column): boolean {
   return ofA.some((x) => ofB.some((y) => x.table === y.table && x.column === y.column))
 }
 
+/** Returns the pin that known values give to a column. @param mayLookUp a unique key counts too, at the cost of a query */
 function pinBy({ target, type }: Equality, slots: readonly Slot[], mayLookUp: boolean): Pin | undefined {
   const pin = { slots, type, isInserted: target.use.insert !== undefined }
   for (const { table, column } of originsOf(target)) {
@@ -73,20 +74,24 @@ function pinBy({ target, type }: Equality, slots: readonly Slot[], mayLookUp: bo
 export function pinsOf(equalities: readonly Equality[], given: ReadonlyMap<Use, Pin>): Map<Use, Pin> {
   const pins = new Map(given)
   const known = new Map<Use, Map<string, readonly Slot[]>>()
-  const learn = (equality: Equality, mayLookUp: boolean): boolean => {
+  /** Propagates known values and pins across one equality, and returns whether that has added any. */
+  const propagate = (equality: Equality, mayLookUp: boolean): boolean => {
     const { target, source } = equality
     const { use, name } = target
     const slots = 'use' in source ? known.get(source.use)?.get(source.name) : source
     const values = known.get(use) ?? new Map<string, readonly Slot[]>()
-    const isNews = slots !== undefined && !values.has(name)
-    if (isNews) known.set(use, values.set(name, slots))
-    if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return isNews
+    const hasNewValues = slots !== undefined && !values.has(name)
+    if (hasNewValues) known.set(use, values.set(name, slots))
+    // A `blind` INSERT has an ON CONFLICT that may hit a row of any tenant, so nothing confines it.
+    if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return hasNewValues
+    // An inserted row's own key says nothing about its tenant. Only its tenant column or its parent does.
     const isNewKey = use.insert !== undefined && name !== use.table.tenant && !use.table.parents.has(name)
-    const passed = 'use' in source && !isNewKey && sharesTenant(target, source) ? pins.get(source.use) : undefined
-    const pin = passed ?? (slots && pinBy(equality, slots, mayLookUp))
+    const inherited = 'use' in source && !isNewKey && sharesTenant(target, source) ? pins.get(source.use) : undefined
+    const pin = inherited ?? (slots && pinBy(equality, slots, mayLookUp))
     if (pin !== undefined) pins.set(use, pin)
-    return isNews || pin !== undefined
+    return hasNewValues || pin !== undefined
   }
-  for (const mayLookUp of [false, true]) while (equalities.filter((each) => learn(each, mayLookUp)).length > 0);
+  // Repeat until nothing changes: first with tenant columns only, and then also with unique keys.
+  for (const mayLookUp of [false, true]) while (equalities.filter((each) => propagate(each, mayLookUp)).length > 0);
   return pins
 }

@@ -118,15 +118,15 @@ export function scanLiterals(
     if (code <= 32) continue
     let next = sql.charCodeAt(end)
     let literal: string | undefined
-    let stand: string | undefined
+    let placeholder: string | undefined
     const isUnicode = next === AMPERSAND && (code | LOWER_CASE) === LETTER_U && /['"]/.test(sql.charAt(at + 2))
     if (code === DOUBLE_QUOTE) end = sql.indexOf('"', end) + 1
     else if (code === QUOTE || (next === QUOTE && (code | LOWER_CASE) === LETTER_E)) {
       ;({ end, literal } = code === QUOTE ? readString(sql, at, !hasStandardStrings) : readString(sql, end, true))
-      stand = "''"
+      placeholder = "''"
     } else if (isUnicode) {
       ;({ end, literal } = readUnicode(sql, at + 2))
-      stand = sql.charCodeAt(at + 2) === QUOTE ? "''" : ` "${literal.replaceAll('"', '""')}" `
+      placeholder = sql.charCodeAt(at + 2) === QUOTE ? "''" : ` "${literal.replaceAll('"', '""')}" `
     } else if (beginsWord(code)) {
       while (beginsWord(next) || isDigit(next) || next === DOLLAR) next = sql.charCodeAt((end += 1))
       // This UESCAPE clause has a form that `readUnicode` does not know, so the token before it was decoded wrongly.
@@ -134,7 +134,7 @@ export function scanLiterals(
     } else if (isDigit(code)) {
       end = endOf(NUMBER, sql, at)
       literal = sql.slice(at, end)
-      stand = '1'
+      placeholder = '1'
     } else if (code === DOLLAR && isDigit(next)) {
       while (isDigit(sql.charCodeAt(end))) end += 1
     } else if (code === DOLLAR) {
@@ -143,24 +143,26 @@ export function scanLiterals(
       if (close < 0) return undefined
       end = close + inner - at
       literal = sql.slice(inner, close)
-      stand = "''"
+      placeholder = "''"
     } else if (code === MINUS && next === MINUS) {
       end = endOf(REST_OF_LINE, sql, at)
-      stand = ' '
+      placeholder = ' '
     } else if (code === SLASH && next === STAR) {
       end = endOfComment(sql, at)
-      stand = ' '
+      placeholder = ' '
     }
-    if (end === 0 || (followsString && stand === "''")) return undefined
-    if (stand !== ' ') {
-      followsString = stand === "''"
+    // 0 means an unclosed quote or comment. Two strings in a row could be read as one once they are replaced.
+    if (end === 0 || (followsString && placeholder === "''")) return undefined
+    if (placeholder !== ' ') {
+      followsString = placeholder === "''"
       followsUnicode = isUnicode
     }
-    if (stand === undefined) continue
+    if (placeholder === undefined) continue
     length += at - copied
-    if (stand === '1' || stand === "''") onLiteral(literal?.isWellFormed() === true ? literal : undefined, length)
-    length += stand.length
-    if (pieces.push(sql.slice(copied, at), stand) >= PIECES_MAX) shape += pieces.splice(0).join('')
+    if (placeholder === '1' || placeholder === "''")
+      onLiteral(literal?.isWellFormed() === true ? literal : undefined, length)
+    length += placeholder.length
+    if (pieces.push(sql.slice(copied, at), placeholder) >= PIECES_MAX) shape += pieces.splice(0).join('')
     copied = end
   }
   return shape + pieces.join('') + sql.slice(copied)

@@ -54,6 +54,7 @@ export function judgeByWords(sql: string, shape: string, why: string, catalog: C
     ...builtIn,
     ...LOCAL_FUNCTIONS,
   ])) {
+    // `false`: the word need not be a call, so it does not count as an unknown function.
     effects.call(undefined, name, false)
     for (const table of catalog.tables.get(name) ?? []) {
       effects.table(table.stored.schema, name, mayWrite, mayLock)
