@@ -33,7 +33,10 @@ export interface TypeQuery {
    */
   readonly isPure: boolean
   readonly mayWrite: boolean
-  /** Columns of the result that have the OID of a type as an integer or as text. */
+  /**
+   * Columns of the result that have the OID of a type as an integer or as text. -1 stands for a cast that cannot be traced to a
+   * column.
+   */
   readonly castColumns: readonly number[]
   /** The statement casts a type OID to an integer or text in a place that cannot be traced to a result column. */
   readonly losesOids: boolean
@@ -58,6 +61,7 @@ export function readTypeQuery(sql: string): TypeQuery {
 
   /** The parameters and literals that may be type OIDs, and whether that is certain. */
   const found = new Map<unknown, boolean>()
+  // `isType` is undefined if the value only may be a type OID, as in a statement that could store it.
   const add = (node: Node | undefined, isType: boolean | undefined): void => {
     if (isType !== false) for (const value of valuesOf(node)) found.set(value, isType === true)
   }
@@ -84,13 +88,17 @@ export function readTypeQuery(sql: string): TypeQuery {
       values.push({ text, start, isCertain: found.get(literal) === true && sql.startsWith(text, start) })
   }
 
-  const isStray = (literal: (typeof literals)[number]): boolean => !found.has(literal) && /\d{5}/.test(textOf(literal))
+  // The OIDs of user-defined types begin at 16384, so they have at least five digits.
+  const mayBeUntracedOid = (literal: (typeof literals)[number]): boolean =>
+    !found.has(literal) && /\d{5}/.test(textOf(literal))
   const makesOid = ({ cast: { arg }, to }: (typeof casts)[number]): boolean =>
     to === 'oid' && !isRegtype(arg) && !as(arg, 'A_Const') && !valuesOf(arg).some((value) => found.has(value))
-  const isPure = onlyCatalog && callsOnlyKnown(statements) && !literals.some(isStray) && !casts.some(makesOid)
+  const isPure = onlyCatalog && callsOnlyKnown(statements) && !literals.some(mayBeUntracedOid) && !casts.some(makesOid)
 
-  const [first, second] = statements
-  const targets = (second ? [] : (as(first, 'SelectStmt')?.targetList ?? [])).map((each) => as(each, 'ResTarget')?.val)
+  const [first, secondStatement] = statements
+  const targets = (secondStatement ? [] : (as(first, 'SelectStmt')?.targetList ?? [])).map(
+    (each) => as(each, 'ResTarget')?.val,
+  )
   const hasStar = all(targets, 'A_Star').length > 0
   const castColumns = casts
     .filter(({ cast: { arg }, to }) =>
@@ -168,9 +176,9 @@ function typeColumnsOf(
     const names = strings(as(node, 'ColumnRef')?.fields)
     const column = names.at(-1) ?? ''
     if (column !== 'oid' && !TYPE_COLUMN.test(column)) return false
-    const fits = column === 'oid' ? isTypes : isCatalog
+    const hasTypeOids = column === 'oid' ? isTypes : isCatalog
     const named = column === 'oid' || names.length > 1 ? ownersOf(names) : tables
     const owners = named.length > 0 ? named : column === 'oid' && selected.length > 0 ? selected : tables
-    return owners.some(fits) && ((onlyCatalog && owners.every(fits)) || undefined)
+    return owners.some(hasTypeOids) && ((onlyCatalog && owners.every(hasTypeOids)) || undefined)
   }
 }

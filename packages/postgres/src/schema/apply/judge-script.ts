@@ -65,14 +65,20 @@ export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
     schema.takeChanges()
     const given = judge({ schema, statement, kind, running })
     const changes = schema.takeChanges()
-    const gone = changes.find(({ after }) => after === undefined)?.before
+    // A rename appears as one table removed and another added.
+    const removedTable = changes.find(({ after }) => after === undefined)?.before
     for (const { before: old, after } of changes)
-      if (old === undefined && after !== undefined) origins.set(formatTable(after), gone && running(gone))
-    const movesIdentity = changes.some(
+      if (old === undefined && after !== undefined)
+        origins.set(formatTable(after), removedTable && running(removedTable))
+    const changesReplicaIdentity = changes.some(
       ({ before: old, after }) =>
         old && after && isCopied(after) && running(after) && identityOf(old).join() !== identityOf(after).join(),
     )
-    const why = freeze ? 'a comment asks for a freeze' : movesIdentity ? 'it changes the replica identity' : undefined
+    const why = freeze
+      ? 'a comment asks for a freeze'
+      : changesReplicaIdentity
+        ? 'it changes the replica identity'
+        : undefined
     const assessment = why === undefined ? given : { ...given, contract: given.contract ?? why, freeze: true }
     if (assessment.concurrent?.isRequired === true && (block !== undefined || assessment.freeze === true)) {
       const where =
@@ -89,6 +95,7 @@ export function judgeScript(script: Script, options: ScriptOptions): Judged[] {
       noting(problems, file, line, () => (block = nextBlock(control.kind, block, line)))
       continue
     }
+    // Skip a SET that is ignored (true) or refused (undefined: `noting` has added the refusal to `problems`).
     if (noting(problems, file, line, () => isOwnSetting(whole)) !== false) continue
     if (refusedTables.size > 0 && !whole.mentions().isDisjointFrom(refusedTables)) continue
     const count = problems.length

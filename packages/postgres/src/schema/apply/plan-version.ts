@@ -70,12 +70,14 @@ export function planVersion(before: Schema, migration: Migration, placeholders: 
       : judged.map((each) => ({ ...each, contract: undefined, isHeldBack: false }))
   const runs = inStages.map((each): Run => {
     const { concurrent, sql = [each.statement.text] } = each.assessment
-    const isFree = each.block === undefined && each.contract === undefined
-    const isConcurrent = concurrent !== undefined && (concurrent.isRequired || isFree)
+    const mayLeaveTransaction = each.block === undefined && each.contract === undefined
+    const isConcurrent = concurrent !== undefined && (concurrent.isRequired || mayLeaveTransaction)
     return { ...each, isConcurrent, sql: isConcurrent ? [concurrent.sql] : sql }
   })
   const expand = runs.filter(({ contract }) => contract === undefined)
   const contract = runs.filter((each) => each.contract !== undefined)
+  // Each group becomes one step. Before the gate, that is one statement, one BEGIN block, or the whole file if its down file is
+  // the undo. After the gate, neighbours share a transaction unless they must run alone.
   const groups = [
     ...grouped(expand, (a, b) => down !== undefined || (a.block !== undefined && a.block === b.block)),
     ...grouped(contract, (a, b) => [a, b].every((each) => !each.isConcurrent && each.assessment.isAlone !== true)),
@@ -129,13 +131,13 @@ function createdAndDropped(group: readonly Judged[]): Pick<SqlStep, 'creates' | 
   const creates = new Map<string, Table>()
   const drops: QualifiedName[] = []
   for (const { changes } of group) {
-    const gone = changes.flatMap(({ before, after }) => (after === undefined && before ? [before] : []))
-    const come = changes.flatMap(({ before, after }) => (before === undefined && after ? [after] : []))
-    const old = gone.filter((table) => !creates.delete(formatTable(table)))
+    const removed = changes.flatMap(({ before, after }) => (after === undefined && before ? [before] : []))
+    const appeared = changes.flatMap(({ before, after }) => (before === undefined && after ? [after] : []))
+    const old = removed.filter((table) => !creates.delete(formatTable(table)))
     // Renaming an existing table is neither a drop nor a creation: the table stays in Meridian's list of tables.
-    if (come.length > 0 && old.length > 0) continue
+    if (appeared.length > 0 && old.length > 0) continue
     drops.push(...old.map(bare))
-    for (const table of come) creates.set(formatTable(table), table)
+    for (const table of appeared) creates.set(formatTable(table), table)
   }
   return {
     creates: [...creates.values()].map((each) => ({
@@ -182,7 +184,7 @@ function downStep(
 ): SqlStep | undefined {
   if (down === undefined || judged.every(({ assessment }) => assessment.undo !== undefined)) return undefined
   if (judged.some(({ assessment }) => assessment.contract !== undefined)) return undefined
-  const unused = (why: string, file = down.file, line: number | null = null): undefined =>
+  const warnUnused = (why: string, file = down.file, line: number | null = null): undefined =>
     void problems.push({
       severity: 'warning',
       code: 'down-file',
@@ -190,34 +192,43 @@ function downStep(
       line,
       message: `The way back is not used. ${why}`,
     })
-  const own: Problem[] = []
+  const downProblems: Problem[] = []
   const schema = after.copy()
-  const back = judgeScript(down, { schema, before, placeholders, isUp: false, problems: own })
-  const [first] = own
-  if (first !== undefined) return unused(first.message, first.file, first.line)
-  if (back.length === 0) return undefined
+  const downStatements = judgeScript(down, { schema, before, placeholders, isUp: false, problems: downProblems })
+  const [first] = downProblems
+  if (first !== undefined) return warnUnused(first.message, first.file, first.line)
+  if (downStatements.length === 0) return undefined
   const alone = judged.find(({ assessment }) => assessment.concurrent !== undefined || assessment.isAlone === true)
   if (alone !== undefined)
-    return unused('This statement needs a step of its own. Move it to another file.', name, alone.line)
-  if (back.some(({ assessment }) => assessment.concurrent?.isRequired)) return unused('Leave out CONCURRENTLY.')
+    return warnUnused('This statement needs a step of its own. Move it to another file.', name, alone.line)
+  if (downStatements.some(({ assessment }) => assessment.concurrent?.isRequired))
+    return warnUnused('Leave out CONCURRENTLY.')
   const sqlOf = (table: Table | undefined): string | undefined => table && definitionOf(table).sql
-  const left = tablesOf([...judged, ...back]).find((table) => sqlOf(schema.find(table)) !== sqlOf(before.find(table)))
-  if (left !== undefined) return unused(`It does not make ${formatTable(left)} what it was.`)
-  const sql = back.flatMap(({ assessment, statement }) => assessment.sql ?? [statement.text])
-  return { sql, transactional: true, freeze: false, tables: tablesOf(back), ...createdAndDropped(back) }
+  const unrestored = tablesOf([...judged, ...downStatements]).find(
+    (table) => sqlOf(schema.find(table)) !== sqlOf(before.find(table)),
+  )
+  if (unrestored !== undefined) return warnUnused(`It does not make ${formatTable(unrestored)} what it was.`)
+  const sql = downStatements.flatMap(({ assessment, statement }) => assessment.sql ?? [statement.text])
+  return {
+    sql,
+    transactional: true,
+    freeze: false,
+    tables: tablesOf(downStatements),
+    ...createdAndDropped(downStatements),
+  }
 }
 
 function described(run: Run, before: Schema, freeze: boolean): PlannedStatement {
   const { assessment, line, contract, isConcurrent, changes } = run
   const tables = tablesOf([run])
-  const isUsed = (table: QualifiedName): boolean => before.find(table) !== undefined
+  const existedBefore = (table: QualifiedName): boolean => before.find(table) !== undefined
   const keys = (table: Table | undefined): QualifiedName[] =>
     table?.constraints.flatMap((each) => each.references ?? []) ?? []
   // A new foreign key locks the table that it points to.
-  const pointsToUsed = changes.some(
-    ({ before: old, after }) => keys(after).length > keys(old).length && keys(after).some(isUsed),
+  const referencesExisting = changes.some(
+    ({ before: old, after }) => keys(after).length > keys(old).length && keys(after).some(existedBefore),
   )
-  const isRunning = tables.length === 0 || tables.some(isUsed)
+  const affectsExisting = tables.length === 0 || tables.some(existedBefore)
   const lock = isConcurrent ? 'SHARE UPDATE EXCLUSIVE' : assessment.lock
   return {
     line,
@@ -225,8 +236,8 @@ function described(run: Run, before: Schema, freeze: boolean): PlannedStatement 
     stage: contract === undefined ? 'expand' : 'contract',
     why: contract ?? null,
     freeze,
-    lock: (isRunning ? lock : undefined) ?? (pointsToUsed ? 'SHARE ROW EXCLUSIVE' : null),
-    work: (isRunning ? assessment.work : undefined) ?? null,
+    lock: (affectsExisting ? lock : undefined) ?? (referencesExisting ? 'SHARE ROW EXCLUSIVE' : null),
+    work: (affectsExisting ? assessment.work : undefined) ?? null,
     tables: tables.map(formatTable),
   }
 }

@@ -27,20 +27,22 @@ export function staged(judged: readonly Judged[]): Staged[] {
   return judged.map((each) => {
     const { assessment, block } = each
     const mentions = waiting.length === 0 ? new Set<string>() : mentionsOf(each)
+    // Siblings share a BEGIN block, so one that waits for the gate holds back the others, unless it may leave the block
+    // (`trails`).
     const isSibling = (other: Judged): boolean => block !== undefined && other.block === block
-    const needed = waiting.find(
+    const dependency = waiting.find(
       ({ by, names }) => !(isSibling(by) && by.assessment.trails) && names.every((name) => mentions.has(name)),
     )?.by
     const sibling = judged.find((other) => isSibling(other) && !other.assessment.trails && reasonOf(other))
-    const held =
-      (needed && `it depends on line ${needed.line}`) ??
+    const whyHeldBack =
+      (dependency && `it depends on line ${dependency.line}`) ??
       (sibling && `it is in one transaction with line ${sibling.line}`)
-    const contract = reasonOf(each) ?? held
+    const contract = reasonOf(each) ?? whyHeldBack
     if (contract !== undefined) {
       const names = [...(assessment.names ?? []).map((name) => [name]), ...each.changes.flatMap(namesOf)]
       waiting.push(...names.map((group) => ({ by: each, names: group })))
     }
-    return { ...each, contract, isHeldBack: reasonOf(each) === undefined && held !== undefined }
+    return { ...each, contract, isHeldBack: reasonOf(each) === undefined && whyHeldBack !== undefined }
   })
 }
 
@@ -61,6 +63,7 @@ export function withFreezes(statements: readonly Staged[]): Staged[] {
       if (!before || !after || !isCopied(after)) return false
       const joins = joinsAtGate.get(tableKey(after))
       const isReshaped = JSON.stringify(before.columns) !== JSON.stringify(after.columns)
+      // `joins` is undefined for an existing table. `tightens` means that the table now rejects rows that it accepted before.
       return joins !== false && (assessment.tightens === true || (joins === true && isReshaped))
     }
     const freeze = contract !== undefined && assessment.concurrent?.isRequired !== true && changes.some(isHarmful)
@@ -78,12 +81,12 @@ function mentionsOf({ statement, assessment }: Judged): Set<string> {
   const mentions = new Set((assessment.sql ?? [statement.text]).flatMap((sql) => [...new Statement(sql).mentions()]))
   const { node } = statement
   // These statements depend on columns or keys that they need not name. A function's body, for example, is opaque text.
-  const isWide =
+  const mayUseAnyColumn =
     all(node, 'A_Star').length > 0 ||
     as(node, 'InsertStmt') !== undefined ||
     as(node, 'CreateFunctionStmt') !== undefined ||
     all(node, 'Constraint').some(({ contype }) => contype === 'CONSTR_PRIMARY' && as(node, 'CreateStmt') === undefined)
-  return isWide ? mentions.add(ALL_COLUMNS) : mentions
+  return mayUseAnyColumn ? mentions.add(ALL_COLUMNS) : mentions
 }
 
 /** Describes a table change as groups of names. A statement that mentions every name of one group depends on the change. */

@@ -47,6 +47,7 @@ const needsQuotes = new Map<string, boolean>()
 
 /** A name for a statement, with quotes only where PostgreSQL needs them. */
 export function ident(name: string): string {
+  // `keywordKind` is 0 for no keyword and 1 for an unreserved one. All other keywords need quotes.
   if (!needsQuotes.has(name))
     needsQuotes.set(name, !/^[a-z_][a-z\d_]*$/.test(name) || (scanSync(name).tokens[0]?.keywordKind ?? 0) > 1)
   return needsQuotes.get(name) === true ? quoteName(name) : name
@@ -193,6 +194,7 @@ export function statementsIn(text: string): Located[] {
     const statement = new Statement(bytes.toString('utf8', words[0]?.start, words.at(-1)?.end))
     return { statement, line: first, directives }
   })
+  // Refuse a directive after the last statement.
   take(Infinity)
   return found
 }

@@ -47,6 +47,7 @@ export function renameTable(schema: Schema, table: Table, name: string): void {
 }
 
 export function dropColumn(schema: Schema, table: Table, column: string): void {
+  // A trial rename shows whether an expression uses the column: it changes the definition only then.
   const stays = ({ columns, definition, kind }: { columns: readonly string[]; definition: string; kind?: string }) =>
     !columns.includes(column) && (kind === 'foreign' || withRenamed(definition, column, `${column}_`) === definition)
   schema.put({

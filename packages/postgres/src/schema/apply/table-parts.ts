@@ -156,6 +156,8 @@ export function withConstraint(schema: Schema, statement: Statement, table: Tabl
     const rest = constraint.pk_attrs ? statement.find(after + 1) + 1 : after
     added = { ...added, references, definition: joined(foreignKeyText({ columns, references }), rest) }
   } else if (kind === 'primary' || kind === 'unique') {
+    // Find the token at which the options begin: after PRIMARY KEY or UNIQUE, any NULLS [NOT] DISTINCT, and then the column
+    // list or the three tokens of USING INDEX name.
     const start = from + (kind === 'primary' ? 2 : 1)
     const nulls = statement.word(start) === 'nulls' ? statement.find(start, 'distinct') + 1 : start
     const rest = index ? start + 3 : column === undefined ? statement.find(nulls + 1) + 1 : nulls

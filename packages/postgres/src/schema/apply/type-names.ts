@@ -69,14 +69,19 @@ export function keyTypeOf(type: string): KeyType | undefined {
   return type === 'uuid' ? 'uuid' : /^(text|character varying(\(\d+\))?)$/.test(type) ? 'text' : undefined
 }
 
-/** Whether `ALTER COLUMN ... TYPE` between these types certainly needs no table rewrite. */
+/**
+ * Whether `ALTER COLUMN ... TYPE` between these types certainly needs no table rewrite: the type stays, or only its limit is
+ * raised or removed. That holds from `character varying(20)` to `text`, and from `numeric(8,2)` to `numeric(10,2)`, but not to
+ * `numeric(10,3)`. Both types must be spelled as by {@link typeText}.
+ */
 export function keepsRows(from: string, to: string): boolean {
-  const limits = (type: string): { family: string; size: number; scale: string } | undefined => {
+  // `size` is the length or precision, and Infinity without one. Text and varchar are stored alike, so they are one family.
+  const parseLimits = (type: string): { family: string; size: number; scale: string } | undefined => {
     const [, base, size = 'Infinity', scale = ''] =
       /^(text|character varying|numeric)(?:\((\d+)(?:,(\d+))?\))?$/.exec(type) ?? []
     return base === undefined ? undefined : { family: base === 'numeric' ? base : 'text', size: Number(size), scale }
   }
-  const [old, next] = [limits(from), limits(to)]
+  const [old, next] = [parseLimits(from), parseLimits(to)]
   if (old === undefined || next === undefined) return from === to
   return old.family === next.family && (next.size === Infinity || (next.size >= old.size && next.scale === old.scale))
 }

@@ -6,8 +6,8 @@ import { END_PAUSE, pauseSql } from '../../stored/pause.ts'
 import { COPIES_CHANNEL } from '../../stored/sql/receiver-sql.ts'
 import type { Journal } from './journal.ts'
 
-// The commit protocol of `meridian schema run`, whose migration login runs a tool's transaction in every region's database.
-// If the login dies after committing in us but not in eu, the agent that manages eu must find that out before writes resume.
+// The commit protocol of `meridian schema run`, whose migration login runs a tool's transaction in every region's database. If
+// the login dies after committing in us-east but not in eu-west, the agent in eu-west must find that out before writes resume.
 //
 // So each database has one record in `meridian.migration`, for the login's last transaction. The next transaction begins only
 // when all records are committed or undone. The states are:
@@ -115,6 +115,7 @@ export function outcomeOf(
   if (same.some(({ state }) => state === 'committed')) return 'committed'
   const isUnprepared = ({ state, isLeft }: MigrationRecord): boolean =>
     state === 'undone' || (state === 'open' && isLeft)
+  // No database commits before all are prepared, so one that never will be rules a commit out.
   if (own.state === 'open' || same.some(isUnprepared)) return 'undone'
   return !others.includes(null) && same.every(({ isLeft }) => isLeft) ? 'undone' : undefined
 }

@@ -25,14 +25,15 @@ import { settle } from './settle.ts'
 import { errorIn } from './wire.ts'
 
 // Crash recovery for `meridian schema run`, whose migration login runs a tool's transaction in every region's database while
-// writes are paused. If the login dies after committing in us but not in eu, eu must not resume writes with the old schema.
+// writes are paused. If the login dies after committing in us-east but not in eu-west, the latter must not resume writes with
+// the old schema.
 //
 // The agent that manages each database polls the transaction's record in `meridian.migration`. Once the login has left an
 // undecided record, the agent reads the other databases' records. It replays the transaction from the record's journal if one
 // has committed, undoes it if none can have, and otherwise keeps writes paused.
 
-const AT_REST_MS = 1_000
-const UNDECIDED_MS = 200
+const IDLE_POLL_MS = 1_000
+const UNDECIDED_POLL_MS = 200
 /**
  * How long a login may exceed the limit of its pause before the agent terminates its sessions. A healthy login stops by
  * itself.
@@ -60,12 +61,12 @@ export class MigrationRecovery {
 
   async run(signal: AbortSignal): Promise<void> {
     for (let ended: string | undefined; ;) {
-      let waitMs = AT_REST_MS
+      let waitMs = IDLE_POLL_MS
       try {
         const record = await this.#session.connections.use(readRecord)
         if (record !== undefined && isUndecided(record)) {
           await this.#resolve(record, signal)
-          waitMs = UNDECIDED_MS
+          waitMs = UNDECIDED_POLL_MS
         } else {
           this.note = undefined
           if (record?.id !== ended) this.#changed()
@@ -84,6 +85,7 @@ export class MigrationRecovery {
   async #resolve(record: MigrationRecord, given: AbortSignal): Promise<void> {
     const { peers, log } = this.#config
     const { id, state } = record
+    // The login is still connected, and decides by itself unless it has overrun its pause.
     if (!record.isLeft) {
       if ((record.overdueMs ?? 0) < GRACE_MS) return
       const end = `select pg_terminate_backend(pid) from (${holdersSql(LOGIN_LOCKS.record)}) holders`
@@ -93,13 +95,16 @@ export class MigrationRecovery {
     using over = new LinkedAbort(given)
     const { signal } = over
     try {
+      // An `open` record has no journal yet, so no database can have committed.
       const others =
         state === 'open' ? [] : await Promise.all([...peers.values()].map((each) => recordAt(each, signal)))
       const outcome = outcomeOf(record, others)
       if (outcome === undefined) {
-        const silent = [...peers.keys()].filter((_, at) => others[at] === null)
+        const unreachable = [...peers.keys()].filter((_, at) => others[at] === null)
         const who =
-          silent.length > 0 ? `${silent.join(', ')} may have committed it, and does not answer` : 'it may still commit'
+          unreachable.length > 0
+            ? `${unreachable.join(', ')} may have committed it, and does not answer`
+            : 'it may still commit'
         this.note = `a migration of \`schema run\` is in doubt: ${who}`
         return
       }
@@ -107,6 +112,8 @@ export class MigrationRecovery {
       log.debug(fields, 'step begun')
       const db = await this.#session.connect(signal)
       const journal = await value<Journal>(db, 'select journal from meridian.migration where id = $1', [id])
+      // A journal has either the `steps` of a transaction, or the `indexes` from before a CREATE INDEX CONCURRENTLY. A
+      // committed build has finished everywhere, so it needs no replay.
       if (outcome === 'undone') {
         if (journal !== undefined && 'indexes' in journal) await dropNewIndexes(db, journal)
         await undoRecord(db, id)

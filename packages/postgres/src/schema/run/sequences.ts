@@ -54,6 +54,7 @@ export async function interleaveOnly(db: Database, before: Before, offset: numbe
 export async function returnSequences(db: Database, before: Before, offset: number): Promise<boolean> {
   const changed = await readAltered(db)
   const statements = changed.flatMap(({ oid, name, ...now }) => {
+    // The sequence at the start of the transaction, as [next value, increment, name].
     const old = before.sequences[oid]
     if (old === undefined) return []
     const [own, step, next] = [BigInt(old[0]), BigInt(old[1]), BigInt(now.next)]
@@ -66,13 +67,13 @@ export async function returnSequences(db: Database, before: Before, offset: numb
   })
   if (statements.length > 0) await db.query(lendSql(statements))
   // A sequence with a new increment gets a new offset, which another database may have used. So it continues beyond all of them.
-  const kept = Object.keys(before.sequences).filter(
+  const withSameIncrement = Object.keys(before.sequences).filter(
     (oid) => !changed.some((each) => each.oid === oid && each.step !== before.sequences[oid]?.[1]),
   )
   const floors = changed.flatMap(({ oid }) => {
     const floor = before.sequenceFloors?.[before.sequences[oid]?.[2] ?? '']
     return floor === undefined ? [] : [[oid, BigInt(floor)] as const]
   })
-  await interleave(db, offset, kept.map(Number), new Map(floors))
+  await interleave(db, offset, withSameIncrement.map(Number), new Map(floors))
   return changed.length > 0
 }

@@ -139,7 +139,7 @@ export async function settle(
   const tables = redefined.map((table) => ({ ...tenantTables.find((each) => isSame(each, table)), ...table }))
   const children = tables.filter(({ via, isFenced }) => via !== undefined && !isFenced)
   if (children.length > 0) await fillChildren(db, tenantTables, children)
-  if (tables.length > 0) await identify(db, keyType, tables, run)
+  if (tables.length > 0) await ensureReplicaIdentity(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
   const altersSequences = await returnSequences(db, before, offset)
   // Nothing else has changed the list of tables since it was read.
@@ -225,7 +225,7 @@ begin
   loop execute statement; end loop;
 end $$`
 
-const atOnce = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
+const withoutConcurrently = (sql: string): string => sql.replace(/^((?:create unique|drop) index) concurrently/, '$1')
 
 /** Adds and fills the tenant column of new child tables, as `meridian postgres install` does, but inside this transaction. */
 async function fillChildren(
@@ -236,11 +236,12 @@ async function fillChildren(
   await db.query(CHILD_SQL)
   for (const { table, steps } of await childPlans(db, all))
     if (children.some((each) => isSame(each, table)))
-      for (const { sql } of steps) await db.query(`${atOnce(sql)}; set local session_replication_role = origin`)
+      for (const { sql } of steps)
+        await db.query(`${withoutConcurrently(sql)}; set local session_replication_role = origin`)
 }
 
 /** Gives the tables the replica identity that `postgres check` would ask for. */
-async function identify(
+async function ensureReplicaIdentity(
   db: Database,
   keyType: KeyType,
   tables: readonly ShardedTable[],
@@ -258,10 +259,11 @@ async function identify(
       throw refusal(table, `the type of ${table.column} does not fit the ${keyType} keys of the keyspace`)
     if ([found, ...found.partitions].some(({ unlogged, kind }) => kind === 'f' || (unlogged && kind === 'r')))
       throw refusal(table, 'an unlogged or foreign table cannot be copied')
+    // `[]` ignores the application's own publications, and `true` asks for the SQL of the fix.
     for (const { severity, message, fix } of await identityFindings(db, found, [], true)) {
       if (severity !== 'refused') continue
       if (fix.length === 0) throw refusal(table, message)
-      await run(fix.map(atOnce).join(';'))
+      await run(fix.map(withoutConcurrently).join(';'))
     }
   }
 }

@@ -58,7 +58,7 @@ export class Wire {
     const { connection } = client
     // Copy each chunk, because the driver overwrites the chunks that it gets.
     connection.stream.prependListener('data', (chunk: Buffer) => this.#unread.push(Buffer.from(chunk)))
-    connection.on('message', ({ length }: { length: number }) => this.#keep(length + 1))
+    connection.on('message', ({ length }: { length: number }) => this.#takeMessage(length + 1))
     connection.on('readyForQuery', () => {
       this.#ready.resolve(this.#answer.splice(0))
       if (this.lost === undefined) this.#ready = Promise.withResolvers()
@@ -97,6 +97,7 @@ export class Wire {
   async ask<T>(sql: string): Promise<T> {
     const answer = await this.run(sql)
     const row = answer.findLast((message) => typeOf(message) === 'D' && message.readInt16BE(HEADER_BYTES) === 1)
+    // The value follows the column count (2 bytes) and its own length (4 bytes).
     const parsed: T = JSON.parse(row?.toString('utf8', HEADER_BYTES + 6) || 'null')
     return parsed
   }
@@ -123,7 +124,7 @@ export class Wire {
     this.cut(new Error('the connection is closed'))
   }
 
-  #keep(bytes: number): void {
+  #takeMessage(bytes: number): void {
     const all = (this.#unread.length === 1 && this.#unread[0]) || Buffer.concat(this.#unread)
     const message = all.subarray(0, bytes)
     this.#unread = [all.subarray(bytes)]

@@ -229,8 +229,8 @@ function addColumn(altering: Altering, definition: ColumnDef): StatementAssessme
   if (isOld && isCopied(table) && table.replicaIdentity === 'full')
     return { contract: 'with REPLICA IDENTITY FULL, streams carry every column at once', freeze: true }
   if (/stored$/i.test(column.generated)) return { undo, work: 'rewrite', tightens: true }
-  const reads = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN' || column.default !== '')
-  if (!isOld || !reads) return { undo }
+  const scansTable = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN' || column.default !== '')
+  if (!isOld || !scansTable) return { undo }
   const message = 'Its constraint reads the whole table while that is locked. Add the constraint by itself.'
   const tightens = clauses.some(({ constraint }) => constraint.contype !== 'CONSTR_FOREIGN')
   return { undo, tightens, work: 'scan', warnings: [{ code: 'blocking-constraint', message }] }
@@ -242,12 +242,15 @@ function changeDefault(altering: Altering, name: string, alterColumn: string): S
   const [old, next] = [columnOf(table, name).default, /^null$/i.test(given) ? '' : given]
   schema.put(withChanged(table, name, { default: next }))
   const isNew = running(table)?.columns.every((each) => each.name !== name)
+  // `isNew` says whether this migration adds the column. It is undefined if the migration creates the whole table.
   if (isNew === undefined) return { undo: [`${alterColumn} DROP DEFAULT`] }
   if (!isCopied(table) || next === old) return { contract: CHANGES }
   const message = `The sequence must begin above the values of ${name} in all regions. A duplicate may stop a stream.`
   const warnings = !isNew && statement.mentions().has('nextval') ? [{ code: 'sequence', message }] : []
+  // `schema.added` has the columns added since the last freeze. Only those can be missing in rows that are still in transit.
   if (!schema.added.has(columnKey(table, name))) return { contract: CHANGES, warnings }
   const contract = `rows on their way to a standby may lack ${name}, and need its first default`
+  // `trails` moves this command out of its transaction block, so that the ADD COLUMN can still run before the gate.
   return { contract, freeze: true, trails: isNew && old !== '', warnings }
 }
 

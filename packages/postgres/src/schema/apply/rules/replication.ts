@@ -40,11 +40,12 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
     ...table.constraints.filter(({ kind }) => kind !== 'check' && kind !== 'foreign'),
     ...table.indexes.filter((index) => index.unique),
   ]
+  // A key with one of these columns is unique across regions: a tenant has one writer, and sequences differ by region.
   const distinct = table.columns.filter(
     (each) => each === tenant || each.default.startsWith('nextval(') || each.generated.endsWith('IDENTITY'),
   )
   const generatedUuids = table.columns.filter((each) => each.type === 'uuid' && each.default.includes('('))
-  const regional = unique
+  const uniquenessWarnings = unique
     .filter(({ columns }) => !distinct.some((each) => columns.includes(each.name)))
     .filter(
       (key) =>
@@ -56,7 +57,7 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
         `${key.name} lacks ${tenantColumn}, so it holds only within a region. If two regions write the same value, standbys stop following these tenants.`,
       ),
     )
-  return [...identityFindings(table), ...keys, ...regional]
+  return [...identityFindings(table), ...keys, ...uniquenessWarnings]
 }
 
 function identityFindings(table: Table): Finding[] {
@@ -88,9 +89,9 @@ function foreignKeyFindings(schema: Schema, table: Table): Finding[] {
       ...target.constraints.filter(({ kind }) => kind === 'primary' || kind === 'unique'),
       ...target.indexes.filter(({ unique }) => unique),
     ]
-    const fits = (key: (typeof keys)[number]): boolean =>
+    const matchesReference = (key: (typeof keys)[number]): boolean =>
       key.columns.length === columns.length && key.columns.toSorted().join() === references.columns.toSorted().join()
-    if (schema.find(references) !== undefined && !keys.some(fits))
+    if (schema.find(references) !== undefined && !keys.some(matchesReference))
       return [refused('foreign-key', `${name} needs a primary key or a unique index of ${to} with just its columns.`)]
     if (!isSharded(target)) return []
     if (!isSharded(table))

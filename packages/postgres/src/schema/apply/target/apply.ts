@@ -77,6 +77,7 @@ async function runAlone({ db, limits, blocker }: SchemaContext, step: SqlStep, m
   await db.query(`set lock_timeout = ${Math.ceil(limits.lockWaitMs)}`)
   try {
     await dropInvalid()
+    // Nothing is left to do if the index to create is valid (true), or the index to drop is gone (undefined).
     if (index !== undefined && mayBeDone && (await isValid(db, index)) === (index.action === 'create' || undefined))
       return
     await runAs(db, await tableOwner(db), step.sql)
@@ -119,14 +120,15 @@ async function undoStep(context: SchemaContext, step: SqlStep, record: () => Pro
   }
   const before = await readBefore(context, [step])
   const names = new Set(step.tables.map(quoteTable))
-  const widened = (await readHidden(db)).filter((table) => !table.isNew && names.has(quoteTable(table)))
+  const withHiddenColumns = (await readHidden(db)).filter((table) => !table.isNew && names.has(quoteTable(table)))
   await retryOnLockTimeout(context, step.tables, () =>
     withShortLockWait(db, step.tables, async () => {
       await record()
-      await db.query(widened.flatMap(dropGuardsSql).join(';'))
+      // The triggers that refuse writes to hidden columns depend on those columns, and would make DROP COLUMN fail.
+      await db.query(withHiddenColumns.flatMap(dropGuardsSql).join(';'))
       await runAs(db, before.role, step.sql)
       await settle(db, before, 'revert')
-      await db.query(widened.map(({ oid }) => republishSql(oid)).join(';'))
+      await db.query(withHiddenColumns.map(({ oid }) => republishSql(oid)).join(';'))
     }),
   )
 }

@@ -31,7 +31,7 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
   const { db, self, clock, signal, limits, note } = context
   await using poller = new PeerPoller(context)
   const goals = new Map<NodeId, number>()
-  const followed = new Set<string>()
+  const pairsSeenSteady = new Set<string>()
   /** Returns the stream if it has not yet passed the mark that its source had at the first poll. */
   const lateOf = (from: NodeId, owner: SchemaStatus, to: NodeId, standby: SchemaStatus): Late[] => {
     if (!owner.hasAgent || !owner.leads || owner.mark === null) return []
@@ -40,10 +40,10 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
     const streams = standby.streams.filter(({ source }) => source === from)
     const steady = streams.find(({ kind }) => kind === 'steady')
     // A standby gives up a stream that it cannot apply, and its new copy may fail for the same reason.
-    const isInDoubt = streams.some(({ fails }) => fails) || (steady === undefined && followed.has(pair))
-    if (completed !== undefined && isInDoubt) return [{ from, to, n: 0 }]
+    const isFailing = streams.some(({ fails }) => fails) || (steady === undefined && pairsSeenSteady.has(pair))
+    if (completed !== undefined && isFailing) return [{ from, to, n: 0 }]
     if (steady === undefined) return []
-    followed.add(pair)
+    pairsSeenSteady.add(pair)
     return steady.n <= goal ? [{ from, to, n: steady.n }] : []
   }
   let last = { progress: '', sinceMs: clock.nowMs() }
@@ -56,6 +56,7 @@ export async function awaitRows(context: SchemaContext, completed?: number): Pro
         ...(completed === undefined ? [] : lateOf(node, status, self, own)),
       ])
     const [first] = behind
+    // No stream is late. That counts once every peer has been polled (`isKnown`), or if this database has no rows to send.
     if (first === undefined && (poller.isKnown || (completed === undefined && !own.leads))) return
     const progress = JSON.stringify(behind)
     if (progress !== last.progress) last = { progress, sinceMs: clock.nowMs() }

@@ -7,8 +7,9 @@ import type { SchemaStatus } from './peer-poller.ts'
 // The conditions for each phase of a freeze: a pause of all writes, in which all databases run the same DDL. Without it, one
 // database could drop a column while rows with that column are still being replicated to it, and its apply worker would fail.
 //
-// The agent that manages each database polls the others, and goes through four phases: declare itself willing, pause writes,
-// change the tables, commit. Each `before...` function is pure, and returns what its phase still waits for, or undefined.
+// The agent that manages each database polls the others, and goes through four phases: declare itself willing (ready to pause,
+// while writes still go on), pause writes, change the tables, commit. Each `before...` function is pure, and returns what its
+// phase still waits for, or undefined.
 //
 // A stream is logical replication from a `source` database, and its copies are the tenant ranges that it keeps current. A
 // mark is a heartbeat row in a stream, and a barrier is the mark after the source's last write. `freezes` counts the freezes
@@ -41,7 +42,7 @@ const oldStreams = ({ local, statuses }: FreezeFacts): Stream[] =>
       freezes <= local.schema.freezes && (copiesOn(local, name).length > 0 || statuses.get(source)?.hasAgent),
   )
 
-const first = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined): string | undefined =>
+const firstReason = <T>(all: Iterable<T>, why: (each: T) => string | false | undefined): string | undefined =>
   Iterator.from(all)
     .map(why)
     .find((text) => typeof text === 'string')
@@ -60,14 +61,15 @@ function partners(facts: FreezeFacts): [NodeId, SchemaStatus | undefined][] {
 
 /** Whether the stream has delivered all that its source wrote before the freeze. */
 function isAtBarrier(facts: FreezeFacts, { name, source }: Stream): boolean {
-  const own = markOf(facts.local, name)?.barrier
+  const receivedBarrier = markOf(facts.local, name)?.barrier
   const status = facts.statuses.get(source)
-  if (own === undefined || own === null) return false
+  if (receivedBarrier === undefined || receivedBarrier === null) return false
   if (status === undefined) return isDecided(facts)
   // The source remembers only the barrier of its last freeze. If this barrier is the wrong one, the planner of streams
   // notices.
   if (status.freezes > facts.local.schema.freezes + 1) return true
-  return own === (isAhead(facts, status) ? status.mark?.frozenAt : status.mark?.barrier)
+  // A source that has committed keeps that freeze's barrier in `frozenAt`. One that is still paused has it in `barrier`.
+  return receivedBarrier === (isAhead(facts, status) ? status.mark?.frozenAt : status.mark?.barrier)
 }
 
 /**
@@ -80,13 +82,14 @@ export const lateStreams = (facts: FreezeFacts): Stream[] =>
       isAhead(facts, facts.statuses.get(stream.source)) && stream.kind === 'steady' && !isAtBarrier(facts, stream),
   )
 
-const liveStreams = (facts: FreezeFacts): Stream[] =>
+const streamsFromUnchangedSources = (facts: FreezeFacts): Stream[] =>
   oldStreams(facts).filter(({ source }) => !isAhead(facts, facts.statuses.get(source)))
 
 /** What the database waits for before it declares itself willing: its incoming streams must be complete and current. */
 export function beforeWilling(facts: FreezeFacts): string | undefined {
   const { local } = facts
-  return first(liveStreams(facts), ({ name, source, kind, tables }) => {
+  return firstReason(streamsFromUnchangedSources(facts), ({ name, source, kind, tables }) => {
+    // Only the permanent stream from a source is `steady`. The other kinds make initial copies.
     if (kind !== 'steady' || tables !== local.tables || subscriptionOf(local, name)?.unready !== 0)
       return `rows are being copied from ${source}`
     const mark = markOf(local, name)
@@ -99,7 +102,7 @@ export function beforeWilling(facts: FreezeFacts): string | undefined {
 
 /** What the database waits for before it pauses writes: all partners must be willing. That must also hold until the commit. */
 export function beforePause(facts: FreezeFacts): string | undefined {
-  return first(partners(facts), ([node, status]) => {
+  return firstReason(partners(facts), ([node, status]) => {
     if (status === undefined) return !isDecided(facts) && `${node} does not answer`
     if (!status.hasAgent && !isDecided(facts)) return `the agent ${node} does not run`
     const isWilling = status.isWilling && status.freezes === facts.local.schema.freezes
@@ -111,9 +114,10 @@ export function beforePause(facts: FreezeFacts): string | undefined {
 export function beforeChange(facts: FreezeFacts): string | undefined {
   const { local } = facts
   const isSending = local.slots.length > 0 || ownOwnerships(local.copies).length > 0
+  // Until it is `resumed`, a restarted database accepts no writes, so it needs no barrier.
   if (isSending && local.standing === 'resumed' && !ownMark(local)?.barrier) return 'its writes are not paused'
-  return first(
-    liveStreams(facts),
+  return firstReason(
+    streamsFromUnchangedSources(facts),
     (stream) => !isAtBarrier(facts, stream) && `the barrier of ${stream.source} has not arrived`,
   )
 }
@@ -123,7 +127,7 @@ export function beforeCommit(facts: FreezeFacts): string | undefined {
   if (isDecided(facts)) return beforeChange(facts)
   return (
     beforeChange(facts) ??
-    first(partners(facts), ([node, status]) => {
+    firstReason(partners(facts), ([node, status]) => {
       const isReady = status?.isReady === true && status.pauseLeftMs > MARGIN_MS
       return !isReady && `${node} has not made the change`
     })

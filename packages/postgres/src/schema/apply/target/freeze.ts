@@ -25,8 +25,8 @@ import type { Before } from './statements.ts'
 const WAITING_MS = 50
 /** The poll interval during the pause. */
 const PAUSED_MS = 5
-/** How long a declaration of willingness lasts unless it is renewed. */
-const WILLING_MS = 2_000
+/** How long this database's offer to pause its writes lasts unless it is renewed. */
+const PAUSE_OFFER_MS = 2_000
 /** How often this database may call the freeze off before the migration fails. */
 const ATTEMPTS_MAX = 3
 /** Between two pauses, writes go on for at least this time, ms. */
@@ -46,12 +46,12 @@ class CalledOff extends Error {
   }
 }
 
-const willingSql = (ms: number): string => `select setval('meridian.willing_until', meridian.now_ms() + ${ms})`
+const offerPauseSql = (ms: number): string => `select setval('meridian.willing_until', meridian.now_ms() + ${ms})`
 
 /**
  * Runs steps in one transaction, while no row is on its way between the databases. The agents agree among themselves:
  *
- * 1. Each says that it is willing, and waits until the others are. Writes go on.
+ * 1. Each offers to pause its writes (is willing), and waits until the others do. Writes go on.
  * 2. Each freezes its shards, and waits for the barriers of the others.
  * 3. Each runs the steps, and commits when all have run them. Then its shards open.
  *
@@ -91,25 +91,26 @@ async function agree(context: SchemaContext, poller: PeerPoller, steps: readonly
   const holders = new Holders(steps.flatMap(({ tables }) => tables))
   poller.everyMs = WAITING_MS
   await holders.poll(db)
-  let freeMs = clock.nowMs()
+  let lastUnlockedMs = clock.nowMs()
   let late = { progress: '', sinceMs: clock.nowMs() }
   for (;;) {
     await clock.sleep(WAITING_MS, signal)
     const facts = { local: await observe(db), statuses: poller.statuses }
     const nowMs = clock.nowMs()
     const holder = await holders.poll(db)
-    if (holder === undefined) freeMs = nowMs
-    else if (nowMs - freeMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
+    if (holder === undefined) lastUnlockedMs = nowMs
+    else if (nowMs - lastUnlockedMs >= limits.lockWaitMs) throw stillLocked(holder, limits.lockWaitMs)
     // Stop waiting for a stream that makes no progress towards its barrier. Its rows will be copied again.
     const awaited = lateStreams(facts)
     const progress = JSON.stringify(awaited.map(({ name }) => markOf(facts.local, name)?.n))
     if (progress !== late.progress) late = { progress, sinceMs: nowMs }
     const isLate = awaited.length > 0 && nowMs - late.sinceMs < 2 * limits.idleMs
-    const own = holder ?? (isLate ? 'its streams catch up' : beforeWilling(facts))
-    const isWilling = own === undefined && poller.isKnown
-    await db.query(willingSql(isWilling ? WILLING_MS : 0))
-    const why = own ?? beforePause(facts)
-    if (isWilling && why === undefined) return
+    const localObstacle = holder ?? (isLate ? 'its streams catch up' : beforeWilling(facts))
+    // `isKnown` means that every peer has been polled once. An offer of 0 ms withdraws the earlier one.
+    const offersPause = localObstacle === undefined && poller.isKnown
+    await db.query(offerPauseSql(offersPause ? PAUSE_OFFER_MS : 0))
+    const why = localObstacle ?? beforePause(facts)
+    if (offersPause && why === undefined) return
     if (why !== undefined) note(`waits for the freeze: ${why}`)
   }
 }
@@ -124,7 +125,7 @@ async function changeInPause(
   const endMs = clock.nowMs() + limits.pauseMs
   log.debug({ step: 'schema freeze' }, 'step begun')
   poller.everyMs = PAUSED_MS
-  await db.query(`${willingSql(limits.pauseMs)}; ${pauseSql(limits.pauseMs)}`)
+  await db.query(`${offerPauseSql(limits.pauseMs)}; ${pauseSql(limits.pauseMs)}`)
   context.note('has paused the writes')
   await context.changed()
   const until = async (read: () => Promise<FreezeFacts>, waitsFor: typeof beforeChange): Promise<FreezeFacts> => {
@@ -132,8 +133,8 @@ async function changeInPause(
       const facts = await read()
       const why = waitsFor(facts)
       if (why === undefined) return facts
-      const gone = beforePause(facts)
-      if (gone !== undefined) throw new CalledOff(gone, true)
+      const whyPeerLeft = beforePause(facts)
+      if (whyPeerLeft !== undefined) throw new CalledOff(whyPeerLeft, true)
       if (clock.nowMs() >= endMs) throw new CalledOff(`after ${formatMs(limits.pauseMs)}, ${why}`)
     }
   }
@@ -158,6 +159,7 @@ async function changeInPause(
     }
     await db.query('set local statement_timeout = 0')
     await at(steps[0]?.source ?? '', () => settle(db, before, 'frozen'))
+    // Peers see this lock in `pg_locks`, and learn from it that only the commit is left here.
     await db.query(`select pg_advisory_xact_lock(${READY_LOCK}, 0)`)
     await until(() => Promise.resolve({ ...facts, statuses: poller.statuses }), beforeCommit)
   }

@@ -13,8 +13,11 @@ export interface NumberedStep extends PlannedStep {
   readonly number: number
 }
 
+/** A row of `meridian.schema_step`: a step that has begun in this database. */
 export interface StepEntry {
+  /** The step's index in the plan of its version. */
   readonly step: number
+  /** The migration file and line of the step, for messages: `V2__add_note.sql:3`. */
   readonly source: string
   readonly done: boolean
   /** The steps that must still run to undo this step. */
@@ -25,6 +28,7 @@ export interface VersionEntry {
   readonly version: number
   readonly digest: string
   readonly label: string
+  /** An undo of the version has begun, and must finish before the version can be applied again. */
   readonly reverting: boolean
   readonly steps: readonly StepEntry[]
 }
@@ -66,7 +70,10 @@ export async function recordVersion(db: Database, { number, digest, plan }: Vers
   await db.query(sql, [number, digest, plan.label])
 }
 
-/** Records a step. The insert fails if the step is already recorded, so no step runs twice. */
+/**
+ * Records a step. Callers do so in the transaction of its DDL, so a second run violates the primary key (version, step) and
+ * rolls back. A `CONCURRENTLY` step has no transaction: it is recorded beforehand with `done` false, and may be retried.
+ */
 export async function recordStep(db: Database, step: NumberedStep, done: boolean): Promise<void> {
   await db.query('insert into meridian.schema_step (version, step, source, done, undo) values ($1, $2, $3, $4, $5)', [
     step.version,

@@ -48,12 +48,12 @@ export async function preflight(context: SchemaContext, version: Version): Promi
   context.note('checks the version')
   const journal = await readJournal(db)
   const steps = [...stepsLeft(journal, version, 'expand'), ...stepsLeft(journal, version, 'contract')]
-  const unknown = journal.pending.length === 0 ? await assertNoDrift(context, version, journal.completed) : []
+  const unchecked = journal.pending.length === 0 ? await assertNoDrift(context, version, journal.completed) : []
   const role = await tableOwner(db)
   await assertRights(db, role, steps)
-  unknown.push(...(await assertSpace(context, steps)))
-  for (const group of independent(steps)) unknown.push(...(await trial(context, role, group)))
-  return unknown
+  unchecked.push(...(await assertSpace(context, steps)))
+  for (const group of independent(steps)) unchecked.push(...(await trial(context, role, group)))
+  return unchecked
 }
 
 export interface PeerSchema {
@@ -67,22 +67,22 @@ export async function visitPeers(
   context: SchemaContext,
   visit: (peer: PeerSchema) => Promise<void>,
 ): Promise<NodeId[]> {
-  const silent: NodeId[] = []
+  const unreachable: NodeId[] = []
   const one = async (node: NodeId): Promise<void> => {
     const db = await context.connectTo(node, context.signal).catch(() => undefined)
-    if (db === undefined) return void silent.push(node)
+    if (db === undefined) return void unreachable.push(node)
     try {
       const { completed, pending } = await readJournal(db)
       if (pending.length === 0) await visit({ node, db, completed })
     } catch (error) {
       if (isMeridianError(error)) throw error
-      silent.push(node)
+      unreachable.push(node)
     } finally {
       db.connection.stream.destroy()
     }
   }
   await Promise.all(context.peers.map(one))
-  return silent
+  return unreachable
 }
 
 async function assertNoDrift(context: SchemaContext, { plan }: Version, completed: number): Promise<string[]> {
@@ -92,12 +92,12 @@ async function assertNoDrift(context: SchemaContext, { plan }: Version, complete
     throw refusal(
       `drift: changed by hand since the active version: ${drift}. Undo that, or make it in every region and run \`meridian schema baseline\``,
     )
-  const silent = await visitPeers(context, async (peer) => {
+  const unreachable = await visitPeers(context, async (peer) => {
     if (await isUnconverted(peer.db)) throw refusal(`upgrade the agent of ${peer.node} first`)
     const names = peer.completed === completed ? differing(own, await tableDigests(peer.db)) : undefined
     if (names !== undefined) throw refusal(`drift: not the same as in ${peer.node}: ${names}. Make them equal`)
   })
-  return silent.map((node) => `its tables were not compared with those of ${node}, which does not answer`)
+  return unreachable.map((node) => `its tables were not compared with those of ${node}, which does not answer`)
 }
 
 async function assertRights(db: Database, role: string, steps: readonly NumberedStep[]): Promise<void> {
@@ -113,15 +113,15 @@ async function assertRights(db: Database, role: string, steps: readonly Numbered
       `migrations run as ${role}, and ${formatTable(foreign)} belongs to ${foreign.owner}. ` +
         `Run: grant ${quoteName(foreign.owner)} to ${quoteName(role)}`,
     )
-  const closed = await value<string>(
+  const forbiddenSchema = await value<string>(
     db,
     `select nspname from pg_namespace where nspname = any($2) and not has_schema_privilege($1, oid, 'create')`,
     [role, steps.flatMap(({ creates, index }) => [...creates, ...(index ? [index] : [])].map(({ schema }) => schema))],
   )
-  if (closed !== undefined)
+  if (forbiddenSchema !== undefined)
     throw refusal(
-      `migrations run as ${role}, which may create nothing in the schema ${closed}. ` +
-        `Run: grant create on schema ${quoteName(closed)} to ${quoteName(role)}`,
+      `migrations run as ${role}, which may create nothing in the schema ${forbiddenSchema}. ` +
+        `Run: grant create on schema ${quoteName(forbiddenSchema)} to ${quoteName(role)}`,
     )
 }
 

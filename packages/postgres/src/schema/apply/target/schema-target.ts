@@ -53,8 +53,8 @@ export class SchemaTarget implements SubjectHandler {
   readonly #options: SchemaTargetOptions
   #unchecked: readonly string[] = []
   /** True between expand and the gate. If an incoming stream fails in that time, `observe` undoes the version. */
-  #isOnTrial = false
-  #takenBack: string | undefined
+  #awaitsGate = false
+  #undoReason: string | undefined
 
   constructor(options: SchemaTargetOptions) {
     this.#options = options
@@ -78,13 +78,16 @@ export class SchemaTarget implements SubjectHandler {
     return this.#work(order, signal, (context) => this.#reach(context, order))
   }
 
-  /** Reports the database's version and any changes made by hand. First undoes a version on trial that has broken a stream. */
+  /**
+   * Reports the database's version and any changes made by hand. First undoes a not yet active version that has broken a
+   * stream.
+   */
   async observe(_subject: string, signal: AbortSignal): Promise<Observation> {
     const { session, config, stalls } = this.#options
-    const broken = this.#isOnTrial ? stalls?.failure : undefined
+    const broken = this.#awaitsGate ? stalls?.failure : undefined
     if (broken !== undefined) {
-      await this.#work(undefined, signal, (context) => takeBack(context, () => true))
-      this.#takenBack = `${broken}. So this database took the version back. Correct the rows that break a new constraint, and retry`
+      await this.#work(undefined, signal, (context) => undoVersions(context, () => true))
+      this.#undoReason = `${broken}. So this database took the version back. Correct the rows that break a new constraint, and retry`
     }
     return session.forSteps.use(async (db) => {
       const [has = NO_VERSION] = await rows<typeof NO_VERSION>(
@@ -98,7 +101,7 @@ export class SchemaTarget implements SubjectHandler {
         ...(drift !== undefined && { drift }),
         ...(this.#unchecked.length > 0 && { unchecked: this.#unchecked.join('; ') }),
       }
-      return { has, unhealthy: this.#takenBack, details }
+      return { has, unhealthy: this.#undoReason, details }
     }, signal)
   }
 
@@ -106,35 +109,43 @@ export class SchemaTarget implements SubjectHandler {
     const { db, signal } = context
     const { stage, versions, active } = order
     const first = await readJournal(db)
+    // A database without any version may have joined later with current tables. It then takes its version from a peer.
     if (first.completed === 0 && first.pending.length === 0 && active.number > 1)
       await adopt(context, await versions.history(active.digest, 0, signal))
+    // An order for version 0 means that the cluster has no schema history, so this database drops its own.
     if (first.completed > 0 && order.version.number === 0) {
-      await takeBack(context, () => true, order)
+      await undoVersions(context, () => true, order)
       await forgetVersions(context)
     }
     const { completed, digest } = await readJournal(db)
-    const way = await versions.history(order.version.digest, completed, signal)
-    if ((way[0]?.parent ?? order.version.digest) !== digest) throw passedGate(completed, order)
-    await takeBack(context, (entry) => entry.reverting || !way.some((each) => each.digest === entry.digest), order)
+    const versionsToApply = await versions.history(order.version.digest, completed, signal)
+    // The ordered version must descend from the last one completed here, which cannot be undone.
+    if ((versionsToApply[0]?.parent ?? order.version.digest) !== digest) throw passedGate(completed, order)
+    await undoVersions(
+      context,
+      (entry) => entry.reverting || !versionsToApply.some((each) => each.digest === entry.digest),
+      order,
+    )
     let hasNewTables = false
-    for (const stored of way) {
+    for (const stored of versionsToApply) {
+      // A pending version has not passed the gate, so it is at most expanded. Earlier ones are activated and contracted too.
       const isPending = stored.number > active.number
       if (isPending && stage === 'check') break
       const version = await planned(order, stored, signal)
       await expand(context, version)
       if (isPending) {
         if (version.plan.steps.length === 0) break
-        this.#isOnTrial = true
+        this.#awaitsGate = true
         return awaitRows(context)
       }
       await activate(context, version)
-      if (stored === way.at(-1) && stage === 'active') return
+      if (stored === versionsToApply.at(-1) && stage === 'active') return
       await contract(context, version)
       hasNewTables ||= version.plan.steps.some(({ creates, drops }) => creates.length + drops.length > 0)
     }
     if (hasNewTables) await awaitStreams(context)
     // Keep the list of skipped checks after a mere check, so that the user can still read it.
-    if ((stage === 'contract' && way.length > 0) || stage === 'revert') this.#unchecked = []
+    if ((stage === 'contract' && versionsToApply.length > 0) || stage === 'revert') this.#unchecked = []
     // An earlier agent process may have committed its change, and died before it ended the pause of writes.
     await db.query(END_PAUSE)
     await context.changed()
@@ -170,8 +181,8 @@ export class SchemaTarget implements SubjectHandler {
     const { keyspace } = session.state
     if (order !== undefined && order.subject !== `schema/${keyspace}`)
       throw new MeridianError('CONFIG_INVALID', `this database has the tables of the keyspace ${keyspace}`)
-    this.#isOnTrial = false
-    this.#takenBack = undefined
+    this.#awaitsGate = false
+    this.#undoReason = undefined
     using over = new LinkedAbort(given)
     const { signal } = over
     try {
@@ -238,13 +249,13 @@ const passedGate = (number: number, order?: Order): MeridianError =>
       'If the cluster was restored from an old backup, apply the same migrations again',
   )
 
-async function takeBack(
+async function undoVersions(
   context: SchemaContext,
-  isWrong: (entry: { readonly digest: string; readonly reverting: boolean }) => boolean,
+  shouldUndo: (entry: { readonly digest: string; readonly reverting: boolean }) => boolean,
   order?: Order,
 ): Promise<void> {
   const { pending, active } = await readJournal(context.db)
-  for (const entry of pending.filter(isWrong).toReversed()) {
+  for (const entry of pending.filter(shouldUndo).toReversed()) {
     if (entry.version <= active) throw passedGate(entry.version, order)
     await revertVersion(context, entry)
   }

@@ -116,13 +116,13 @@ export async function adopt(context: SchemaContext, history: readonly Pick<Versi
   const own = await tableDigests(db)
   const installedAt = await value<Date>(db, 'select installed_at from meridian.schema')
   const found: { version: number; digest: string; label: string; freezes: number }[] = []
-  const silent = await visitPeers(context, async (peer) => {
+  const unreachable = await visitPeers(context, async (peer) => {
     if (differing(own, await tableDigests(peer.db)) !== undefined) return
     const sql = `select version, digest, label, freezes from meridian.schema join meridian.schema_version on version = completed
       where begun_at < $1 and expanded = completed`
     found.push(...(await rows<(typeof found)[number]>(peer.db, sql, [installedAt])))
   })
-  if (peers.length > 0 && silent.length === peers.length)
+  if (peers.length > 0 && unreachable.length === peers.length)
     throw new MeridianError('UNAVAILABLE', 'it has no version yet, and no other database answers to compare it with')
   const same = found.find(({ digest }) => history.some((each) => each.digest === digest))
   if (same === undefined) return

@@ -80,22 +80,24 @@ export class Backfill {
     const bytes = encode(statement.sql)
     const begin = `begin isolation level read committed; reset all; reset role; ${settingsSql(settings)}; set local synchronous_commit to default`
     return this.#inTurn(async () => {
-      const { answer, reaches } = await this.#try(begin, bytes)
+      const { answer, reaches } = await this.#findOwners(begin, bytes)
       if (reaches === undefined) return answer
       const owners = this.#databases.members.filter((_, at) => reaches[at]?.owns)
       if (owners.length === 0 && countOf(answer) > 0)
         throw refusal('the fence must see each changed row. Do not switch triggers off')
       if (owners.length === 0) return answer
-      this.#assertRightAt(statement, owners)
-      const parts = new Map<Member, Buffer>()
+      this.#assertSameEffectAt(statement, owners)
+      const narrowedStatements = new Map<Member, Buffer>()
       for (const owner of owners)
         if (this.hasSeenRestricted && reaches[this.#databases.members.indexOf(owner)]?.lacks)
-          parts.set(owner, encode(await this.#partFor(owner, statement, begin)))
+          narrowedStatements.set(owner, encode(await this.#narrowDeleteFor(owner, statement, begin)))
+      // `isSeen`: the statement returns rows to the tool. `isWhole`: every database holds every tenant.
       this.hasSeenRestricted ||= statement.isSeen && !this.#databases.isWhole
+      // With `owned`, each database skips the rows of the other owners. With `all`, the fence would refuse them.
       const rows = `set local meridian.rows = ${quoteText(owners.length > 1 ? 'owned' : 'all')}`
       const answers: Buffer[][] = []
       for (const owner of owners) {
-        answers.push(await this.#runAt(owner, `${begin}; ${rows}`, parts.get(owner) ?? bytes))
+        answers.push(await this.#runAt(owner, `${begin}; ${rows}`, narrowedStatements.get(owner) ?? bytes))
         if (errorIn(answers.at(-1) ?? []) !== undefined) return answers.at(-1) ?? []
         if (answers.length === 1) this.kept += 1
       }
@@ -107,7 +109,7 @@ export class Backfill {
    * Finds the owners by running the statement in the lead, which holds every row, and rolling it back. The fence notes the
    * tenant of each written row. No other database sees the statement.
    */
-  async #try(begin: string, bytes: Buffer): Promise<{ answer: Buffer[]; reaches: Reach[] | undefined }> {
+  async #findOwners(begin: string, bytes: Buffer): Promise<{ answer: Buffer[]; reaches: Reach[] | undefined }> {
     const { members, keyType } = this.#databases
     const reaching = (keys: KeyRange[]): string => `bool_or(${rangesCondition(keyType, 'tenant', keys)}) is true`
     const each = members.map(
@@ -128,7 +130,7 @@ export class Backfill {
   }
 
   /** Throws unless running the statement at each of these owners has the same effect as in a single database. */
-  #assertRightAt({ node, functions, tables, isSeen }: Classified, owners: Member[]): void {
+  #assertSameEffectAt({ node, functions, tables, isSeen }: Classified, owners: Member[]): void {
     const names = owners.map((owner) => owner.node).join(' and ')
     // The target table is a plain field in the parse tree, so any RangeVar node is a further table reference.
     const readsMore = all(node, 'RangeVar').length > 0 || functions.length > 0
@@ -147,7 +149,7 @@ export class Backfill {
    * Rewrites `DELETE ... WHERE c IN (...)` without the values of tenants that the owner lacks. Throws for any other
    * statement.
    */
-  async #partFor(owner: Member, statement: Classified, begin: string): Promise<string> {
+  async #narrowDeleteFor(owner: Member, statement: Classified, begin: string): Promise<string> {
     const { members, keyType } = this.#databases
     const wire = await this.#wireOf(members[0])
     const ask = async <T>(sql: string): Promise<T> =>

@@ -115,7 +115,7 @@ export class Databases implements Disposable {
 
   private constructor(
     members: readonly [Member, ...Member[]],
-    found: Found,
+    found: LoginSettings,
     options: DatabasesOptions,
     over: AbortController,
   ) {
@@ -143,14 +143,14 @@ export class Databases implements Disposable {
         throw new MeridianError('INVALID_ARGUMENT', `the database of ${missing.reader} is missing. Name all databases`)
       // Prefer a lead with all tenants, and then one with the first range, which includes the global rows (those without a
       // tenant).
-      const lacks = ({ state }: { state: DatabaseState }): number =>
+      const incompleteness = ({ state }: { state: DatabaseState }): number =>
         Number(minus([EVERY_KEY], heldBy(state)).length > 0) + Number(heldBy(state)[0]?.start !== EVERY_KEY.start)
-      const fewest = Math.min(...joined.map(lacks))
-      const able = joined.filter((each) => lacks(each) === fewest)
-      const times = await Promise.all(able.map(({ control }) => roundTripMs(control, options.clock)))
-      const nearest = able[times.findIndex((ms) => ms <= Math.min(...times) + NEAR_MS)]
+      const fewest = Math.min(...joined.map(incompleteness))
+      const candidates = joined.filter((each) => incompleteness(each) === fewest)
+      const times = await Promise.all(candidates.map(({ control }) => roundTripMs(control, options.clock)))
+      const nearest = candidates[times.findIndex((ms) => ms <= Math.min(...times) + NEAR_MS)]
       const [lead, ...others] = joined
-        .toSorted((a, b) => Number(b === nearest) - Number(a === nearest) || lacks(a) - lacks(b))
+        .toSorted((a, b) => Number(b === nearest) - Number(a === nearest) || incompleteness(a) - incompleteness(b))
         .map((each): Member => ({ ...each, offset: nodes.indexOf(each.node) }))
       if (lead === undefined) throw new MeridianError('INVALID_ARGUMENT', 'name at least one database')
       return new Databases([lead, ...others], await lead.control.use(readSettings), options, over)
@@ -195,9 +195,10 @@ export class Databases implements Disposable {
           : whyNotReady(member.state, this.members[0].state)
         return why && `${member.node} ${why}`
       })
-      const led = this.members.flatMap(({ state }) => state.copies.filter((copy) => copy.state === 'leading'))
+      const ownedCopies = this.members.flatMap(({ state }) => state.copies.filter((copy) => copy.state === 'leading'))
       const why =
-        reasons.find(Boolean) ?? (minus([EVERY_KEY], union(led)).length > 0 ? 'a range has no owner' : undefined)
+        reasons.find(Boolean) ??
+        (minus([EVERY_KEY], union(ownedCopies)).length > 0 ? 'a range has no owner' : undefined)
       if (why === undefined) return
       const waitedMs = clock.nowMs() - begunMs
       if (waitedMs > this.lockWaitMs)
@@ -282,7 +283,7 @@ async function roundTripMs(wire: Wire, clock: Clock): Promise<number> {
   return least
 }
 
-interface Found {
+interface LoginSettings {
   readonly role: string
   readonly path: string
   readonly pauseMs: string | null
@@ -290,9 +291,9 @@ interface Found {
 }
 
 /** Reads the role that owns most tables, that role's search path in this database, and the configured time limits. */
-async function readSettings(db: Database): Promise<Found> {
+async function readSettings(db: Database): Promise<LoginSettings> {
   const role = await tableOwner(db)
-  const found = await value<Omit<Found, 'role'>>(
+  const found = await value<Omit<LoginSettings, 'role'>>(
     db,
     `select json_build_object('pauseMs', current_setting('meridian.pause_ms', true), 'waitMs', current_setting('meridian.lock_wait_ms', true),
        'path', coalesce((select substr(entry, 13) from pg_db_role_setting, unnest(setconfig) entry
@@ -306,7 +307,9 @@ async function readSettings(db: Database): Promise<Found> {
 
 /** Why a database cannot begin a pause now, as a phrase to follow its name. Undefined if it can. */
 function whyNotReady(state: DatabaseState, lead: DatabaseState): string | undefined {
+  // After a restart, a database is `resumed` once its agent has ruled out a restore from a backup.
   if (!state.installed || state.standing !== 'resumed') return 'does not serve yet'
+  // `level` is twice the schema version, minus one while that version has steps left.
   if (state.schema.level % 2 === 1) return 'has an unfinished version of the schema'
   if (state.schema.freezes !== lead.schema.freezes) return `has missed a change of the schema, or ${lead.node} has`
   if (state.tables !== lead.tables) return `lists other tables than ${lead.node}`

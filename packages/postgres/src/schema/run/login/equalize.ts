@@ -94,35 +94,36 @@ export async function equalize(comparing: Comparing, table: Written): Promise<Co
   const { members, keyType } = comparing.databases
   const all = partsOf(comparing.databases, table.column)
   const parts = all.filter(({ holders }) => holders.length > 1)
-  const isWhole = all.every(({ holders }) => holders.length === members.length)
+  const isHeldEverywhere = all.every(({ holders }) => holders.length === members.length)
   // `is true` keeps PostgreSQL from using an index on the tenant column, instead of fetching the rows by ctid.
   const added = (condition: string): string => `${addedSql(table)} and (${condition}) is true`
   const removed: Digest = (condition) =>
     `select ${hashesSql(condition)} from ${removedSql(table, table.column, keyType)}`
-  if (!isWhole) await assertHeld(comparing, table, table.notes === null ? (condition) => condition : added)
+  if (!isHeldEverywhere) await assertHeld(comparing, table, table.notes === null ? (condition) => condition : added)
 
   const change: Digest = (condition) =>
     `select concat((${removed(condition)}), '/', (${digestSql(table, added(condition))}))`
   const changes = table.notes === null ? undefined : await digestsOf(comparing, parts, change)
-  const isSameChoice = changes?.every((each) => areAllEqual(each.map(removedIn))) === true
-  const digest: Digest = isSameChoice ? change : (condition) => digestSql(table, condition)
-  const found = (isSameChoice && changes) || (await digestsOf(comparing, parts, digest))
+  // If all holders have removed the same row versions, only the added ones can differ. Otherwise compare the whole table.
+  const removedSameRows = changes?.every((each) => areAllEqual(each.map(removedIn))) === true
+  const digest: Digest = removedSameRows ? change : (condition) => digestSql(table, condition)
+  const found = (removedSameRows && changes) || (await digestsOf(comparing, parts, digest))
   for (const [at, part] of parts.entries()) {
     const [first = '', ...others] = found[at] ?? []
     if (others.every((other) => other === first)) continue
-    const doubt = comparing.doubtAbout(table)
-    if (doubt !== undefined) throw differs(table, doubt)
+    const objection = comparing.doubtAbout(table)
+    if (objection !== undefined) throw differs(table, objection)
     // A replay may change other rows, as with LIMIT. The patch would then lose rows, so it applies only if the same were
     // removed.
     const guard = `(${removed(part.condition)}) = ${quoteText(removedIn(first))}`
-    const rows = isSameChoice ? { where: added(part.condition), guard } : await differingRows(comparing, table, part)
+    const rows = removedSameRows ? { where: added(part.condition), guard } : await differingRows(comparing, table, part)
     await patch(comparing, table, part, rows)
     ;[found[at] = []] = await digestsOf(comparing, [part], digest)
     if (!areAllEqual(found[at]))
       throw differs(table, 'Those of the lead could not be copied: look for a trigger that is enabled always')
   }
   const whole = [{ condition: 'true', holders: members }]
-  const [digests = []] = isWhole && all.length === 1 ? found : await digestsOf(comparing, whole, digest)
+  const [digests = []] = isHeldEverywhere && all.length === 1 ? found : await digestsOf(comparing, whole, digest)
   return { table, sql: digest('true'), digests }
 }
 

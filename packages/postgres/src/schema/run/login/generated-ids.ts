@@ -10,8 +10,8 @@ import type { Written } from './written.ts'
 // Keeps `meridian schema run` from giving one id to rows of different tenants. A migration runs in every region's database,
 // and all start their sequences at the same value, so that the same row gets the same id everywhere.
 //
-// That fails if no database holds every tenant: `ADD COLUMN id serial` would give the id 1 to one row in eu, and to another
-// in us. In such a cluster, this check runs before the commit, and refuses the transaction.
+// That fails if no database holds every tenant: `ADD COLUMN id serial` would give the id 1 to one row in eu-west, and to
+// another in us-east. In such a cluster, this check runs before the commit, and refuses the transaction.
 
 /** A sequence from which the transaction has generated values. */
 export interface UsedSequence {

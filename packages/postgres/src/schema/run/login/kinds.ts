@@ -57,16 +57,17 @@ export async function decideKinds(
   chosenKinds: ChosenKinds,
   made: ReadonlySet<string>,
 ): Promise<Decision[]> {
-  const open = []
+  const undecided = []
   for (const table of await rows<Pick<Candidate, 'schema' | 'name' | 'isNew' | 'added'>>(db, CANDIDATES, [
     JSON.stringify(before.tables),
   ])) {
-    const isOpen = table.isNew || made.has(quoteTable(table)) || named(chosenKinds.tables, table) !== undefined
-    if (isOpen || (await value(db, `select true from ${quoteTable(table)} limit 1`)) === undefined) open.push(table)
+    const mayChangeKind = table.isNew || made.has(quoteTable(table)) || named(chosenKinds.tables, table) !== undefined
+    if (mayChangeKind || (await value(db, `select true from ${quoteTable(table)} limit 1`)) === undefined)
+      undecided.push(table)
   }
-  if (open.length === 0) return []
-  const relations = await readRelations(db, open)
-  const candidates = open.flatMap((table): Candidate[] => {
+  if (undecided.length === 0) return []
+  const relations = await readRelations(db, undecided)
+  const candidates = undecided.flatMap((table): Candidate[] => {
     const relation = named(relations, table)
     return relation === undefined ? [] : [{ ...relation, ...table }]
   })

@@ -84,9 +84,10 @@ export class MigrationLogin implements Disposable {
   /** Runs row changes without a pause. Set only with the option `rows`. */
   readonly backfill: Backfill | undefined
   readonly #options: MigrationLoginOptions
-  #held: Promise<void> | undefined
+  #firstTurn: Promise<void> | undefined
   #names: Promise<Names> | undefined
   #begun: Promise<void> | undefined
+  /** Resolves when the last session that has asked for a turn has ended it. */
   #turn: Promise<void> = Promise.resolve()
 
   private constructor(databases: Databases, options: MigrationLoginOptions) {
@@ -142,7 +143,7 @@ export class MigrationLogin implements Disposable {
 
   /** Waits until no session pauses the writes. From the first call on, tenants cannot be moved to another owner. */
   async holdOwners(): Promise<void> {
-    await (this.#held ??= this.takeTurn().then((end) => end()))
+    await (this.#firstTurn ??= this.takeTurn().then((end) => end()))
     await this.#turn
   }
 

@@ -17,8 +17,8 @@ import type { Written } from './written.ts'
 // database, but only one, the lead, answers the migration tool, and its rows replace those that come out differently
 // elsewhere.
 //
-// That is wrong if the inputs differ. Example: only eu may hold tenant 7. If the tool read that tenant's rows, or a statement
-// copied them into a table that every region has, they would leave eu. Such a transaction is refused.
+// That is wrong if the inputs differ. Example: only eu-west may hold tenant 7. If the tool read that tenant's rows, or a
+// statement copied them into a table that every region has, they would leave eu-west. Such a transaction is refused.
 //
 // `isWhole` means that every database holds every tenant. A statement `isSeen` if it returns rows to the tool, `fills` if it
 // may write rows, and `isBlind` if its writes may escape the notes that Meridian's triggers take of each written row.
@@ -73,7 +73,7 @@ export class Sources {
   readonly #databases: Databases
   readonly #askAll: <T>(sql: string) => Promise<T[]>
   /** The likeness of each table examined so far, by its OID in the lead. */
-  readonly #noted = new Map<string, { readonly name: string; readonly likeness: Promise<Likeness> }>()
+  readonly #examined = new Map<string, { readonly name: string; readonly likeness: Promise<Likeness> }>()
   /** The OIDs of the tables that were compared in full. */
   readonly #compared = new Set<string>()
   #split: string | undefined
@@ -102,25 +102,34 @@ export class Sources {
     const isSeen = statement.isSeen && (isWhole || statement.tables.length > 0)
     let split: string | undefined
     for (const table of tables) {
-      const [name, isOld] = [formatTable(table), before.tables[table.oid] !== undefined]
-      if (table.isTemporary && isOld && isSeen && !isWhole)
+      const [name, existedBefore] = [formatTable(table), before.tables[table.oid] !== undefined]
+      if (table.isTemporary && existedBefore && isSeen && !isWhole)
         throw refusal(`the temporary table ${table.name} is of an earlier transaction. Use it in the one that makes it`)
-      const isStreamed = table.column !== null && (isWhole || table.column === '')
-      if (isSeen && this.#split !== undefined && !(isOld && isStreamed) && (await this.#compare(table)) !== 'equal')
+      const isReplicatedEverywhere = table.column !== null && (isWhole || table.column === '')
+      // An earlier statement may have copied rows of a split table into this one, which the tool is about to read.
+      if (
+        isSeen &&
+        this.#split !== undefined &&
+        !(existedBefore && isReplicatedEverywhere) &&
+        (await this.#compare(table)) !== 'equal'
+      )
         throw splitRowsError(table.isTemporary ? table.name : name)
-      if (!isOld || table.isTemporary) continue
+      if (!existedBefore || table.isTemporary) continue
       const isRewritten = Object.entries(table.files).some(([oid, file]) => (before.tables[oid]?.[0] ?? file) !== file)
-      const isUnnoted = table.column === null || isBlind || (fills && isRewritten) || (retypes && table.hasNotes)
-      if (!isUnnoted && (isStreamed || !(fills || statement.isSeen))) continue
-      let likeness = this.#noted.get(table.oid)?.likeness
-      if (isUnnoted && !this.#compared.has(table.oid)) {
+      const needsFullComparison =
+        table.column === null || isBlind || (fills && isRewritten) || (retypes && table.hasNotes)
+      // Skip a table that replication keeps equal, or whose rows the statement neither writes nor returns.
+      if (!needsFullComparison && (isReplicatedEverywhere || !(fills || statement.isSeen))) continue
+      let likeness = this.#examined.get(table.oid)?.likeness
+      if (needsFullComparison && !this.#compared.has(table.oid)) {
         this.#compared.add(table.oid)
         const rows = table.hasNotes && !isRewritten ? 'former' : 'all'
         likeness = this.#compare(table, table.column === null && !table.isEverywhere && !isSeen ? 'few' : rows)
       }
       likeness ??= this.#probeForSplit(table)
-      this.#noted.set(table.oid, { name, likeness })
+      this.#examined.set(table.oid, { name, likeness })
       likeness.catch(() => {})
+      // In this case only the commit needs the result, so the statement does not wait for it.
       if (isWhole && !isSeen) continue
       if ((await likeness) === 'equal') continue
       if (table.column && !isWhole) split ??= name
@@ -141,7 +150,7 @@ export class Sources {
 
   /** Returns the tables among `used` that are not known to have had the same rows in all databases. */
   async unequal(used: readonly Used[]): Promise<Used[]> {
-    const found = await Promise.all(used.map(async ({ oid }) => this.#noted.get(oid)?.likeness))
+    const found = await Promise.all(used.map(async ({ oid }) => this.#examined.get(oid)?.likeness))
     return used.filter((_, at) => found[at] !== 'equal')
   }
 
@@ -152,7 +161,8 @@ export class Sources {
    */
   async doubts(before: Before, used: readonly Used[]): Promise<Pick<Comparing, 'doubtAbout' | 'wasEqual'>> {
     const different = new Map<string, string>()
-    for (const [oid, { name, likeness }] of this.#noted) if ((await likeness) === 'different') different.set(oid, name)
+    for (const [oid, { name, likeness }] of this.#examined)
+      if ((await likeness) === 'different') different.set(oid, name)
     const partial = await this.unequal(used)
     const doubtAbout = (table: Written): string | undefined => {
       if (different.has(table.oid)) return 'They differed before. See: meridian postgres verify'
@@ -168,6 +178,7 @@ export class Sources {
             'transaction of its own that reads no tenant table, or tenant by tenant through the proxy'
         : `${SPLIT}, and they may come from ${source}, whose rows must stay in their regions. Use that table in a transaction of its own`
     }
+    // An empty OID stands for a table that only a database other than the lead has written.
     const wasEqual = ({ oid }: Written): boolean =>
       (oid !== '' && before.tables[oid] === undefined) || this.#compared.has(oid)
     return { doubtAbout, wasEqual }

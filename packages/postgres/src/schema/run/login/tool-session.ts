@@ -45,9 +45,9 @@ const ENDS_TRANSACTION = '2D000'
 const COMMITS_ITSELF =
   'a procedure or DO block cannot commit or roll back in a migration, because all databases commit together. Nothing of it is kept. ' +
   'Use a function, or one call for each batch. For pg_partman, run: SELECT partman.run_maintenance()'
-const IS_USUAL = `select pg_catalog.to_json(pg_catalog.current_setting('transaction_isolation') = 'read committed'
+const IS_DEFAULT_MODE = `select pg_catalog.to_json(pg_catalog.current_setting('transaction_isolation') = 'read committed'
   and pg_catalog.current_setting('transaction_read_only') = 'off')`
-const NOT_USUAL =
+const NEEDS_DEFAULT_MODE =
   'with --rows, a transaction that changes rows must be READ COMMITTED and READ WRITE, or it would not see its own changes'
 const SQLSTATES: Readonly<Partial<Record<string, string>>> = {
   INVALID_ARGUMENT: NOT_SUPPORTED,
@@ -76,9 +76,9 @@ export class ToolSession {
   readonly #lead: Wire
   readonly #pid: number
   /** Settings with a dot in their name, which `pg_settings` does not list. */
-  readonly #custom = new Set<string>()
+  readonly #customSettings = new Set<string>()
   /** The statements to repeat if the current transaction is restarted in all databases. */
-  #prefix: { readonly bytes: Buffer; readonly statement: Classified }[] = []
+  #toRepeat: { readonly bytes: Buffer; readonly statement: Classified }[] = []
   #transaction: Transaction | undefined
   /** The current transaction was begun by this class, and not by a BEGIN of the tool. */
   #isImplicit = false
@@ -88,7 +88,7 @@ export class ToolSession {
    * With `--rows`: how many statements the backfill had committed at each savepoint, and (under `''`) at the transaction's
    * start.
    */
-  readonly #keptAt = new Map<string, number>()
+  readonly #committedAt = new Map<string, number>()
 
   private constructor(login: MigrationLogin, lead: Wire, pid: number) {
     this.#login = login
@@ -99,7 +99,7 @@ export class ToolSession {
   static async open(login: MigrationLogin, lead: Wire, settings: ReadonlyMap<string, string>): Promise<ToolSession> {
     try {
       const session = new ToolSession(login, lead, await lead.ask<number>('select pg_backend_pid()'))
-      for (const name of settings.keys()) session.#custom.add(name)
+      for (const name of settings.keys()) session.#customSettings.add(name)
       const reported = await lead.ask<Record<string, string>>(`${settingsSql([...settings])};
         select json_object_agg(name, current_setting(name)) from unnest('{${REPORTED.join()}}'::text[]) name`)
       for (const [name, text] of Object.entries(reported)) lead.parameters.set(name, text)
@@ -213,6 +213,11 @@ export class ToolSession {
     }
   }
 
+  /**
+   * Routes a statement by its category (`way`): transaction control first, then statements that allow no transaction, then the
+   * backfill. Any other runs in the lead alone, or in all databases once a statement has needed the pause. A statement `isSeen`
+   * if it returns rows to the tool, and `fills` if it may write rows. `code` is the body of a DO block.
+   */
   async #run(statement: Classified, encode: Encode, names: Names): Promise<Buffer[]> {
     const { way, sql, node } = statement
     const lead = this.#lead
@@ -224,8 +229,9 @@ export class ToolSession {
       this.#reset()
       return lead.send(encode(sql))
     }
-    const isBack = as(node, 'TransactionStmt')?.kind === 'TRANS_STMT_ROLLBACK_TO'
-    if (this.status === 'E' && !isBack) return lead.send(encode(sql))
+    const isRollbackTo = as(node, 'TransactionStmt')?.kind === 'TRANS_STMT_ROLLBACK_TO'
+    // Let the lead respond that the transaction is aborted.
+    if (this.status === 'E' && !isRollbackTo) return lead.send(encode(sql))
     if (way === 'refused') {
       const text =
         'PREPARE and EXECUTE of what may write, two-phase commits and AND CHAIN do not work in a migration. Send the statement itself'
@@ -237,24 +243,28 @@ export class ToolSession {
       return this.#transaction ? complete(way === 'begin' ? 'BEGIN' : 'SET') : lead.send(encode(sql))
     if (way === 'index' || (way === 'upkeep' && this.status === 'I'))
       return this.status === 'I' ? this.#runAlone(statement, encode) : lead.send(encode(sql))
-    if (way === 'setting') for (const [name] of sql.matchAll(/\b[a-z_]\w*(\.\w+)+/gi)) this.#custom.add(name)
+    if (way === 'setting') for (const [name] of sql.matchAll(/\b[a-z_]\w*(\.\w+)+/gi)) this.#customSettings.add(name)
 
-    const filled = backfill && (await this.#runAsRows(backfill, statement, encode, names))
-    if (filled !== undefined) return filled
+    const backfillResponse = backfill && (await this.#runAsRows(backfill, statement, encode, names))
+    if (backfillResponse !== undefined) return backfillResponse
 
     const wasIdle = this.status === 'I'
     const transaction =
       this.#transaction ?? ((await this.#needsPause(statement, names)) ? await this.#pause() : undefined)
     if (transaction === undefined) {
       const bytes = encode(sql)
-      if (this.status !== 'I' && (way !== 'read' || /advisory_xact/i.test(sql))) this.#prefix.push({ bytes, statement })
+      if (this.status !== 'I' && (way !== 'read' || /advisory_xact/i.test(sql)))
+        this.#toRepeat.push({ bytes, statement })
       return lead.send(bytes)
     }
     const text = withOneTime(statement, transaction.time) ?? (wasIdle ? withoutConcurrently(statement) : sql)
     await transaction.prepareFor(statement)
     if (way === 'read') return lead.send(encode(sql))
     transaction.hasWritten ||= way === 'write' && !('LockStmt' in node)
-    if (isBack || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node) transaction.forget(isBack)
+    // The statement may change the catalog, so drop what the transaction has cached about tables and triggers.
+    if (isRollbackTo || !statement.fills || statement.code !== '' || 'AlterTableStmt' in node)
+      transaction.forget(isRollbackTo)
+    // Remove Meridian's own triggers and row filters where they would make an ALTER TABLE fail. The commit restores them.
     const question = obstaclesSql(statement)
     const obstacles = question === undefined ? null : await lead.ask<Obstacles | null>(question)
     if (obstacles !== null && removeObstaclesSql(obstacles) !== '') await transaction.run(removeObstaclesSql(obstacles))
@@ -267,9 +277,9 @@ export class ToolSession {
    */
   #followRollbacks({ kept }: Backfill, { node, way }: Classified): MeridianError | undefined {
     const { kind, savepoint_name: name = '' } = as(node, 'TransactionStmt') ?? {}
-    if (this.status === 'I' || !this.#keptAt.has('')) this.#keptAt.set('', kept)
-    if (kind === 'TRANS_STMT_SAVEPOINT') this.#keptAt.set(name, kept)
-    const count = kept - (this.#keptAt.get(name) ?? kept)
+    if (this.status === 'I' || !this.#committedAt.has('')) this.#committedAt.set('', kept)
+    if (kind === 'TRANS_STMT_SAVEPOINT') this.#committedAt.set(name, kept)
+    const count = kept - (this.#committedAt.get(name) ?? kept)
     if (count === 0) return undefined
     const text = `with --rows, each statement commits by itself, so a rollback leaves the rows of ${counted(count, 'statement')} as they are now`
     if (way === 'rollback' || (way === 'commit' && this.status === 'E')) this.#login.databases.note(text)
@@ -300,13 +310,14 @@ export class ToolSession {
     }
     if (reads) {
       await backfill.beforeRead(tables.some((name) => names.tenant.has(name)))
-      if (this.status !== 'I' && /advisory_xact/i.test(sql)) this.#prefix.push({ bytes: encode(sql), statement })
+      if (this.status !== 'I' && /advisory_xact/i.test(sql)) this.#toRepeat.push({ bytes: encode(sql), statement })
       return this.#lead.send(encode(sql))
     }
-    const [isUsual, settings] = await Promise.all([this.#lead.ask<boolean>(IS_USUAL), this.#settings()])
-    if (!isUsual) return this.refuse(new MeridianError('INVALID_ARGUMENT', NOT_USUAL))
+    const [isDefaultMode, settings] = await Promise.all([this.#lead.ask<boolean>(IS_DEFAULT_MODE), this.#settings()])
+    if (!isDefaultMode) return this.refuse(new MeridianError('INVALID_ARGUMENT', NEEDS_DEFAULT_MODE))
     await this.#login.holdOwners()
     const answer = await backfill.write(statement, encode, settings)
+    // The error came from another connection. Invalid SQL aborts the tool's own transaction too.
     if (errorIn(answer) !== undefined && this.status === 'T') await this.#lead.send(queryOf('refused'))
     return answer
   }
@@ -353,7 +364,7 @@ export class ToolSession {
     })
     this.#transaction = transaction
     await transaction.begin()
-    for (const { bytes, statement } of this.#prefix)
+    for (const { bytes, statement } of this.#toRepeat)
       await (statement.way === 'read' ? this.#lead.send(bytes) : transaction.send(bytes, statement.sql))
     return transaction
   }
@@ -395,7 +406,7 @@ export class ToolSession {
     return this.#lead
       .ask(`select pg_catalog.json_agg(array[name, pg_catalog.current_setting(name, true)] order by name = 'role') from (
       select name from pg_catalog.pg_settings where source = 'session' and context = 'user' and name !~ '^transaction_(iso|read|def)|^application_name$'
-      union select unnest(array[${['role', ...this.#custom]
+      union select unnest(array[${['role', ...this.#customSettings]
         .filter((name) => /^role$|\./.test(name))
         .map(quoteText)
         .join()}])) names
@@ -404,8 +415,8 @@ export class ToolSession {
 
   #reset(): void {
     this.#transaction = undefined
-    this.#prefix = []
-    this.#keptAt.clear()
+    this.#toRepeat = []
+    this.#committedAt.clear()
     this.#isImplicit = false
   }
 }

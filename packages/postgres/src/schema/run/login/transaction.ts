@@ -31,7 +31,7 @@ import { readWritten } from './written.ts'
 import type { Written } from './written.ts'
 
 // Commits one transaction of a migration tool in every region's database or in none, for `meridian schema run`. If an ADD
-// COLUMN committed in us but not in eu, logical replication (the streams) from us to eu would stop.
+// COLUMN committed in us-east but not in eu-west, logical replication (the streams) from us-east to eu-west would stop.
 //
 // The application's writes are paused, and all databases run the same statements. The lead, the first member, answers the
 // tool. Before the commit, each database is settled: its publications, sequences and fence (Meridian's triggers, which here
@@ -104,9 +104,9 @@ export class Transaction {
   readonly #checks: Promise<unknown>[] = []
   readonly #sources: Sources
   /** Caches, by {@link keyOf}, whether a statement names a split table, and whether its functions or triggers may run DDL. */
-  readonly #prepared = new Map<string, { readonly isSplit: boolean; readonly mayDefine: boolean }>()
+  readonly #statementCache = new Map<string, { readonly isSplit: boolean; readonly mayDefine: boolean }>()
   /** The sequences that all databases have restarted at the lead's next value, so that they generate the same ids. */
-  readonly #lent = new Set<string>()
+  readonly #restartedSequences = new Set<string>()
   #before: Promise<Before>[] = []
   #bytes = 0
   #waitsFor: string | undefined = 'not every owner has stopped its writes and sent its last rows'
@@ -123,7 +123,9 @@ export class Transaction {
     this.#begunMs = options.databases.clock.nowMs()
     const { members } = options.databases
     const askAll = <T>(sql: string): Promise<T[]> => inAll(members, (each) => this.#wireOf(each).ask<T>(sql))
-    this.#sources = new Sources(options.databases, <T>(sql: string) => this.#check(members[0], askAll<T>(sql)))
+    this.#sources = new Sources(options.databases, <T>(sql: string) =>
+      this.#requireForCommit(members[0], askAll<T>(sql)),
+    )
   }
 
   async begin(): Promise<void> {
@@ -139,8 +141,9 @@ export class Transaction {
       databases.awaitBarriers(signal, (why) => (this.#waitsFor = why)),
     ])
     this.#waitsFor = undefined
-    for (const member of members.slice(1)) void this.#check(member, this.#wireOf(member).run(settingsSql(settings)))
-    this.#before = members.map((member) => this.#check(member, this.#wireOf(member).ask<Before>(ENTER)))
+    for (const member of members.slice(1))
+      void this.#requireForCommit(member, this.#wireOf(member).run(settingsSql(settings)))
+    this.#before = members.map((member) => this.#requireForCommit(member, this.#wireOf(member).ask<Before>(ENTER)))
     await this.#before[0]
     await this.#enter('paused')
   }
@@ -155,8 +158,9 @@ export class Transaction {
     const { databases, lead } = this.#options
     const { answer, others } = await this.#send(bytes, statement.sql)
     if (databases.isWhole || errorIn(answer) !== undefined) return answer
+    // A function that returns rows to the tool (`isSeen`) may have read a split table that the statement does not name.
     const calls = statement.isSeen && statement.functions.length > 0
-    if (!calls && !this.#prepared.get(keyOf(statement))?.isSplit) return answer
+    if (!calls && !this.#statementCache.get(keyOf(statement))?.isSplit) return answer
     const theirs = await Promise.all(others)
     if (calls && !haveSameRows([answer, ...theirs])) {
       const [used] = await this.#sources.unequal(await lead.ask<Used[]>(USED))
@@ -167,7 +171,7 @@ export class Transaction {
 
   async #send(bytes: Buffer, sql: string): Promise<{ answer: Buffer[]; others: Promise<Buffer[]>[] }> {
     const [lead, ...followers] = this.#options.databases.members
-    this.#count(bytes.length)
+    this.#addJournalBytes(bytes.length)
     const answer = this.#wireOf(lead).send(bytes)
     const others = followers.map((member) => {
       const compared = Promise.all([answer, this.#wireOf(member).send(bytes)]).then((both) => {
@@ -177,7 +181,7 @@ export class Transaction {
         const why = (theirs ?? ours)?.message
         throw refusal(`a statement fails in ${where}: ${why}. It begins: ${sql.trim().slice(0, 80)}`)
       })
-      return this.#check(member, compared)
+      return this.#requireForCommit(member, compared)
     })
     this.#steps.push([bytes.toString('base64'), errorIn(await answer)?.code ?? null])
     return { answer: await answer, others }
@@ -195,9 +199,9 @@ export class Transaction {
    * @param isRolledBack a rollback to a savepoint may also have undone the restart of sequences
    */
   forget(isRolledBack: boolean): void {
-    this.#prepared.clear()
+    this.#statementCache.clear()
     this.#noting = undefined
-    if (isRolledBack) this.#lent.clear()
+    if (isRolledBack) this.#restartedSequences.clear()
   }
 
   /**
@@ -207,19 +211,20 @@ export class Transaction {
   async prepareFor(statement: Classified): Promise<void> {
     const { databases, lead } = this.#options
     const { tables, functions, code, isSeen, fills, retypes } = statement
+    // Go on only if the statement returns rows (`isSeen`), may write some (`fills`), or may rewrite a table with noted rows.
     if (!(isSeen || fills || (retypes && this.#hasNoted)) || tables.length + functions.length + code.length === 0)
       return
     const key = keyOf(statement)
-    let prepared = this.#prepared.get(key)
+    let prepared = this.#statementCache.get(key)
     const sql = []
     if (prepared === undefined || (isSeen && this.#sources.split !== undefined)) {
       const { mayDefine, ...named } = await lead.ask<Named>(aside(namedSql(statement)))
       const before = (await this.#before[0]) ?? assertNever()
       const judged = { ...statement, isBlind: statement.isBlind || (fills && mayDefine) }
       const isSplit = databases.members.length > 1 && (await this.#sources.note(judged, named.tables, before))
-      this.#prepared.set(key, (prepared = { isSplit, mayDefine }))
-      const due = named.sequences.filter(([name]) => !this.#lent.has(name))
-      for (const [name] of due) this.#lent.add(name)
+      this.#statementCache.set(key, (prepared = { isSplit, mayDefine }))
+      const due = named.sequences.filter(([name]) => !this.#restartedSequences.has(name))
+      for (const [name] of due) this.#restartedSequences.add(name)
       if (due.length > 0) sql.push(lendSql(due))
     }
     const isUnnoted = prepared.mayDefine || statement.writesAll || databases.members.length === 1
@@ -322,13 +327,13 @@ export class Transaction {
     const late = members.filter((_, at) => results[at]?.status === 'rejected').map(({ node }) => node)
     const outcome = late.length < members.length ? 'committed' : 'unknown'
     await (this.#ended ??= this.#end({ outcome, decisions, late }))
-    const doubt = 'no database has confirmed the commit. The agents commit it everywhere or nowhere'
-    if (outcome === 'unknown') throw new MeridianError('OUTCOME_UNKNOWN', doubt)
+    const unconfirmed = 'no database has confirmed the commit. The agents commit it everywhere or nowhere'
+    if (outcome === 'unknown') throw new MeridianError('OUTCOME_UNKNOWN', unconfirmed)
   }
 
   async #compare(
     found: readonly { written: readonly Written[]; tables: TableDigests }[],
-    doubts: Pick<Comparing, 'doubtAbout' | 'wasEqual'>,
+    patchRules: Pick<Comparing, 'doubtAbout' | 'wasEqual'>,
   ): Promise<Compared[]> {
     const { databases } = this.#options
     const [first, ...others] = found
@@ -340,22 +345,24 @@ export class Transaction {
     }
     if (others.length === 0) return []
     const onPatch = (sql: string, holders: readonly Member[]): void => {
-      this.#count(Buffer.byteLength(sql))
+      this.#addJournalBytes(Buffer.byteLength(sql))
       this.#patches.push({ sql, holders })
     }
     const bytesLeft = (): number => JOURNAL_BYTES_MAX - this.#bytes
-    const comparing = { databases, inEach: this.#inEach, ...doubts, bytesLeft, onPatch }
+    const comparing = { databases, inEach: this.#inEach, ...patchRules, bytesLeft, onPatch }
     const compared: Compared[] = []
     // OIDs differ between databases, and only the lead's are used. So a table that only another database has written gets
     // none.
     const all = found.flatMap(({ written }, at) => written.map((table) => (at === 0 ? table : { ...table, oid: '' })))
     for (const [table, ...same] of Map.groupBy(all, quoteTable).values()) {
       if (table === undefined) continue
-      const views = [table, ...same]
-      const hasSameFallbacks = areAllEqual(views.map(({ fallbacks }) => fallbacks))
-      if (hasSameFallbacks && views.every(({ hasRows, notes }) => !hasRows || notes === 0)) continue
-      const notes = hasSameFallbacks && views.every((each) => each.notes !== null) ? table.notes : null
-      const isRewritten = views.some((each) => each.isRewritten)
+      const perDatabase = [table, ...same]
+      // `fallbacks` are the values that existing rows got for new columns. `notes` counts the noted writes, and null makes the
+      // comparison read the whole table.
+      const hasSameFallbacks = areAllEqual(perDatabase.map(({ fallbacks }) => fallbacks))
+      if (hasSameFallbacks && perDatabase.every(({ hasRows, notes }) => !hasRows || notes === 0)) continue
+      const notes = hasSameFallbacks && perDatabase.every((each) => each.notes !== null) ? table.notes : null
+      const isRewritten = perDatabase.some((each) => each.isRewritten)
       compared.push(await equalize(comparing, { ...table, notes, isRewritten }))
     }
     return compared
@@ -380,7 +387,7 @@ export class Transaction {
     return (member === databases.members[0] ? lead : member.follower) ?? assertNever()
   }
 
-  #check<T>({ node }: Member, result: Promise<T>): Promise<T> {
+  #requireForCommit<T>({ node }: Member, result: Promise<T>): Promise<T> {
     const named = result.catch((error: unknown) =>
       Promise.reject(isMeridianError(error) ? error : new MeridianError('UNAVAILABLE', `${node}: ${messageOf(error)}`)),
     )
@@ -389,7 +396,7 @@ export class Transaction {
     return named
   }
 
-  #count(bytes: number): void {
+  #addJournalBytes(bytes: number): void {
     if ((this.#bytes += bytes) > JOURNAL_BYTES_MAX)
       throw refusal(`the transaction has more than ${JOURNAL_BYTES_MAX / 2 ** 20} MiB of statements and data. Split it`)
   }
@@ -435,12 +442,12 @@ export class Transaction {
       if (this.#hasNoted) member.control.run(FORGET_NOTES).catch(() => {})
     }
     // Do not wait long for a database that does not respond: its agent cleans up in the same way.
-    const patience = new AbortController()
+    const stopTimer = new AbortController()
     await Promise.race([
       Promise.allSettled(members.map(release)),
-      clock.sleep(REOPEN_MS_MAX, patience.signal).catch(() => {}),
+      clock.sleep(REOPEN_MS_MAX, stopTimer.signal).catch(() => {}),
     ])
-    patience.abort()
+    stopTimer.abort()
     const expiry = ended.outcome === 'committed' ? undefined : this.#expiry
     onEnd({ ...ended, ...(expiry !== undefined && { expiry }), pauseMs: Math.round(clock.nowMs() - this.#begunMs) })
   }
