@@ -81,6 +81,7 @@ export async function adoptDatabases(
         report(member.name, `fix ${finding.subject} [${finding.code}]`)
       }
     }
+    // Check again after any fix. Once a round has run none, each remaining finding is an obstacle or waits for a restart.
     if (fixed.size > before) continue
     const obstacles = all.flatMap(({ member, ...found }) =>
       [...found.obstacles, ...found.fixes.filter((each) => !needsRestart(each))].map((each) => ({
@@ -96,11 +97,11 @@ export async function adoptDatabases(
       .filter(({ settings }) => settings.length > 0)
     if (obstacles.length + restarts.length > 0) return { obstacles, restarts }
     const streams = adoption.triesStreams && members.length > 1 ? await streamFindings({ addresses, signal }) : []
-    const unreached = members.flatMap(({ name }, at) =>
+    const streamObstacles = members.flatMap(({ name }, at) =>
       (streams[at] ?? []).filter(({ severity }) => severity === 'refused').map((each) => ({ database: name, ...each })),
     )
-    if (unreached.length === 0) await installAll(adoption, members, checked, report)
-    return { obstacles: unreached, restarts }
+    if (streamObstacles.length === 0) await installAll(adoption, members, checked, report)
+    return { obstacles: streamObstacles, restarts }
   }
 }
 

@@ -92,20 +92,20 @@ export function selectEntries(list: string, selection: Selection): Entry[] {
         `the dump has an entry of an unknown kind, which may not belong in another region: ${text}. ` +
           'Nothing was copied. Copy the schema yourself, and run the command again',
       )
-    const owners = rule === 'attached' ? needed.split(' ').filter((other) => entries.has(other)) : []
-    const isKept = {
+    const describedEntries = rule === 'attached' ? needed.split(' ').filter((other) => entries.has(other)) : []
+    const isCopied = {
       copied: true,
       left: false,
       attached:
-        owners.every((owner) => entries.get(owner) !== undefined) &&
+        describedEntries.every((owner) => entries.get(owner) !== undefined) &&
         !(withoutCatalogRights && text.startsWith('ACL pg_catalog ')),
       chosen: chosen?.includes(Number(oid)) ?? true,
       'unless excepted': !excepted.includes(Number(oid)),
       'with all rows': chosen === undefined,
     }[rule]
-    const isLate = AFTER_ROWS.has(kind) || owners.some((owner) => entries.get(owner)?.phase === 'after rows')
+    const isLate = AFTER_ROWS.has(kind) || describedEntries.some((owner) => entries.get(owner)?.phase === 'after rows')
     const phase = kind === 'TABLE DATA' ? 'rows' : isLate ? 'after rows' : 'before rows'
-    entries.set(id, isKept ? { line, phase } : undefined)
+    entries.set(id, isCopied ? { line, phase } : undefined)
   }
   return [...entries.values()].filter((entry) => entry !== undefined)
 }

@@ -56,6 +56,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     adoption.onProgress,
   )
   const { serving } = adoption
+  // The source is the first database if some are in service already (`serving`), and otherwise the one with rows.
   const source = filled[serving === undefined ? checked.findIndex(({ hasRows }) => hasRows) : 0] ?? filled[0]
   if (source === undefined) throw new Error('assertion: no database has the tables')
   const copied = copiedTables(adoption.tables)
@@ -63,6 +64,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
   const databases = []
   const obstacles: Obstacle[] = []
   for (const member of members) {
+    // Undefined if the database has no tables yet. Then only its server's settings can be checked.
     const own = checked[filled.indexOf(member)]
     const rights = own && (await rightsOfAgent(adoption, member, own.findings, connections))
     const findings = own

@@ -121,8 +121,8 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     'select concat(pg_postmaster_start_time(), inet_server_port(), current_database())',
   )
   const unusable = await unusableServer(db)
-  const unread = { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [] }
-  if (unusable !== undefined) return { ...unread, findings: [unusable] }
+  const withoutTables = { db, identity, installed: false, hasRows: false, keyType: undefined, copied: [] }
+  if (unusable !== undefined) return { ...withoutTables, findings: [unusable] }
   const replicated = [...file.tables, ...(file.global ?? [])]
   // Event triggers also fire for the other fixes, so their own fixes come first.
   const findings = [...(await eventTriggerFindings(db, replicated)), ...(await serverFindings(db))]
@@ -130,7 +130,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const read = [...replicated, ...file.shared]
   const ofPaths = await pathFindings(db, read)
   findings.push(...ofPaths)
-  if (ofPaths.length > 0 && (await failsWithoutPath(db, read))) return { ...unread, findings }
+  if (ofPaths.length > 0 && (await failsWithoutPath(db, read))) return { ...withoutTables, findings }
   const [installation, relations] = [await findInstallation(db), await readRelations(db)]
   const role = (await value<string>(db, 'select current_user')) ?? ''
   const sharded: Sharded[] = []
@@ -273,10 +273,14 @@ function differences(own: Inspected, all: readonly Inspected[], at: number): Fin
     )
   for (const table of own.copied) {
     const first = all[0]?.copied.find((each) => isSame(each, table)) ?? table
-    const odd = [...new Set(columnsOf(table)).symmetricDifference(new Set(columnsOf(first)))]
-    if (odd.length > 0)
+    const differingColumns = [...new Set(columnsOf(table)).symmetricDifference(new Set(columnsOf(first)))]
+    if (differingColumns.length > 0)
       found.push(
-        refused('columns-differ', formatTable(table), `differs from the first database in: ${odd.join(', ')}.`),
+        refused(
+          'columns-differ',
+          formatTable(table),
+          `differs from the first database in: ${differingColumns.join(', ')}.`,
+        ),
       )
   }
   return found

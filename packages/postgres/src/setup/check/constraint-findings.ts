@@ -26,6 +26,7 @@ export async function uniqueFindings(db: Database, table: ReplicatedTable): Prom
     const isDistinct = equal.some(
       (column) => column === tenant || column.sequence !== null || (rule.isPrimary && column.generatesUuid),
     )
+    // A child table gets its tenant through the foreign key `via`, so rows with the same parent have the same tenant.
     const isOfOneParent = table.via?.key.columns.every((name) => rule.equalColumns.includes(name)) === true
     if (isDistinct || isOfOneParent || rule.isInherited) return []
     const lack = rule.isExclusion ? `${tenant.name} WITH =` : tenant.name

@@ -124,6 +124,8 @@ export async function foreignKeyFindings(
             ]
         if (isEnforced) add(warning('delete-action', subject, `${key.name} ${message}`), general)
       }
+      // The rest concerns keys between two tenant tables. Such a key stays within a tenant if it pairs their tenant columns, or
+      // if `install` has yet to derive the table's tenant column from this very key (`via`).
       const [from, to] = [among(sharded, table), among(sharded, key.target)]
       if (from === undefined || to === undefined) continue
       if (key.columns.some((column, at) => column === from.tenant.name && key.targetColumns[at] === to.tenant.name))

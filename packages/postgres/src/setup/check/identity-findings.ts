@@ -35,6 +35,7 @@ export async function identityFindings(
   const { tenant, partitions, indexes } = table
   const subject = formatTable(table)
   const lacking = [table, ...partitions].filter((part) => !part.fullIdentity && !hasTenant(table, identityOf(part)))
+  // `key` is the index on which the fix bases the identity. Undefined means REPLICA IDENTITY FULL.
   const best = table.kind === 'p' || tenant?.notNull === false ? undefined : keyOf(table, publications.length > 0)
   const key = best && publications.length === 0 && isBetterFull(table, best) ? undefined : best
   const isFull =
@@ -56,13 +57,13 @@ export async function identityFindings(
       : 'has no replica identity. With a standby, updates and deletes would fail.'
     const wanted = key && withTenant(table, key)
     // With REPLICA IDENTITY FULL, PostgreSQL takes no column list at all.
-    const narrow = publications.find(
+    const blockingPublication = publications.find(
       ({ columns }) => columns !== null && !wanted?.every((name) => columns.includes(name)),
     )
-    if (narrow !== undefined) {
+    if (blockingPublication !== undefined) {
       const change =
         wanted === undefined ? 'Remove its column list' : `Let its column list include ${wanted.join(', ')}`
-      const advice = `They would also fail after the fix, because of the publication ${narrow.name}. ${change}, once its readers take these columns. Then check again.`
+      const advice = `They would also fail after the fix, because of the publication ${blockingPublication.name}. ${change}, once its readers take these columns. Then check again.`
       found.push(refused('replica-identity', subject, `${message} ${advice}`))
     } else if (isFixable) {
       const fix = key
@@ -82,16 +83,16 @@ export async function identityFindings(
     found.push(warning('new-partitions', subject, message))
   }
   // The fix takes the present identity away.
-  const keeps = !lacking.includes(table)
-  if (isFull && !indexes.some((index) => (index.identity && keeps) || (index.primary && index.usable))) {
-    const odd = table.columns.find(({ base }) => WITHOUT_EQUALITY.test(base ?? ''))
+  const keepsIdentity = !lacking.includes(table)
+  if (isFull && !indexes.some((index) => (index.identity && keepsIdentity) || (index.primary && index.usable))) {
+    const incomparable = table.columns.find(({ base }) => WITHOUT_EQUALITY.test(base ?? ''))
     found.push(
-      odd === undefined
+      incomparable === undefined
         ? warning('no-key', subject, 'has no primary key. A standby reads the whole table for each update or delete.')
         : refused(
             'no-key',
             subject,
-            `has no primary key, and a standby cannot compare ${odd.name} (${odd.type}). Add one that is not deferrable.`,
+            `has no primary key, and a standby cannot compare ${incomparable.name} (${incomparable.type}). Add one that is not deferrable.`,
           ),
     )
   }
@@ -113,11 +114,13 @@ const withTenant = ({ tenant }: ReplicatedTable, { columns }: UniqueIndex): stri
  */
 function keyOf(table: ReplicatedTable, isPublished: boolean): UniqueIndex | undefined {
   const { tenant } = table
-  const kept = (isPublished ? identityOf(table)?.columns : undefined) ?? []
+  const requiredColumns = (isPublished ? identityOf(table)?.columns : undefined) ?? []
   const unfit = table.columns.filter((column) => column !== tenant && (!column.notNull || column.generated !== null))
   const keys = table.indexes.filter(
     ({ usable, columns }) =>
-      usable && !unfit.some(({ name }) => columns.includes(name)) && kept.every((name) => columns.includes(name)),
+      usable &&
+      !unfit.some(({ name }) => columns.includes(name)) &&
+      requiredColumns.every((name) => columns.includes(name)),
   )
   return keys.find((key) => tenant && hasTenant(table, key)) ?? keys.find(({ primary }) => primary) ?? keys[0]
 }

@@ -38,6 +38,8 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
     const owned = installation === undefined || installation.isFirstRelease ? [] : await ownedRanges(each.db)
     databases.push({ ...each, installation, owned })
   }
+  // If no database owns the first range yet, the one with the application's rows will become the home. That is assumed only
+  // while no installed database has rows.
   const adoptable = all.some(({ installed, hasRows }) => installed && hasRows) ? [] : databases
   const home =
     databases.find(({ owned }) => owned.some(({ start }) => start === EMPTY_KEY)) ??
@@ -50,7 +52,7 @@ export async function addJoiningFindings(all: readonly Joined[]): Promise<void> 
         if (installation !== undefined && !installation.isFirstRelease)
           findings.push(...(await unownedRowFindings(db, installation, table, owned)))
       } else if (each !== home && !installation?.global?.some((global) => isSame(global, table)))
-        findings.push(...(await secondCopyFindings(db, table, home)))
+        findings.push(...(await rowsOutsideHomeFindings(db, table, home)))
     }
   }
 }
@@ -82,7 +84,7 @@ const deletion = (from: string, first = ''): string =>
   `begin; ${first}set local session_replication_role = replica; delete from ${from}; commit`
 
 /** Refuses rows outside the home in a table that becomes global. A fix deletes them only if the home has them all too. */
-async function secondCopyFindings(
+async function rowsOutsideHomeFindings(
   db: Database,
   table: ReplicatedTable,
   home: WithTables | undefined,

@@ -58,15 +58,15 @@ export async function streamFindings({
   // In a round, each database sends one stream and receives one.
   for (let round = 1; round < sessions.length; round++) {
     const pairs = sessions.map((to, at) => ({ to, from: sessions.at(at - round) ?? to, round }))
-    const offers = await Promise.allSettled(pairs.map(offer))
+    const publishers = await Promise.allSettled(pairs.map(preparePublisher))
     const receiving = pairs.map(async (pair, at) => {
       const subject = `stream from ${formatAddress(pair.from.address)}`
-      const offered = offers[at]
+      const slotCreated = publishers[at]
       try {
-        if (offered?.status !== 'fulfilled') throw offered?.reason
+        if (slotCreated?.status !== 'fulfilled') throw slotCreated?.reason
         await subscribe(pair)
         const message = 'can log in, but was not started: a write transaction stays open there. Check again later.'
-        if (offered.value) await awaitFirstLsn(pair, startMsMax)
+        if (slotCreated.value) await awaitFirstLsn(pair, startMsMax)
         else found[at]?.push(warning('stream', subject, message))
       } catch (error) {
         const [reason = ''] = messageOf(error).split('\n')
@@ -88,7 +88,7 @@ interface Pair {
 }
 
 /** Makes a publication and a slot. @returns false if the slot would have to wait for a long transaction */
-async function offer({ from: { db, name }, round }: Pair): Promise<boolean> {
+async function preparePublisher({ from: { db, name }, round }: Pair): Promise<boolean> {
   await db.query(`create publication ${name}_${round}`)
   try {
     const create = `select pg_create_logical_replication_slot('${name}_${round}', 'pgoutput')`

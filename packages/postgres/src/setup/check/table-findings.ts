@@ -89,13 +89,13 @@ export async function tableFindings(db: Database, table: ReplicatedTable, role: 
   const parts = [table, ...table.partitions]
   const found: Finding[] = []
   for (const part of parts) found.push(...(await partFindings(db, part, role)))
-  const closedSchemas = await schemaUsageFindings(db, table, role)
-  found.push(...closedSchemas)
-  const isLocal = parts.every(({ kind }) => kind !== 'f')
-  const isReadable = isLocal && table.isReadable
+  const schemaFindings = await schemaUsageFindings(db, table, role)
+  found.push(...schemaFindings)
+  const hasNoForeignPartition = parts.every(({ kind }) => kind !== 'f')
+  const isReadable = hasNoForeignPartition && table.isReadable
   const isPending = table.via?.isPending === true
   const publications = await readPublications(db, table)
-  const ofIdentity = await identityFindings(db, table, publications, isLocal)
+  const ofIdentity = await identityFindings(db, table, publications, hasNoForeignPartition)
   const getsIndex = ofIdentity.some(({ fix }) => fix.some((sql) => sql.startsWith('create unique index')))
   return [
     ...found,
@@ -106,7 +106,7 @@ export async function tableFindings(db: Database, table: ReplicatedTable, role: 
     ...(isReadable && !getsIndex ? await indexFindings(db, table) : []),
     ...publicationFindings(table, publications),
     ...(await uniqueFindings(db, table)),
-    ...(isLocal && closedSchemas.length === 0 && parts.every((part) => part.isReadable)
+    ...(hasNoForeignPartition && schemaFindings.length === 0 && parts.every((part) => part.isReadable)
       ? await rowFindings(db, table)
       : []),
     ...table.columns
@@ -127,6 +127,7 @@ async function partFindings(db: Database, part: Relation, role: string): Promise
   if (part.unlogged && part.kind === 'r') found.push(await unloggedFinding(db, part))
   for (const { name, enabled, isOurs } of part.triggers) {
     const fix = (verb: string): string => `${alter} ${verb} trigger ${quoteName(name)}`
+    // The expected `tgenabled` of Meridian's triggers: R (replica) for the guard, and O (ordinary) for the others.
     const wanted = isOurs ? (GUARD_TRIGGERS.some((each) => each === name) ? 'R' : 'O') : undefined
     if (enabled === wanted) continue
     if (wanted !== undefined)

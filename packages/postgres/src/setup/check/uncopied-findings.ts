@@ -14,30 +14,36 @@ import type { Finding } from './finding.ts'
 const ADVICE =
   'Logical replication does not copy such rows. Remove all standbys with `meridian range standbys`, run install, and add them again.'
 
-/** Whether Meridian has set this relation up. A new partition inherits the row triggers, but not the TRUNCATE trigger. */
-const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
+/**
+ * Whether `install` or a migration has already set this table or partition up for replication. Meridian's TRUNCATE trigger
+ * shows that, because a new partition inherits the row triggers but not this one.
+ */
+const wasSetUp = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
 /**
  * Refuses rows that DDL has brought into the replicated (`copied`) tables. Until `install` has passed, no transfer of
  * tenants to another region completes.
  */
 export async function uncopiedFindings(db: Database, copied: readonly ReplicatedTable[]): Promise<Finding[]> {
+  // Without replication slots and subscriptions, there is no standby that could lack rows.
   if ((await countStreams(db)) === 0) return []
-  const isOneGone = await value(
+  const wasTableDropped = await value(
     db,
     `select true from meridian.listed_table
      where tenant_column is not null and not exists (select from pg_class where oid = relation)`,
   )
   const found: Finding[] = []
   for (const table of copied) {
-    if (!isFenced(table)) {
-      if (isOneGone === true)
+    // A new table is suspect only if a replicated one was dropped: it may be a filled replacement under the old name.
+    if (!wasSetUp(table)) {
+      if (wasTableDropped === true)
         found.push(
           refused('uncopied', formatTable(table), `is new, and may replace a table that was dropped. ${ADVICE}`),
         )
       continue
     }
-    for (const part of table.partitions.filter((each) => each.isReadable && !isFenced(each))) {
+    for (const part of table.partitions.filter((each) => each.isReadable && !wasSetUp(each))) {
+      // Rows that are older than the ATTACH PARTITION were written outside the published table, so they were never sent.
       if (await wasAttachedWithRows(db, part))
         found.push(refused('uncopied', formatTable(part), `was attached, and has rows that may be older. ${ADVICE}`))
     }

@@ -51,6 +51,7 @@ export function namesIn(body: string): Names {
     else if (WORD.test(token) && !CONSTANT.test(token)) {
       const isDeclared = place < declarationsEnd && BEFORE_DECLARATION.has(at(place - 2))
       if (after === '(') names.called.add(name)
+      // A name before a dot counts as a table only in the form `table.column%TYPE`.
       if (after === '.' ? at(place + 3) === '%' : BEFORE_TABLE.has(before)) names.read.add(name)
       if (after !== '.' && (BEFORE_TYPE.has(before) || isDeclared || CONSTANT.test(after))) names.typed.add(name)
     }

@@ -43,8 +43,8 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
     if ('severity' in table) throw new MeridianError('CONFIG_INVALID', `${table.subject} ${table.message}`)
     const { schema, name, tenant, via } = table
     if (via === undefined) continue
-    const hasCopy = await value<boolean>(db, `select ${hasCopySql('$1::regclass')}`, [quoteTable(table)])
-    const steps = [linkStep(table, via, hasCopy === true)]
+    const hasOwnFunction = await value<boolean>(db, `select ${hasCopySql('$1::regclass')}`, [quoteTable(table)])
+    const steps = [linkStep(table, via, hasOwnFunction === true)]
     if (via.isPending) {
       const leaves = [table, ...table.partitions].filter(({ kind }) => kind === 'r')
       if (via.present?.notNull !== true)
@@ -59,9 +59,9 @@ export async function childPlans(db: Database, listed: readonly ShardedTable[]):
 /**
  * Adds the column and its triggers in one transaction, so every row that is written afterwards has a tenant.
  *
- * @param hasCopy whether the table already has its own compiled copy of the trigger function
+ * @param hasOwnFunction whether the table already has its own compiled copy of the trigger function
  */
-function linkStep(table: Sharded, via: Via, hasCopy: boolean): Step {
+function linkStep(table: Sharded, via: Via, hasOwnFunction: boolean): Step {
   const [name, { tenant }, { parent }] = [quoteTable(table), table, via]
   const changes = [
     ...(via.present === undefined
@@ -84,7 +84,7 @@ ${compileChildSql(table)};`
   return {
     title: `give ${formatTable(table)} the tenant of ${formatTable(parent)}`,
     sql: [...changes, record].join(';\n'),
-    ...((changes.length > 0 || !hasCopy) && { locks: name }),
+    ...((changes.length > 0 || !hasOwnFunction) && { locks: name }),
   }
 }
 
@@ -105,13 +105,13 @@ update ${name} c set ${column} = ${inherited}
     sql: `-- In transactions of ${BATCH_PAGES} pages.\n${update};`,
     async *parts(db) {
       // A rewrite, as by VACUUM FULL, moves rows to pages that are done. So the pass is repeated if the filenode has changed.
-      for (let done = 0; ;) {
-        const [{ file, pages } = { file: done, pages: 0 }] = await rows<{ file: number; pages: number }>(
+      for (let filledFilenode = 0; ;) {
+        const [{ file, pages } = { file: filledFilenode, pages: 0 }] = await rows<{ file: number; pages: number }>(
           db,
           `select pg_relation_filenode($1) as file, (pg_relation_size($1) / current_setting('block_size')::int)::float8 as pages`,
           [name],
         )
-        if (file === done) return
+        if (file === filledFilenode) return
         for (let page = 0; page < pages; page += BATCH_PAGES) {
           const end = Math.min(page + BATCH_PAGES, pages)
           yield {
@@ -119,7 +119,7 @@ update ${name} c set ${column} = ${inherited}
             sql: `${update} and c.ctid >= '(${page},0)' and c.ctid < '(${end},0)'`,
           }
         }
-        done = file
+        filledFilenode = file
       }
     },
   }

@@ -52,22 +52,22 @@ export async function findTenantTables(
     if (via === undefined || 'severity' in table) return findSharded(relations, listed)
     // An installed child is not refused, because a migration may have dropped its key or its parent. It keeps its tenant column.
     const refuse = (message: string): Sharded | Finding =>
-      isFenced(table) ? findSharded(relations, listed) : refused('child', formatTable(table), message)
+      wasInstalled(table) ? findSharded(relations, listed) : refused('child', formatTable(table), message)
     if (via === listed.column) return refuse(`has ${via} as its tenant column, so it needs no "via".`)
     const [key] = table.foreignKeys
       .filter((each) => each.columns.includes(via) && parentOf(each) !== undefined)
       .toSorted((a, b) => a.columns.length - b.columns.length)
-    const above = key && parentOf(key)
-    if (key === undefined || above === undefined) {
+    const listedParent = key && parentOf(key)
+    if (key === undefined || listedParent === undefined) {
       const others = table.foreignKeys.filter(parentOf).flatMap(({ columns }) => columns)
       const advice =
         others.length > 0 ? `It has one on: ${others.join(', ')}.` : 'Add one, or list the table as global.'
       return refuse(`has no foreign key on ${via} to a table under "tables". ${advice}`)
     }
-    if (path.includes(above))
+    if (path.includes(listedParent))
       return refuse(`is its own parent by ${via}. Name a foreign key that leads to a table with a tenant column.`)
-    const parent = await find(above, path)
-    if ('severity' in parent) return refuse(`gets its tenant from ${formatTable(above)}, which is refused.`)
+    const parent = await find(listedParent, path)
+    if ('severity' in parent) return refuse(`gets its tenant from ${formatTable(listedParent)}, which is refused.`)
     return childOf(db, table, listed, { column: via, key, parent })
   }
   for (const listed of tables) await find(listed, [])
@@ -75,7 +75,7 @@ export async function findTenantTables(
 }
 
 /** Whether `install` has finished this table, and given it the triggers that refuse writes in the wrong region. */
-const isFenced = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
+const wasInstalled = ({ triggers }: Relation): boolean => triggers.some(({ name }) => name === TRUNCATE_TRIGGER)
 
 /** Describes a child table with the tenant column that it will have. A column comment marks a column that `install` has added. */
 async function childOf(
@@ -96,7 +96,7 @@ async function childOf(
      from pg_constraint where conrelid in ${WITH_PARTITIONS} and conname = $3 and conparentid = 0`,
     [table.schema, table.name, key.name, listed.column, OUR_COLUMN],
   )
-  const [present, isPending] = [table.columns.find(({ name }) => name === listed.column), !isFenced(table)]
+  const [present, isPending] = [table.columns.find(({ name }) => name === listed.column), !wasInstalled(table)]
   const notNull =
     parent.tenant.notNull && table.columns.every((each) => each.notNull || !key.columns.includes(each.name))
   const added: Column = {

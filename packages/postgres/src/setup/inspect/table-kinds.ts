@@ -27,8 +27,9 @@ import type { Tenant } from './tenant.ts'
 // - local: each region has its own rows, which are never replicated.
 // - shared: the user fills it alike in every region.
 //
-// A wrong guess can lose data: a tenant's `tasks`, taken for a local job queue, would stay behind in a move. So a name
-// alone never takes rows from their tenant, and a guess that can lose rows or spread them to all regions has a doubt.
+// A wrong guess can lose data: a tenant's `tasks`, taken for a local job queue, would stay behind in a move. So a name alone
+// never takes rows from their tenant, and a guess that can lose rows or spread them to all regions has a doubt: a note that
+// asks the user to review it.
 
 interface Kind {
   readonly kind: 'tenant' | 'global' | 'local' | 'shared'
@@ -88,10 +89,10 @@ function doubtOf({ kind }: Kind, place: Place): string | undefined {
  * the tenants' table if a global table refers to it.
  */
 function addReferred({ links }: SchemaGraph, { registry }: Tenant, kinds: Kinds): void {
-  const isOpen = ({ from, to }: Link): boolean =>
+  const needsGlobalTarget = ({ from, to }: Link): boolean =>
     /^(global|tenant) local$/.test(`${kinds.get(from)?.kind} ${kinds.get(to)?.kind}`) ||
     (to === registry?.table && kinds.get(from)?.kind === 'global' && kinds.get(to)?.kind === 'tenant')
-  for (let link = links.find(isOpen); link !== undefined; link = links.find(isOpen)) {
+  for (let link = links.find(needsGlobalTarget); link !== undefined; link = links.find(needsGlobalTarget)) {
     const referrer = `the ${kinds.get(link.from)?.kind} table ${formatTable(link.from)} refers to`
     const reason = link.to === registry?.table ? `the tenants; ${referrer} them` : `${referrer} it`
     kinds.set(link.to, { kind: 'global', reason })
@@ -153,19 +154,21 @@ function uniqueText(table: Relation, tenantColumn: string): string | undefined {
  */
 function addChildren({ links }: SchemaGraph, tenant: Tenant, kinds: Kinds): void {
   for (;;) {
-    const open = links.filter(({ from, to }) => !kinds.has(from) && kinds.get(to)?.kind === 'tenant')
-    if (open.length === 0) return
-    const required = open.filter(({ isRequired }) => isRequired)
-    for (const [table, parents] of Map.groupBy(required.length > 0 ? required : open, ({ from }) => from))
+    const undecidedLinks = links.filter(({ from, to }) => !kinds.has(from) && kinds.get(to)?.kind === 'tenant')
+    if (undecidedLinks.length === 0) return
+    const required = undecidedLinks.filter(({ isRequired }) => isRequired)
+    for (const [table, parents] of Map.groupBy(required.length > 0 ? required : undecidedLinks, ({ from }) => from))
       kinds.set(table, childKind(parents, tenant, kinds))
   }
 }
 
 function childKind(parents: readonly Link[], tenant: Tenant, kinds: Kinds): Kind {
+  // Prefer a key of one column, then a parent whose tenant is NOT NULL, then a parent after which the table is named.
   const rank = ({ from, to, key }: Link): number =>
     4 * Number(key.columns.length === 1) +
     2 * Number(columnOf(to, kinds.get(to)?.column)?.notNull !== false) +
     Number(snakeCase(from.name).startsWith(snakeCase(to.name).replace(/(ie)?s$/, '')))
+  // If a foreign key includes the parent's tenant column, the table already has a tenant column of its own.
   for (const { from, to, key } of parents) {
     const column = key.columns[key.targetColumns.indexOf(kinds.get(to)?.column ?? '')]
     if (column === undefined) continue

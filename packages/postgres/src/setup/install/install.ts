@@ -61,11 +61,11 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
       `this database serves the keyspace ${before.keyspace} with ${before.keyType} keys. Uninstall that first`,
     )
   }
-  const first = `insert into meridian.installation (version, keyspace, key_type)
+  const insertInstallation = `insert into meridian.installation (version, keyspace, key_type)
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
-  const own = before === undefined ? [first, ...(adopt ? [unclaimed] : [])] : []
+  const initialRows = before === undefined ? [insertInstallation, ...(adopt ? [unclaimed] : [])] : []
   // What an administrator adds must belong to the agent's role too.
   const asOwner = await value<string>(
     db,
@@ -80,7 +80,7 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   // so one transaction would seldom get the locks on both.
   const steps = before?.isOutdated
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
-    : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...own)]
+    : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...initialRows)]
   const copied = copiedTables({ ...file, hasTombstones: await hasGlobalRows(db, file) })
   const children = await childPlans(db, file.tables)
   for (const table of copied) {
@@ -152,13 +152,13 @@ async function missingTriggerSql(
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
     (name) => (lacksGlobal || isOld) && present.includes(name),
   )
-  const kept = present.filter((name) => !outdated.includes(name))
+  const currentTriggers = present.filter((name) => !outdated.includes(name))
   return [
     ...outdated.map((name) => `drop trigger ${quoteName(name)} on ${quoteTable(table)}`),
     ...[...ROW_TRIGGERS, ...GUARD_TRIGGERS]
-      .filter((name) => !kept.includes(name))
+      .filter((name) => !currentTriggers.includes(name))
       .flatMap((name) => triggers[name] ?? []),
-    ...(await deleteTriggerSql(db, keyType, table, kept)),
+    ...(await deleteTriggerSql(db, keyType, table, currentTriggers)),
     // `parts` is empty for a table that an earlier step has yet to create, such as Meridian's table of deleted global rows.
     ...(parts.length === 0 ? [table] : parts.filter((part) => !part.triggers.includes(TRUNCATE_TRIGGER))).map(
       truncateTriggerSql,

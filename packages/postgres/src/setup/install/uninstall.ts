@@ -27,7 +27,7 @@ import type { Step, StepOptions } from './steps.ts'
 
 const AGENT_END_MS = 5_000
 /** Matches the names of the sequences in which the fence keeps its state. */
-const GATE = /^((open|until|lease)_\d+|layout_floor)$/
+const FENCE_SEQUENCE = /^((open|until|lease)_\d+|layout_floor)$/
 
 /**
  * The reasons not to uninstall, which `--force` overrides. Without its fence, a database takes writes for all the rows that
@@ -68,8 +68,8 @@ export async function uninstallObjections(db: Database): Promise<string[]> {
 }
 
 /**
- * Removes all that `install` and the agent have made. The first step opens the fence, so no write fails. The rows
- * stay. It can be repeated.
+ * Removes all that `install` and the agent have made. The first step makes the fence admit everything, so no write fails. The
+ * rows stay. It can be repeated.
  */
 export async function uninstall(db: Database, options: StepOptions = {}): Promise<void> {
   const steps = await uninstallSteps(db)
@@ -137,7 +137,7 @@ async function dropSchema(db: Database): Promise<Step> {
     const ids = objects.filter(
       (each) =>
         each.kind === kind &&
-        (ours.has(each.name) || OLD_OBJECTS.has(each.name) || GATE.test(each.name)) &&
+        (ours.has(each.name) || OLD_OBJECTS.has(each.name) || FENCE_SEQUENCE.test(each.name)) &&
         which(each.name),
     )
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
