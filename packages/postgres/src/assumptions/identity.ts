@@ -27,10 +27,11 @@ async function fixOf(db: Database, table: ShardedTable): Promise<string[]> {
   const relations = await readRelations(db, [table])
   const found = table.column === NO_TENANT ? findReplicatedTable(relations, table) : findSharded(relations, table)
   if ('severity' in found) throw new MeridianError('CONFIG_INVALID', found.message)
+  // The last argument asks for the SQL of the fix.
   const findings = await identityFindings(db, found, await readPublications(db, found), true)
   const refusals = findings.filter(({ severity }) => severity === 'refused')
-  const open = refusals.find(({ fix }) => fix.length === 0)
-  if (open !== undefined) throw new MeridianError('CONFIG_INVALID', open.message)
+  const withoutFix = refusals.find(({ fix }) => fix.length === 0)
+  if (withoutFix !== undefined) throw new MeridianError('CONFIG_INVALID', withoutFix.message)
   return refusals.flatMap((each) => each.fix)
 }
 

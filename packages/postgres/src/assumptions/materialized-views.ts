@@ -137,6 +137,7 @@ export class MaterializedViewWatch {
     const { keyType, copies, unclaimed } = session.state
     const { record } = view
     const store = (next: RefreshRecord): Promise<void> => session.forSteps.use((db) => storeRecord(db, view.oid, next))
+    // This database is no longer the home. An empty `source` matches no refresh, so the view will follow the new home.
     if (record?.source === BY_APPLICATION && source !== BY_APPLICATION) await store({ ...record, source: '' })
 
     // Only the operator decides whether the rows of a foreign server come to this region.
@@ -147,6 +148,7 @@ export class MaterializedViewWatch {
 
     const keys = union(common(union([...copies, ...unclaimed]), readable))
     const wanted = { keys, source: source ?? '', emptied: false }
+    // A new view that the application has filled here, from all rows that it can read, only needs a record.
     if (record === null && source === BY_APPLICATION && minus(readable, keys).length === 0) return store(wanted)
     const hasRightKeys = record !== null && !record.emptied && isDeepStrictEqual(record.keys, keys)
     if (hasRightKeys && (source === undefined || source === record.source)) return

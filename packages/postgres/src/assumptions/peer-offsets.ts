@@ -8,9 +8,9 @@ import { overlaps } from '../stored/sequence-layout.ts'
 import type { Progression } from '../stored/sequence-layout.ts'
 import { askPeer } from './ask-peer.ts'
 
-// Prevents two regions from generating the same id. Their sequences have one increment and different offsets: with an
-// increment of 16, us generates 1, 17, 33 and eu 2, 18, 34. `SequenceWatch` uses this file to learn whether a peer
-// (another region's database) has the same offset, and to make peers skip ids that were wrongly generated here.
+// Prevents two regions from generating the same id. Their sequences have one increment and different offsets: with an increment
+// of 16, us-east generates 1, 17, 33 and eu-west 2, 18, 34. `SequenceWatch` uses this file to learn whether a peer (another
+// region's database) has the same offset, and to make peers skip ids that were wrongly generated here.
 
 /** How often the offsets of a peer are read, in ms. `troubled` applies while an offset is shared or unknown. */
 const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
@@ -87,13 +87,14 @@ export class PeerOffsets {
         ({ name, step, remainder }) => this.#overlapsAt(node, name, step, remainder) === false,
       )
       const isFresh = last?.own === own && clock.nowMs() < last.atMs + ageMsMax[hasNoOverlap ? 'calm' : 'troubled']
+      // A peer's `state` is an object only while its database responds.
       if (known.length === 0 || isFresh || typeof state !== 'object' || this.#asking.has(node)) continue
-      const keep = (theirs: Exchange['offsets'] | undefined): void => {
+      const storeExchange = (theirs: Exchange['offsets'] | undefined): void => {
         const offsets = theirs ?? last?.offsets ?? new Map<string, Progression>()
         this.#exchanges.set(node, { own: theirs === undefined ? '' : own, atMs: clock.nowMs(), offsets })
         this.#asking.delete(node)
       }
-      this.#asking.set(node, this.#exchange(node, address, known, signal).then(keep))
+      this.#asking.set(node, this.#exchange(node, address, known, signal).then(storeExchange))
     }
   }
 

@@ -11,10 +11,9 @@ import { paced } from './pace.ts'
 import { PeerOffsets } from './peer-offsets.ts'
 import type { SequenceAllocation, PeerOffsetsOptions } from './peer-offsets.ts'
 
-// The agent's periodic check of its database's sequences. Ids are unique across regions because sequences are
-// interleaved: with an increment of 16, us generates 1, 17, 33 and its peer eu 2, 18, 34. The table `meridian.course`
-// records each sequence's allocation: its increment (`step`), its offset (`remainder`), and how far it has come
-// (`reached`).
+// The agent's periodic check of its database's sequences. Ids are unique across regions because sequences are interleaved: with
+// an increment of 16, us-east generates 1, 17, 33 and its peer eu-west 2, 18, 34. The table `meridian.course` records each
+// sequence's allocation: its increment (`step`), its offset (`remainder`), and how far it has come (`reached`).
 
 interface Sequence extends SequenceAllocation {
   /** The sequence's name for messages. */
@@ -81,6 +80,7 @@ function repair(db: Database, name: string): Promise<void> {
     // ALTER SEQUENCE blocks `nextval`, but has to wait for the transaction of a bulk load. A sequence at another offset does not
     // need the lock, because `setval` cannot make it repeat one of those values.
     if (hasOffset || !hasStep) await db.query(`alter sequence ${name} increment by ${BigInt(step)}`)
+    // $2 says that the sequence had left its allocation. `strayed` then records how far, so that peers skip those values.
     await db.query(set, [name, !hasStep || !hasOffset])
   }
   return durably(db, work, { lock_timeout: LOCK_TIMEOUT })
@@ -127,21 +127,21 @@ export class SequenceWatch {
       transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: POLL }), { lock_timeout: '1s' }),
     )
     // A peer may have taken the seemingly free offset since the last exchange.
-    if (sequences.some((each) => this.#isFixed(each))) await this.#offsets.refresh(sequences, signal)
+    if (sequences.some((each) => this.#wasMovedToUnusedOffset(each))) await this.#offsets.refresh(sequences, signal)
     const notes: string[] = []
     for (const sequence of sequences) {
       const { name, shown, isInterleaved, next, step, remainder, keepsAllocation, losesOffset } = sequence
       const note = (text: string): void => void notes.push(`the sequence ${shown} ${text}`)
-      const twin = this.#offsets.overlappingPeer(name, step, remainder)
+      const peerWithSameOffset = this.#offsets.overlappingPeer(name, step, remainder)
       const mustDiffer = sequence.mustBeInterleaved && peers.size > 0
       if (next === null) {
         if (mustDiffer) note(`cannot be read by the agent, and may repeat the values of other regions. ${SEE_CHECK}`)
       } else if (keepsAllocation) {
-        if (twin !== undefined) note(SEQUENCE_ASSUMPTIONS.ownOffset(twin))
+        if (peerWithSameOffset !== undefined) note(SEQUENCE_ASSUMPTIONS.ownOffset(peerWithSameOffset))
         else if (mustDiffer && !isInterleaved) note(SEQUENCE_ASSUMPTIONS.interleaved)
         else if (mustDiffer && losesOffset)
           note(`will repeat the values of another region when its cycle begins again. ${SEE_CHECK}`)
-      } else if (this.#isFixed(sequence)) {
+      } else if (this.#wasMovedToUnusedOffset(sequence)) {
         await session.forSteps.use((db) =>
           transaction(db, () => db.query(ACCEPT, [name, next]), { lock_timeout: LOCK_TIMEOUT }),
         )
@@ -161,7 +161,15 @@ export class SequenceWatch {
   }
 
   /** Whether somebody has moved the sequence from an offset that a peer shares to a free one, as the fix of `check` does. */
-  #isFixed({ name, keepsAllocation, isInterleaved, increment, next, step, remainder }: Sequence): boolean {
+  #wasMovedToUnusedOffset({
+    name,
+    keepsAllocation,
+    isInterleaved,
+    increment,
+    next,
+    step,
+    remainder,
+  }: Sequence): boolean {
     if (keepsAllocation || !isInterleaved) return false
     const wasShared = this.#offsets.overlappingPeer(name, step, remainder) !== undefined
     return wasShared && this.#offsets.overlappingPeer(name, increment, next) === undefined

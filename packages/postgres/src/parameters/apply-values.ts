@@ -38,23 +38,29 @@ export async function applyValues(db: Database, version: Version, values: ByName
 
 /** Applies the last version again after a promotion, a restore or a crash. Otherwise it leaves changes by hand alone. */
 export async function restoreValues(db: Database): Promise<void> {
-  const held = await readParameterRecord(db)
-  if (held === undefined || (await isApplied(db, held))) return
-  await converge(db, held, held.version, new Map(held.values))
+  const record = await readParameterRecord(db)
+  if (record === undefined || (await isApplied(db, record))) return
+  await converge(db, record, record.version, new Map(record.values))
 }
 
-async function converge(db: Database, held: ParameterRecord, version: Version, values: ByName<string>): Promise<void> {
+async function converge(
+  db: Database,
+  record: ParameterRecord,
+  version: Version,
+  values: ByName<string>,
+): Promise<void> {
   const server = await serverOf(db)
   const reached = { version, values: [...values], server, isSettled: true }
   // With nothing to set or reset, the agent needs no privileges on the configuration.
-  if (values.size + held.touched.length === 0) return storeParameterRecord(db, { ...reached, touched: [] })
+  if (values.size + record.touched.length === 0) return storeParameterRecord(db, { ...reached, touched: [] })
   const { altered, fault } = await readFiles(db)
   if (fault !== undefined)
     throw new MeridianError('CONFIG_INVALID', `PostgreSQL cannot reload its configuration. Correct ${fault}`)
-  const known = held.server === server ? held.touched : held.touched.map((each) => onNewServer(each, altered))
+  // `server` changes with a promotion or a restore. `altered` has the present values in postgresql.auto.conf.
+  const known = record.server === server ? record.touched : record.touched.map((each) => onNewServer(each, altered))
   const touched = claim(known, values, altered)
   // `ALTER SYSTEM` cannot be rolled back, so the values that undo it are stored first.
-  await storeParameterRecord(db, { ...held, touched, server, isSettled: false })
+  await storeParameterRecord(db, { ...record, touched, server, isSettled: false })
   for (const { name, before } of touched.filter(({ isOurs }) => isOurs)) {
     const wanted = sqlOf(name, values.get(name) ?? before)
     if (wanted === sqlOf(name, altered.get(name))) continue

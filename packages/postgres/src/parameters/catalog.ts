@@ -64,6 +64,7 @@ export async function readFiles(db: Database): Promise<Files> {
        sourcefile like '%/postgresql.auto.conf' as "isAltered"
      from pg_file_settings order by seqno`,
   )
+  // An error that blocks the whole reload leaves no line `applied`. Other errors affect only their own parameter.
   const faulty = lines.some(({ applied }) => applied) ? undefined : lines.find(({ error }) => error !== null)
   return {
     altered: new Map(lines.flatMap(({ name, setting, isAltered }) => (name && isAltered ? [[name, setting]] : []))),

@@ -83,6 +83,7 @@ export class ParameterHandler implements SubjectHandler {
   async reach(order: Order, signal: AbortSignal): Promise<void> {
     const { version, subject } = order
     const held = subject === this.#subject ? await this.#enqueue(readParameterRecord) : undefined
+    // The version is recorded already, so it is applied again only if a promotion, a restore or a crash requires that.
     if ((held?.version ?? NO_VERSION).digest === version.digest) return held && this.#enqueue(restoreValues)
     const values = await this.#valuesOf(order, signal)
     await this.#enqueue(async (db) => {

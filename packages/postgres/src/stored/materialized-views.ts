@@ -10,10 +10,10 @@ import type { QualifiedName } from '../db/quoting.ts'
 import { homeKeys } from './home-keys.ts'
 import { LOCK_TIMEOUT } from './table-locks.ts'
 
-// Logical replication does not carry materialized views, so the agent that manages a database refreshes them itself,
-// following the refreshes in the home region. This file reads the views and records whose rows each may contain, as ranges
-// of tenant keys. Without that, a view would keep a tenant's data after the tenant has left the region and its rows are
-// deleted.
+// Logical replication does not carry materialized views, so the agent that manages a database refreshes them itself, following
+// the refreshes in the home region (the one that writes the rows without a tenant). This file reads the views and records whose
+// rows each may contain, as ranges of tenant keys. Without that, a view would keep a tenant's data after the tenant has left
+// the region and its rows are deleted.
 
 /** What the agent knows about the rows in a materialized view. */
 export interface RefreshRecord {

@@ -39,7 +39,7 @@ const SUCCESSORS = all('select node, boot, wall_ms as "wallMs", lsn, deleted_ms 
 const versionsOf = (from: string): string => `hash_array_extended(array(select xmin from ${from}), 0)`
 
 /**
- * A fingerprint that changes with each catalog row that {@link FORM} reads, at a third of its cost. `format_type` reads a
+ * A fingerprint that changes with each catalog row that {@link TABLE_DIGESTS} reads, at a third of its cost. `format_type` reads a
  * cache instead, which learns of a commit a moment late, so the fingerprint also changes every ten seconds.
  */
 const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search_path'), ${[
@@ -59,7 +59,7 @@ const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search
  * The digests of the tables and their columns. A transaction that has written gives no stamp: all its changes have one
  * xmin.
  */
-const FORM = `json_build_object(
+const TABLE_DIGESTS = `json_build_object(
   'stamp', case when pg_current_xact_id_if_assigned() is null then stamp end,
   'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
   'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from named),
@@ -101,7 +101,7 @@ select json_build_object(
   'timeline', meridian.timeline(),
   'nowMs', meridian.now_ms(),
   'lsn', pg_current_wal_flush_lsn() - '0/0',
-  'form', (select case when stamp is distinct from $2 then ${FORM} end from stamped),
+  'form', (select case when stamp is distinct from $2 then ${TABLE_DIGESTS} end from stamped),
   'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
                'isPaused', coalesce(pg_sequence_last_value('meridian.paused_until'), 0) > meridian.now_ms() or ${MIGRATION_PAUSES})
              from meridian.schema left join meridian.schema_version on version = expanded),
@@ -181,16 +181,16 @@ type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 
 /** The cache is kept by connection, because no connection survives a crash or a restore, which can take versions back. */
 const known = new WeakMap<Database, Known>()
 
-interface Form extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
+interface TableDigests extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
   readonly stamp: string | null
 }
 
-const forms = new WeakMap<Database, Form>()
+const cachedDigests = new WeakMap<Database, TableDigests>()
 
 async function read(db: Database, version: number): Promise<Reading> {
   const statement = upgraded.has(db) ? STATE : await statementFor(db)
-  const before = forms.get(db)
-  const { rows } = await db.query<{ state: Omit<Reading, keyof Form> & { form: Form | null } }>({
+  const before = cachedDigests.get(db)
+  const { rows } = await db.query<{ state: Omit<Reading, keyof TableDigests> & { form: TableDigests | null } }>({
     ...statement,
     values: [version, before?.stamp],
   })
@@ -198,7 +198,7 @@ async function read(db: Database, version: number): Promise<Reading> {
   const { form: changed, ...state } = rows[0].state
   const form = changed ?? before
   if (form === undefined) throw new Error('assertion: a first reading lacks the tables')
-  if (form.stamp !== null) forms.set(db, form)
+  if (form.stamp !== null) cachedDigests.set(db, form)
   const { stamp: _stamp, ...tables } = form
   const forced = state.forced && {
     ...state.forced,
@@ -207,13 +207,14 @@ async function read(db: Database, version: number): Promise<Reading> {
   return { ...state, ...tables, unclaimed: state.unclaimed.map(rangeOfHex), forced: forced ?? null }
 }
 
-/** Reads the state without its copies and filters. */
+/** Reads the state without its copies and filters, by claiming to know the highest version of them. */
 export const readOverview = (db: Database): Promise<Overview> => read(db, Number.MAX_SAFE_INTEGER)
 
 function updated(before: Known, { changes, filters, writers, nowMs }: Reading): Known {
   const changed = changes.map((each) => ({ ...rangeOfHex(each), document: each.document })).toSorted(byStart)
   const added = changed.flatMap(({ document, ...keys }) => (document === null ? [] : [{ ...document, ...keys }]))
   const hasSameFilters = filters.length === before.filters.length && filters.every(({ filter }) => filter === null)
+  // If PostgreSQL hides a transaction's start, its `ageMs` is 0. Its age then counts from the first poll that saw it.
   const agedMs = (xid: string): number =>
     (before.writers.find((each) => each.xid === xid)?.ageMs ?? -Infinity) + nowMs - before.nowMs
   return {

@@ -18,6 +18,7 @@ export interface PeerOptions {
   readonly log: Logger
   /** Whether the agent is waiting for a change in that database. If so, it is polled more often. */
   readonly isAwaited: () => boolean
+  /** Called after each poll, whether it has succeeded or failed. */
   readonly onRead: () => void
 }
 
@@ -37,11 +38,13 @@ export class Peer {
   wasAsked = false
   readonly #options: PeerOptions
   readonly #sleep: InterruptibleSleep
-  #readings = 0
-  #primary = ''
+  /** Counts the calls of {@link forget}. A poll during which the count has changed does not set `state`. */
+  #forgetCount = 0
+  /** The `host:port` of the last successful connection. */
+  #lastHost = ''
   #forced: { readonly order: Forced; readonly untilMs: number } | undefined
-  /** Aborts when the database stops answering. */
-  #answers = new AbortController()
+  /** The controller of {@link silence}. Each failed poll aborts it, and replaces it with a new one. */
+  #nextFailure = new AbortController()
 
   constructor(options: PeerOptions) {
     this.#options = options
@@ -54,9 +57,9 @@ export class Peer {
    */
   get address(): DatabaseAddress {
     const { address } = this.#options
-    const isPrimary = ({ host, port }: DatabaseAddress['hosts'][number]): number =>
-      Number(`${host}:${port}` === this.#primary)
-    return { ...address, hosts: address.hosts.toSorted((a, b) => isPrimary(b) - isPrimary(a)) }
+    const isLastHost = ({ host, port }: DatabaseAddress['hosts'][number]): number =>
+      Number(`${host}:${port}` === this.#lastHost)
+    return { ...address, hosts: address.hosts.toSorted((a, b) => isLastHost(b) - isLastHost(a)) }
   }
 
   /**
@@ -67,14 +70,14 @@ export class Peer {
     return this.#forced && this.#options.clock.nowMs() < this.#forced.untilMs ? this.#forced.order : undefined
   }
 
-  /** A signal that aborts the next time a poll fails. */
+  /** A signal that aborts the next time a poll fails. Callers use it to cancel their own queries to this peer. */
   get silence(): AbortSignal {
-    return this.#answers.signal
+    return this.#nextFailure.signal
   }
 
   /** Discards the state, and the result of a running poll, as too old to decide by. Then polls again. */
   forget(): void {
-    this.#readings += 1
+    this.#forgetCount += 1
     if (typeof this.state === 'object') this.state = undefined
     this.wake()
   }
@@ -93,25 +96,26 @@ export class Peer {
     }
     const connections = new Connections(async () => {
       const client = await connectUntil(this.address, options, signal)
-      this.#primary = `${client.host}:${client.port}`
+      this.#lastHost = `${client.host}:${client.port}`
       return client
     })
     for (;;) {
-      const reading = this.#readings
+      const forgetCountAtStart = this.#forgetCount
       try {
         const state = await connections.use(observe)
         if (state.node !== null && state.node !== node)
           throw new MeridianError('CONFIG_INVALID', `its URL leads to the database of ${state.node}`)
         this.system = state.system
         const order = state.forced ?? undefined
+        // Convert the end from the peer's clock to this process's clock.
         this.#forced = order && { order, untilMs: clock.nowMs() + order.untilMs - state.nowMs }
-        if (reading === this.#readings) this.state = state
+        if (forgetCountAtStart === this.#forgetCount) this.state = state
       } catch (error) {
         signal.throwIfAborted()
         if (typeof this.state !== 'string') log.warn({ err: error, peer: node }, 'another database does not answer')
         this.state = messageOf(error)
-        this.#answers.abort(error)
-        this.#answers = new AbortController()
+        this.#nextFailure.abort(error)
+        this.#nextFailure = new AbortController()
       }
       this.wasAsked = true
       onRead()

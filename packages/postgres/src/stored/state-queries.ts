@@ -98,6 +98,7 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
   if (standsStill(copy) || copy.state === 'fetching' || copy.position.barrier !== undefined) return copy.position
   const mark = hasStream(copy) ? markOf(state, copy.stream) : ownMark(state)
   if (mark === undefined) return copy.position
+  // `oldTerm` is set only in a stream that release 0.4.0 has created.
   if (mark.oldTerm && hasStream(copy)) return oldPosition(state, copy, mark)
   const { n, wallMs, boot, lsn } = mark
   return { ...copy.position, n, wallMs, boot, lsn }
@@ -110,6 +111,7 @@ export function stillKnows(
 ): boolean | undefined {
   if (!boot) return true
   const known = writer.boots.find(({ id }) => id === boot)
+  // No agent has recorded the server's present boot yet, or this state was read before the position was written.
   if (writer.standing === 'unrecorded' || (known === undefined && writer.nowMs < wallMs)) return undefined
   return known !== undefined && wallMs <= (known.endedMs ?? Infinity) && lsn <= (known.endedLsn ?? Infinity)
 }
@@ -142,6 +144,7 @@ export const isDoubted = (state: Overview, copy: FilledCopy): boolean =>
 
 /** Whether copies at these positions have the same rows. */
 export function isSamePosition(a: Position | undefined, b: Position | undefined): boolean {
+  // `term` is the id of an ownership, and a `doubted` copy may lack some of its commits.
   if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
   if (a.barrier !== undefined && a.barrier === b.barrier) return true
   // After a restore or a promotion, a server uses the same LSNs again for other commits.

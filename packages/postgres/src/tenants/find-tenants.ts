@@ -33,6 +33,7 @@ async function select(db: Database, { spans, limit }: Search, from: string, orde
 export function firstTenants(db: Database, search: Search): Promise<string[]> {
   const { type, tables } = search
   const parts = tables.map((table) => {
+    // `indexed` is the tenant column as an index has it, if one does. `isOrdered` says that this index is in key order.
     const { name, column, indexed, isOrdered, share } = table
     const source =
       isOrdered || (indexed !== undefined && share < 1)

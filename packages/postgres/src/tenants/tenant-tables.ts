@@ -19,9 +19,15 @@ export interface TenantTable {
   readonly bytes: number
   /** The fraction of the table that a sample reads, up to 1. */
   readonly share: number
-  /** The tenant column with the collation of an index that begins with it. Undefined if there is no such index. */
+  /**
+   * The SQL expression that a query must compare or sort by to use an index on the tenant column, such as `t.tenant collate
+   * "C"`. Undefined if no usable B-tree index begins with that column.
+   */
   readonly indexed: string | undefined
-  /** The index on the tenant column is in key order. */
+  /**
+   * Whether there is such an index, and it sorts in key order. With a collation such as en_US, it finds tenants but not ranges
+   * of them.
+   */
   readonly isOrdered: boolean
 }
 
@@ -61,7 +67,9 @@ interface Row {
   readonly column: string
   readonly pages: number
   readonly bytes: number
+  /** The collation of the best index. Null without an index, or if the column's type has no collation. */
   readonly collation: string | null
+  /** Whether the best index sorts in key order. Null if no usable index begins with the tenant column. */
   readonly ordered: boolean | null
 }
 
@@ -70,18 +78,18 @@ interface Row {
  */
 export async function tenantTables(db: Database): Promise<TenantTable[]> {
   const found = await rows<Row>(db, TABLES)
-  let left = SAMPLE_PAGES.all
+  let pagesLeft = SAMPLE_PAGES.all
   return found.map(({ pages, bytes, collation, ordered, ...table }, at) => {
-    const sampled = Math.min(pages, Math.max(SAMPLE_PAGES.each, left / (found.length - at)))
-    left -= sampled
+    const sampled = Math.min(pages, Math.max(SAMPLE_PAGES.each, pagesLeft / (found.length - at)))
+    pagesLeft -= sampled
     const column = `t.${quoteName(table.column)}`
-    const indexed = collation === null ? column : `${column} collate ${collation}`
+    const collatedColumn = collation === null ? column : `${column} collate ${collation}`
     return {
       name: quoteTable(table),
       column,
       bytes,
       share: sampled / pages,
-      indexed: ordered === null ? undefined : indexed,
+      indexed: ordered === null ? undefined : collatedColumn,
       isOrdered: ordered === true,
     }
   })

@@ -50,8 +50,8 @@ export async function drain(
 ): Promise<number> {
   if (shards.length === 0) return 0
   const writers = [...(await writersOf(db, fence, shards)).keys()]
-  // A freeze that can be cancelled would be cancelled before the grace ends. Overdue writers have had their time, so get
-  // none.
+  // A caller with a signal may abort before the grace period ends. So writers that are abandoned or very old (overdue) are
+  // ended first, without a grace period.
   let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
   ended += await endWriters(db, writers, options)
   if (options.keepsReaders !== true) await recall(db, shards, options)
@@ -84,11 +84,11 @@ async function endWriters(
   // A transaction that is prepared meanwhile keeps its locks, but loses its process ID and virtual transaction ID.
   const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
   const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
-  const after = async (waitMs: number): Promise<(number | null)[]> => {
+  const pidsLeftAfter = async (waitMs: number): Promise<(number | null)[]> => {
     const held = await awaitLocks(db, (locks) => locks.filter((lock) => names.has(nameOf(lock))), waitMs, signal)
     return [...new Set(held.map(({ pid }) => pid))]
   }
-  let pids = await after(graceMs)
+  let pids = await pidsLeftAfter(graceMs)
   if (pids.length > 0 && (await heldLocks(db)).some(({ kind }) => kind === PROXY_LOCKS)) {
     // If a proxy rolls the transaction back, its client gets the retryable SQLSTATE 40001.
     await notify(
@@ -96,7 +96,7 @@ async function endWriters(
       'abort',
       pids.filter((pid) => pid !== null),
     )
-    pids = await after(ABORT_MS)
+    pids = await pidsLeftAfter(ABORT_MS)
   }
   const ended = new Set<number>()
   for (let round = 0; pids.length > 0; round++) {
@@ -108,6 +108,7 @@ async function endWriters(
       [pids],
     )
     for (const holder of holders) if (holder.ended === true) ended.add(holder.pid)
+    // A null pid is a prepared transaction, and a null `ended` is a superuser's session. This role can end neither.
     const isStuck = pids.includes(null) || holders.some((holder) => holder.ended === null)
     if (round === TERMINATIONS_MAX || (round > 0 && isStuck)) {
       const who = pids.map((pid) => (pid === null ? 'a prepared transaction' : `process ${pid}`))
@@ -116,7 +117,7 @@ async function endWriters(
         `the freeze waits for ${who.join(', ')}, which it cannot end. End it by hand`,
       )
     }
-    pids = await after(TERMINATION_MS)
+    pids = await pidsLeftAfter(TERMINATION_MS)
   }
   return ended.size
 }

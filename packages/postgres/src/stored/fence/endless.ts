@@ -6,9 +6,11 @@
 export const ENDLESS_MS = Date.UTC(9999, 0)
 
 /**
- * SQL for the value that stands for an endless lease: a hash of this database and this start of the server. Anywhere else
- * it reads as a time long past. That matters because unlogged sequences survive a clean restart and a dump, and a backup
- * may predate the move of its tenants to another database.
+ * SQL for the value that stands for an endless lease: a hash of this database and this start of the server. Anywhere else it
+ * reads as a time long past. That matters because unlogged sequences survive a clean restart and a dump, and a backup may
+ * predate the move of its tenants to another database. The sequence `meridian.openings` serves only as a fingerprint: a
+ * restored dump normally gives it another file path. The mask of 39 bits keeps the tag below a time in 1987, and `| 2` keeps it
+ * from being 0 or 1, so that a lease that was ended with such a value never reads as endless.
  */
 export const ENDLESS_TAG = `(hashtextextended(pg_relation_filepath('meridian.openings'),
     (date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint) & ${2 ** 39 - 1} | 2)`

@@ -106,18 +106,20 @@ export async function openShards(
   options: DrainOptions & { readonly resumes?: boolean } = {},
 ): Promise<void> {
   const sorted = shards.map(({ id, range: { start, end }, token }) => ({ id, start, end, token })).toSorted(byStart)
-  const twice = sorted.find((shard, at) => at > 0 && rangesOverlap(sorted[at - 1] ?? shard, shard))
-  if (twice !== undefined)
-    throw new MeridianError('INVALID_ARGUMENT', `shard ${twice.id} overlaps another that is to open`)
+  const overlapped = sorted.find((shard, at) => at > 0 && rangesOverlap(sorted[at - 1] ?? shard, shard))
+  if (overlapped !== undefined)
+    throw new MeridianError('INVALID_ARGUMENT', `shard ${overlapped.id} overlaps another that is to open`)
+  // Try to open, freeze and drain the rows that are in the way, and try again. `drained` maps the unique number of each such
+  // row (its opening) to the fence's version at which it was drained.
   const drained = new Map<number, number>()
   for (;;) {
-    const busy = (
+    const toDrain = (
       await changing(db, (fence) => tryToOpen(db, fence, sorted, leaseLeft, drained, options.resumes === true))
     ).map(({ id }) => id)
-    if (busy.length === 0) return
-    const fence = await shut(db, busy, 'frozen')
-    await drain(db, fence, named(fence, busy), options)
-    for (const { opening } of named(fence, busy)) drained.set(opening, fence.version)
+    if (toDrain.length === 0) return
+    const fence = await shut(db, toDrain, 'frozen')
+    await drain(db, fence, rowsWithIds(fence, toDrain), options)
+    for (const { opening } of rowsWithIds(fence, toDrain)) drained.set(opening, fence.version)
   }
 }
 
@@ -151,13 +153,14 @@ export function renewLeases(
         leased.map((row) => wantedFor(fence, [row], leftMs(row))),
       )
     }
-    const isDue = (fence: FenceMirror): boolean =>
+    const needsCompiling = (fence: FenceMirror): boolean =>
       !fence.isCompiled && Math.abs(fence.nowMs - fence.changedMs) >= quietMs
     await renew(before)
-    if (!isDue(before)) return
+    if (!needsCompiling(before)) return
     const renewed = await readFence(db)
-    if (!isDue(renewed)) return
+    if (!needsCompiling(renewed)) return
     await compile(db, renewed)
+    // The compiled function takes effect only with the next write of the leases.
     await renew(await readFence(db))
   })
 }
@@ -196,7 +199,7 @@ export async function endLeases(db: Database, options: DrainOptions = {}): Promi
  */
 export async function freezeShard(db: Database, id: ShardId, options: DrainOptions = {}): Promise<number> {
   const fence = await shut(db, [id], 'frozen')
-  return drain(db, fence, named(fence, [id]), options)
+  return drain(db, fence, rowsWithIds(fence, [id]), options)
 }
 
 /**
@@ -208,11 +211,11 @@ export async function freezeShards(db: Database, ids: readonly ShardId[], option
   const before = await readConverted(db)
   await giveNotice(
     db,
-    named(before, ids).filter(({ state }) => state === 'open'),
+    rowsWithIds(before, ids).filter(({ state }) => state === 'open'),
     options,
   )
   const fence = await shut(db, ids, 'frozen')
-  const frozen = named(fence, ids)
+  const frozen = rowsWithIds(fence, ids)
   if (frozen.length < new Set(ids).size) throw new MeridianError('RANGE_BUSY', 'a shard was replaced before its freeze')
   return drain(db, fence, frozen, options)
 }
@@ -234,9 +237,10 @@ export function removeShard(db: Database, id: ShardId, options: DrainOptions = {
 
 export async function removeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<void> {
   const closed = await shut(db, ids, 'closed')
-  await drain(db, closed, named(closed, ids), options)
+  await drain(db, closed, rowsWithIds(closed, ids), options)
   await changing(db, async (fence) => {
-    const drained = named(fence, ids).filter((row) => row.state === 'closed' && (row.shut ?? 0) <= closed.version)
+    // Skip a shard that was reopened during the drain. `row.shut` is the version at which it last stopped being open.
+    const drained = rowsWithIds(fence, ids).filter((row) => row.state === 'closed' && (row.shut ?? 0) <= closed.version)
     if (drained.length > 0) await db.query(versionSql(fence.version + 1, []) + removeSql(fence.version + 1, drained))
   })
 }
@@ -247,12 +251,15 @@ async function readConverted(db: Database): Promise<FenceMirror> {
   return fence.isOld ? changing(db, (converted) => Promise.resolve(converted)) : fence
 }
 
-function named({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {
+function rowsWithIds({ shards }: FenceMirror, ids: readonly ShardId[]): ShardRow[] {
   const wanted = new Set(ids)
   return shards.filter(({ id }) => wanted.has(id))
 }
 
-/** Freezes or closes shards, without waiting for their writers. Returns the fence after the change. */
+/**
+ * Freezes or closes shards, without waiting for their writers. Returns the fence after the change. With `sparesForced`, shards
+ * that an operator has opened with `force-open` are skipped.
+ */
 function shut(
   db: Database,
   ids: readonly ShardId[],
@@ -261,11 +268,12 @@ function shut(
 ): Promise<FenceMirror> {
   return changing(db, async (fence) => {
     const spared = new Set(sparesForced ? fence.forced?.openings : [])
-    const shards = named(fence, ids).filter(
+    const shards = rowsWithIds(fence, ids).filter(
       (row) => row.state !== state && row.state !== 'closed' && !spared.has(row.opening),
     )
     if (shards.length === 0) return fence
     const version = fence.version + 1
+    // `narrowed` makes the triggers refuse new writers, and `revoked` makes running ones check their shard again at the commit.
     const revokes = state === 'closed' && (await mayHaveWriters(db, fence, shards))
     // A crash closes every shard, so this need not wait for the disk.
     await db.query(`set local synchronous_commit = off; ${versionSql(version, revokes ? ['narrowed', 'revoked'] : ['narrowed'])}

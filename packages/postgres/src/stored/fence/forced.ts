@@ -61,9 +61,9 @@ export function releaseForced(db: Database, leaseLeft: (id: ShardId) => number |
       fence,
       leased.map((row) => wantedFor(fence, [row], leftMs.get(row))),
     )
-    const kept = [...leftMs.keys()].filter((row) => leftMs.get(row) === undefined)
-    await db.query(`update meridian.forced set openings = ${openingsSql(kept)},
-      ended_ms = ${kept.length === 0 ? 'meridian.now_ms()' : 'null'} where ${IS_RUNNING}`)
+    const stillForced = [...leftMs.keys()].filter((row) => leftMs.get(row) === undefined)
+    await db.query(`update meridian.forced set openings = ${openingsSql(stillForced)},
+      ended_ms = ${stillForced.length === 0 ? 'meridian.now_ms()' : 'null'} where ${IS_RUNNING}`)
   })
 }
 

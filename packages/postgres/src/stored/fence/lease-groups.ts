@@ -39,10 +39,10 @@ export function groupLeases<T extends Leased>(shards: readonly T[], nowMs: numbe
     const [least, most] = [Math.max(0, earliestMs - nowMs), latestMs - nowMs]
     return most - least <= SLACK_MS || (least >= AMPLE_MS && least * 1.5 >= most)
   }
-  const fits = (group: Group, ms: number): boolean =>
+  const canJoin = (group: Group, ms: number): boolean =>
     mayShare(Math.min(group.earliestMs, ms), Math.max(group.latestMs, ms))
   const before = Map.groupBy(shards, ({ lease }) => lease)
-  const free = Array.from({ length: LEASES }, (_, at) => at + 1).filter((lease) => !before.has(lease))
+  const unusedSequences = Array.from({ length: LEASES }, (_, at) => at + 1).filter((lease) => !before.has(lease))
   const groups: Group[] = []
   const addGroup = (lease: number | undefined, ms: number): Group | undefined =>
     lease === undefined ? undefined : groups[groups.push({ lease, earliestMs: ms, latestMs: ms }) - 1]
@@ -53,19 +53,23 @@ export function groupLeases<T extends Leased>(shards: readonly T[], nowMs: numbe
     const leased = members.filter(({ untilMs }) => untilMs > nowMs)
     const ends = Float64Array.from(leased.length > 0 ? leased : members, ({ untilMs }) => untilMs).toSorted()
     const medianMs = ends[ends.length >> 1] ?? 0
-    const isSpare = free.length < LEASES / 2 && groups.some((larger) => fits(larger, medianMs))
-    const group = isSpare ? undefined : addGroup(lease, medianMs)
+    // When sequences run short, dissolve a group whose members a larger group can take.
+    const shouldDissolve = unusedSequences.length < LEASES / 2 && groups.some((larger) => canJoin(larger, medianMs))
+    const group = shouldDissolve ? undefined : addGroup(lease, medianMs)
     for (const member of members) {
-      if (group !== undefined && fits(group, member.untilMs)) widen(group, member.untilMs)
+      if (group !== undefined && canJoin(group, member.untilMs)) widen(group, member.untilMs)
       else ungrouped.push(member)
     }
   }
 
+  // Place the other shards: in a group with a similar end, else in a new group, else in one that shortens a lease.
   const moved = new Map<T, number>()
   for (const shard of ungrouped.toSorted((a, b) => a.untilMs - b.untilMs)) {
     const { untilMs } = shard
     const group =
-      groups.find((each) => fits(each, untilMs)) ?? addGroup(free.shift(), untilMs) ?? nextBelow(groups, untilMs)
+      groups.find((each) => canJoin(each, untilMs)) ??
+      addGroup(unusedSequences.shift(), untilMs) ??
+      nextBelow(groups, untilMs)
     widen(group, untilMs)
     if (group.lease !== shard.lease) moved.set(shard, group.lease)
   }

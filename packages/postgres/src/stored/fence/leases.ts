@@ -51,6 +51,7 @@ export async function writeLeases(
         which(lease, ms) ? `select setval('meridian.lease_${lease}', ${ms < ENDLESS_MS ? ms : ENDLESS_TAG});` : '',
       )
       .join('')
+  // The usual renewal: no row changes, so only sequences are set, and the fence keeps its version.
   if (moved.size === 0 && moreSql === undefined) {
     const calmEnds = ends.values().map((ms) => (ms < ENDLESS_MS ? ms : fence.nowMs + ENDLESS_CALM_MS))
     const calm = Math.min(fence.nowMs + CALM_STEP_MS / 10, ...calmEnds) - fence.version * CALM_STEP_MS
@@ -62,6 +63,7 @@ export async function writeLeases(
   const leaving = wanted.flatMap((shard) =>
     shard.from.filter(({ lease }) => lease !== leaseOf(shard)).map((row) => ({ ...row, to: leaseOf(shard) })),
   )
+  // `regrouped` warns running writers that the sequence that they have noted may no longer be their shard's.
   const losses: Loss[] = (await mayHaveWriters(db, fence, leaving)) ? ['regrouped'] : []
   const moves = [...Map.groupBy(leaving, ({ to }) => to)].map(
     ([to, rows]) =>
@@ -69,8 +71,9 @@ export async function writeLeases(
   )
   // setval takes effect before the commit. So a group that loses members is extended only afterwards, or they would gain
   // time.
-  const left = new Set(leaving.map(({ lease }) => lease))
-  const isEarly = (lease: number, untilMs: number): boolean => !left.has(lease) || untilMs <= (fence.leases[lease] ?? 0)
-  await db.query(versionSql(version, losses) + setSql(isEarly) + moves.join('') + (moreSql?.(leaseOf) ?? ''))
-  if (left.size > 0) await db.query(setSql(() => true))
+  const shrinkingGroups = new Set(leaving.map(({ lease }) => lease))
+  const maySetBeforeCommit = (lease: number, untilMs: number): boolean =>
+    !shrinkingGroups.has(lease) || untilMs <= (fence.leases[lease] ?? 0)
+  await db.query(versionSql(version, losses) + setSql(maySetBeforeCommit) + moves.join('') + (moreSql?.(leaseOf) ?? ''))
+  if (shrinkingGroups.size > 0) await db.query(setSql(() => true))
 }

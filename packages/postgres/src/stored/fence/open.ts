@@ -73,6 +73,7 @@ export async function tryToOpen(
     )
   const isReplaceable = (row: ShardRow): boolean => {
     if (isResumed(row)) return true
+    // A frozen or closed row must have been drained since it stopped being open, which was at the version `shut`.
     if (row.state !== 'open') return (row.shut ?? 0) <= (drained.get(row.opening) ?? -1)
     // A split or a merge needs no drain: the row's keys have never left this database, and all stay open.
     return (
@@ -81,8 +82,8 @@ export async function tryToOpen(
       !overlapping(shards, row).some((successor) => hasSameKeys(successor, row))
     )
   }
-  const busy = [...replaced].filter((row) => !isReplaceable(row))
-  if (busy.length > 0) return busy
+  const toDrain = [...replaced].filter((row) => !isReplaceable(row))
+  if (toDrain.length > 0) return toDrain
 
   const opened = shards.map((shard) => {
     const from = overlapping(fence.shards, shard).filter((row) =>
@@ -106,7 +107,7 @@ export async function tryToOpen(
         token: formatToken(each.shard.token),
         lease: leaseOf(each),
       }))
-    const thaws = [
+    const reopenSql = [
       ...Map.groupBy(
         changed.filter(({ row }) => row !== undefined),
         leaseOf,
@@ -116,7 +117,7 @@ export async function tryToOpen(
         where opening = any(${openingsSql(some.flatMap(({ row }) => row ?? []))});`,
     )
     return `${replaced.size === 0 ? '' : `select setval('meridian.replaced', ${version}); ${removeSql(version, [...replaced])}`}
-      ${claim} ${thaws.join('')}
+      ${claim} ${reopenSql.join('')}
       insert into meridian.shard (start_key, end_key, low, high, id, token, lease, gate, opening, state, version)
         select start_key, end_key, low, high, id, token, lease, n, n, 'open', ${version}
         from (select *, nextval('meridian.openings') as n from ${recordsSql(added)}) added;

@@ -57,7 +57,9 @@ export async function writersOf(
   const kinds = needsTenants ? await tenantLocks(db, fence.keyType, shards) : []
   const written = (lock: HeldLock): readonly ShardRow[] => {
     const { kind, key } = lock
+    // Here `key` is the fence's version that the writer saw. It may have written any shard that was not yet shut then.
     if (kind === FENCE_LOCKS) return shards.filter(({ shut }) => key < (shut ?? Infinity))
+    // A writer under release 0.4.0, or of keys that had no shard when it began (an older layout), may have written any shard.
     if (!hasOpening(lock)) return kind === BASE_LOCKS || (kind === LAYOUT_LOCKS && key < fence.layout) ? shards : []
     if (present.has(key)) return byOpening.get(key) ?? []
     return shards.filter(

@@ -1,9 +1,9 @@
 import { CALM, CALM_STEP_MS } from '../fence/admit-sql.ts'
 import { BASE_LOCKS } from '../fence/locks.ts'
 
-// Prevents stale or partial results when a statement reads tenants that other regions own. Example: a report counts all
-// orders in eu while replication from us has stalled, and would silently miss the new ones. So proxies poll the database
-// for the age of its copies (its replicated ranges of tenants), and read there only while that age is low.
+// Prevents stale or partial results when a statement reads tenants that other regions own. Example: a report counts all orders
+// in eu-west while replication from us-east has stalled, and would silently miss the new ones. So proxies poll the database for
+// the age of its copies (its replicated ranges of tenants), and read there only while that age is low.
 //
 // A mark is a heartbeat row in a stream, a subscription between two regions. The fence lists the ranges that this database
 // owns, each under a write lease. A purge deletes the rows of a copy that is no longer kept.

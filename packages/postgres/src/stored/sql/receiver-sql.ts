@@ -1,10 +1,10 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
 
-// The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that
-// manages the database) runs. Example: a range of tenants moves from us to eu, and ap replicates it. If ap applied the
-// first rows of eu before the last rows of us, old values would overwrite new ones. So the worker for eu waits until us has
-// sent its last row.
+// The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that manages
+// the database) runs. Example: a range of tenants moves from us-east to eu-west, and ap-south replicates it. If ap-south
+// applied the first rows of eu-west before the last rows of us-east, old values would overwrite new ones. So the worker for
+// eu-west waits until us-east has sent its last row.
 //
 // - A stream is a subscription to another region. Each source has one steady stream. A temporary stream makes an initial
 //   copy, and passes it to the steady one in a handover.
