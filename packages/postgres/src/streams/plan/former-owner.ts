@@ -80,7 +80,9 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
     return { from: undefined, unchanged: ownership.position, gap: doubt }
   }
   if (ownership.isMerged) return after(ownership.since, undefined, MERGED)
-  const lacked = Object.values(ownership.history).find((had) => had !== undefined && lacks(facts, successor, had))
+  const lacked = Object.values(ownership.history).find(
+    (had) => had !== undefined && lacks(facts, successor, had, had.node === ownership.base?.node),
+  )
   const gap = lacked && `the new owner also lacks transactions that this database had received from ${lacked.node}`
   return after(ownership.since, ownership.base, doubt ?? gap)
 }
@@ -88,13 +90,17 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
 /**
  * Whether the successor may lack writes that this database had received from an earlier owner, up to `had`. Such writes
  * precede this database's ownership, so its list cannot include them.
+ *
+ * @param isBase whether this database's ownership began at `had`
  */
-function lacks(facts: Facts, successor: Ownership, had: Position): boolean {
+function lacks(facts: Facts, successor: Ownership, had: Position, isBase: boolean): boolean {
   if (isInOwnership(had, successor)) return isKnownToWriter(facts, had) === false
   const has = successor.history[had.node]
   if (has === undefined || has.doubted || fallsShort(has, had)) return true
   // The earlier owner has owned the range again since, perhaps starting from a copy that lacked its own earlier writes.
-  if (has.generation > had.generation && has.term !== had.term && isOpenEnded(had)) return true
+  // A barrier does not rule that out, because an owner also sends one after it has lost a takeover. But barriers before
+  // the base need no check: a successor that has the base also has what preceded it.
+  if (has.generation > had.generation && has.term !== had.term && (isBase || isOpenEnded(had))) return true
   // A restored database repeats heartbeat numbers and LSNs, so a higher position from another run of its server proves
   // nothing.
   return has.boot !== had.boot && isKnownToWriter(facts, had) !== true
