@@ -192,7 +192,9 @@ export class Agent {
       const on = typeof step.on === 'string' ? step.on : `[${step.on.start},${step.on.end})`
       const fields = Object.keys(step).filter((field) => LOGGED_FIELDS.has(field))
       const how =
-        failure === undefined ? fields.map((field): unknown => Reflect.get(step, field)).join(' ') : `FAILED: ${failure}`
+        failure === undefined
+          ? fields.map((field): unknown => Reflect.get(step, field)).join(' ')
+          : `FAILED: ${failure}`
       this.#world.say(`  ${this.#db.node} ${step.kind} ${on} ${how}`)
     }
   }

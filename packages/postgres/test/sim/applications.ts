@@ -44,7 +44,8 @@ export class Applications {
     for (const transaction of db.transactions) {
       const { lsn, inserted } = transaction
       if (lsn === undefined) continue
-      const isConfirmed = synchronousNames !== '' && [...slots].some(([name, at]) => at > lsn && synchronousNames.includes(name))
+      const isConfirmed =
+        synchronousNames !== '' && [...slots].some(([name, at]) => at > lsn && synchronousNames.includes(name))
       if (synchronousNames !== '' && !isConfirmed) continue
       if (this.#world.isStrict && !isConfirmed)
         throw new Violation('strict', `${db.node} acknowledges ${inserted.join()} alone`)

@@ -11,6 +11,7 @@ import { Violation } from './ledger.ts'
 import { replicate } from './replication.ts'
 import { reached } from './steps/streams.ts'
 import { abort } from './transfer.ts'
+import { unrecoverableKeys } from './unrecoverable.ts'
 import { STALE_TICKS } from './world.ts'
 import type { Range } from './ranges.ts'
 import type { World } from './world.ts'
@@ -53,6 +54,7 @@ function putBack(world: World, db: Database, disk: Disk | undefined, how: 'backu
   if (how === 'promotion') db.disk.timeline = world.clock.nowMs
   db.start(how === 'promotion')
   world.ledger.afterRestore(db, before)
+  world.ledger.unrecoverable.push(...unrecoverableKeys(world))
   if (how === 'disk') excuseUnmarked(world, db)
   excuseShortHoles(world, db)
 }

@@ -46,6 +46,8 @@ export class Ledger {
   readonly unnoticed = new Map<Database, Set<Row>>()
   /** The rows that each database had before its last restore. */
   readonly takenBack = new Map<Database, ReadonlySet<Row>>()
+  /** The keys whose last complete copy a restore has removed. */
+  readonly unrecoverable: KeyRange[] = []
   readonly #databases: readonly Database[]
   readonly #dropped: Entry[] = []
   /** The rows with which each owner has begun a generation. */

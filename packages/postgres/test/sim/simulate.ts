@@ -6,8 +6,8 @@ import { isIn } from './database.ts'
 import { play } from './events.ts'
 import { Violation } from './ledger.ts'
 import type { Mutant } from './mutants.ts'
-import type { Range } from './ranges.ts'
 import type { Trace } from './traces.ts'
+import { isClosedByRestore } from './unrecoverable.ts'
 import { World } from './world.ts'
 
 const ROUNDS_MAX = 40
@@ -53,13 +53,8 @@ function finish(world: World): void {
   for (const agent of world.agents.values()) Object.assign(agent, { isSlow: false, slowKind: undefined })
   world.run(10)
   world.applications.isBusy = false
-  const isNowhere = (range: Range) =>
-    world.databases.every(({ copies }) =>
-      overlapping(copies, range).every(({ state }) => state === 'void' || state === 'copying'),
-    )
   for (let round = 0; unrestOf(world) !== undefined; round++) {
-    // A limit in restore.md: a restore has taken the last complete copy.
-    if (round === ROUNDS_MAX && world.ledger.takenBack.size > 0 && world.ranges.all.some(isNowhere)) return
+    if (round === ROUNDS_MAX && isClosedByRestore(world)) return
     if (round === ROUNDS_MAX) throw new Violation('planning ends', unrestOf(world) ?? '')
     for (const { node } of world.databases) play(world, `advice ${node}`)
     world.run(6)

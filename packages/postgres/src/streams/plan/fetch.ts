@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { KeyRange } from '@meridian/topology'
 import { clip, holds, within } from '../../db/key-sets.ts'
 import { isAtRest, isBefore, isSamePosition, standsStill } from '../../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../../stored/state.ts'
@@ -16,6 +17,12 @@ import type { Assignment, Facts, Planned } from './step.ts'
 //
 // Copies are compared by their position: the generation of the range, which rises with each change of owner, and then
 // how much of that owner's WAL they have applied.
+
+/** Reports that a range cannot open until another database offers a complete copy of these keys. */
+export function waitForCopy(facts: Facts, keys: KeyRange): Planned {
+  const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
+  return { obstacle: what, ...waitForPeers(facts, keys, what) }
+}
 
 /**
  * Plans the fetch of the latest complete copy that another database has. It waits while a copy that could be later
@@ -41,10 +48,8 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
   )
   const isNewest =
     best?.copy.position.generation === assignment.generation - 1 || reachable(facts).length === facts.peers.size
-  if (best === undefined || !isNewest || isMoving || best.schema.freezes !== local.schema.freezes) {
-    const what = 'the range stays closed: this database has no complete copy, and waits for one that has'
-    return [{ obstacle: what, ...waitForPeers(facts, own, what) }]
-  }
+  if (best === undefined || !isNewest || isMoving || best.schema.freezes !== local.schema.freezes)
+    return [waitForCopy(facts, own)]
   const copy = { ...clip(own, best.copy), shard: assignment.shard }
   const { doubted: _doubted, differs: _differs, ...peerAt } = best.copy.position
   if (own.was && !isDeepStrictEqual(own.was, peerAt)) {

@@ -4,8 +4,9 @@ import { hasHome } from '../../stored/home-keys.ts'
 import { hasStream, isAtRest, isKept, isOwnership } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, StillCopy, Ownership } from '../../stored/state.ts'
 import { lacksGlobalRows, whyNoStandbyOfHome } from '../home/home-copy.ts'
-import { planFetch } from './fetch.ts'
+import { planFetch, waitForCopy } from './fetch.ts'
 import { isSent } from './filters.ts'
+import { mayBeLastCopy } from './finished-copy.ts'
 import { planLastCopy, waitForPerson } from './last-copy.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
@@ -157,6 +158,7 @@ function settling({ local, limits: { settleMs } }: Facts): Pick<Step, 'afterMs' 
 function planPart(facts: Facts, assignment: Assignment, copy: Copy): Planned[] {
   if (hasStream(copy)) {
     if (copy.state === 'following') return [{ kind: 'seal-copy', on: copy, copy }]
+    if (mayBeLastCopy(facts, copy)) return [waitForCopy(facts, copy)]
     if (copy.state === 'copying') return [{ kind: 'abandon-copy', on: copy, copy, why: 'it is not complete' }]
     return [waitForPeers(facts, copy, 'the range stays closed until its rows are copied')]
   }

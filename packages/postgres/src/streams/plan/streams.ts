@@ -19,6 +19,7 @@ import {
 import type { DatabaseState, FilledCopy, Mark, Stream, Subscription } from '../../stored/state.ts'
 import { copiesOn, liveKeys, ownGenerations, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
+import { planFinishedCopies } from './finished-copy.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 
@@ -100,6 +101,8 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
     return [{ ...end(stream, 'the copy of the global rows was cut short'), on: homeKeys(local.keyType) }]
   if (subscription === undefined) return [end(stream, 'its subscription is gone')]
   if (isEmpty && (kind !== 'steady' || !facts.peers.has(stream.source))) return [end(stream, 'it has done its work')]
+  const seals = planFinishedCopies(facts, stream)
+  if (seals.length > 0) return seals
   if (source !== undefined && hasLostPublication(stream, source))
     return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)

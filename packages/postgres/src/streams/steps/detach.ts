@@ -52,6 +52,13 @@ export const givenUp = (copy: StreamCopy, at: Position): Copy =>
 export const detached = (copy: StreamCopy, at: Position): Copy =>
   copy.state === 'following' ? sealed(copy, at) : givenUp(copy, at)
 
+/**
+ * The result of the step `seal-copy`. That step is also planned for a finished initial copy that may be the last one. The
+ * source has never confirmed that such a copy is complete, so its position is doubted.
+ */
+export const sealedAsPlanned = (copy: StreamCopy, at: Position): Copy =>
+  copy.state === 'copying' ? sealed(copy, { ...at, doubted: true }) : detached(copy, at)
+
 /** Replaces copies between two transactions of their apply workers. The commit also flushes what the workers have applied. */
 export async function detach(
   db: Database,
@@ -85,7 +92,7 @@ export async function detach(
 /** Detaches copies for a failover, and disables their subscriptions until it is safe for them to confirm more WAL. */
 export async function seal(db: Database, seen: DatabaseState, copies: readonly StreamCopy[]): Promise<void> {
   for (const stream of new Set(copies.map((copy) => copy.stream))) await stopSubscription(db, stream)
-  await detach(db, seen, copies)
+  await detach(db, seen, copies, sealedAsPlanned)
 }
 
 export async function abandon(db: Database, seen: DatabaseState, copies: readonly Copy[]): Promise<void> {

@@ -6,7 +6,7 @@ import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../../sr
 import { copiesOn } from '../../../src/streams/plan/copy-index.ts'
 import { stillHas } from '../../../src/streams/plan/fetch.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
-import { detached, givenUp, reachedBy, sealed } from '../../../src/streams/steps/detach.ts'
+import { detached, givenUp, reachedBy, sealed, sealedAsPlanned } from '../../../src/streams/steps/detach.ts'
 import type { Database } from '../database.ts'
 import { awaitCopyStart, connectTo, newId, outlastServer, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -86,7 +86,7 @@ export function* detach(context: Context, copies: readonly StreamCopy[], next = 
 export function* seal(context: Context, copies: readonly StreamCopy[]): Work {
   for (const { stream } of copies) context.db.enable(stream, false)
   yield
-  yield* detach(context, copies)
+  yield* detach(context, copies, sealedAsPlanned)
 }
 
 export function* abandon(context: Context, copies: readonly Copy[]): Work {
