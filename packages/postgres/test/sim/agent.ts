@@ -17,36 +17,46 @@ import { KnownRecord } from '../../src/streams/standby-record.ts'
 import type { Database } from './database.ts'
 import { OUTDATED, StepFailure } from './steps/context.ts'
 import type { Work } from './steps/context.ts'
-import { carryOut } from './steps/run-step.ts'
+import { runSteps } from './steps/run-step.ts'
 import type { World } from './world.ts'
 
-/** A step takes a whole tick here, so a new ownership waits longer for its filters. */
+/**
+ * The agent's delays, scaled to the simulation. A step takes a whole tick here, so `settleMs` is longer than the real
+ * one.
+ */
 const LIMITS = { ...AGENT_LIMITS, idleMs: 5_000, deleteAfterMs: 8_000, synchronousWaitMs: 6_000, settleMs: 6_000 }
 
 const SLOW_STEP_MS = 15_000
 const LOGGED_FIELDS = new Set(['why', 'standing', 'gap', 'lsn', 'names', 'peer'])
 const NONE: ReadonlyMap<never, never> = new Map<never, never>()
 
-const pairOf = memo(({ shard, generation }: Assignment): string => `${shard} ${generation}`)
+const leaseKeyOf = memo(({ shard, generation }: Assignment): string => `${shard} ${generation}`)
 const textOf = memo((assignments: readonly Assignment[]): string => JSON.stringify(assignments))
 
-/** The spare slot moves on as often as under a heavy load. */
-const hurried = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
+/** Makes the spare slot, which retains WAL for listing lost transactions, advance as often as under a heavy load. */
+const withFastSpare = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
 
-/** One life of an agent: what `AgentRun`, `Reconciler` and `Peer` do around the real plan and the real schedule. */
+/**
+ * One simulated run of a database's agent, from its start until it is killed. It models `AgentRun`, `Reconciler` and
+ * `Peer`, but calls the real planner and schedule. `World` calls its methods in a random order in each tick.
+ *
+ * An assignment is the control plane's order to own a key range (a shard), or to be its standby. A fence row permits
+ * writes to a shard until its lease ends. The lease of a range without standbys is endless, once the global tier (the
+ * consensus store of all regions) has recorded that.
+ */
 export class Agent {
   assignments: readonly Assignment[] | undefined
   planned: readonly Planned[] = []
-  /** Some of its steps hang for seconds. */
+  /** If set, random steps hang for up to 8 s. */
   isSlow = false
-  /** Each step of this kind hangs first. */
+  /** Each step of this kind hangs for `SLOW_STEP_MS` before it begins. */
   slowKind: string | undefined
-  /** It gets no assignment until then. */
-  deafUntilMs = 0
-  /** Its readings of other databases take too long until then. */
-  blindUntilMs = 0
-  /** It sends no mark until then. */
-  muteUntilMs = 0
+  /** The agent receives no new assignments until this time. */
+  noAssignmentsUntilMs = 0
+  /** The agent's polls of other databases time out until this time. */
+  noPollsUntilMs = 0
+  /** The agent writes no heartbeat row (mark) until this time. */
+  noMarksUntilMs = 0
   readonly #world: World
   readonly #db: Database
   readonly #schedule: Schedule
@@ -56,7 +66,7 @@ export class Agent {
   readonly #fenceAssignments = new FenceAssignments()
   readonly #endless = new EndlessKeys()
   readonly #record = new KnownRecord()
-  #told = ''
+  #assignmentsJson = ''
   readonly #stuckUntilMs = new WeakMap<Batch, number>()
 
   constructor(world: World, db: Database) {
@@ -85,25 +95,30 @@ export class Agent {
   }
 
   assign(assignments: readonly Assignment[]): void {
-    const told = textOf(assignments)
-    if (told === this.#told || this.#db.clock.nowMs < this.deafUntilMs) return
-    this.#told = told
+    const assignmentsJson = textOf(assignments)
+    if (assignmentsJson === this.#assignmentsJson || this.#db.clock.nowMs < this.noAssignmentsUntilMs) return
+    this.#assignmentsJson = assignmentsJson
     const added = assignments.filter(
-      (assignment) => !this.assignments?.some((it) => pairOf(it) === pairOf(assignment) && it.role === assignment.role),
+      (assignment) =>
+        !this.assignments?.some((it) => leaseKeyOf(it) === leaseKeyOf(assignment) && it.role === assignment.role),
     )
     if (added.some((assignment) => needsPeers(this.#db.observe(), assignment)))
       for (const [node, state] of this.#peers) if (typeof state === 'object') this.#peers.set(node, undefined)
-    const isLeased = (assignment: Assignment) => (this.#leases.get(pairOf(assignment)) ?? 0) > this.#db.clock.nowMs
+    const isLeased = (assignment: Assignment) => (this.#leases.get(leaseKeyOf(assignment)) ?? 0) > this.#db.clock.nowMs
     this.assignments = assignments.map((assignment) =>
       Object.defineProperty({ ...assignment }, 'leased', { get: () => isLeased(assignment) }),
     )
     this.renewLeases([], 0)
   }
 
-  /** As `FenceLeases`. @returns false if a row has kept the lease of an earlier life */
+  /**
+   * Extends the leases of the `granted` assignments, and applies all leases to the fence rows, as `FenceLeases` does.
+   *
+   * @returns false if an open fence row still has the lease that an earlier run of the agent gave it
+   */
   renewLeases(granted: readonly Assignment[], untilMs: number): boolean {
     const { disk, leases } = this.#db
-    for (const assignment of granted) this.#leases.set(pairOf(assignment), untilMs)
+    for (const assignment of granted) this.#leases.set(leaseKeyOf(assignment), untilMs)
     const byShard = this.#fenceAssignments.of(disk.fenceRows, this.assignments)
     const ends = disk.fenceRows.map((row) => {
       const assignment = byShard.get(row.shard)
@@ -114,7 +129,10 @@ export class Agent {
     return !ends.includes(undefined)
   }
 
-  /** A round of `recordEndlessKeys`. */
+  /**
+   * Models one round of `recordEndlessKeys`: shortens leases that must no longer be endless, and then updates the
+   * record.
+   */
   recordEndless(): void {
     const [{ node }, { ranges, endlessKeys, mutant }] = [this.#db, this.#world]
     const wanted = union(ranges.all.filter(({ owner, standbys }) => owner === node && standbys.length === 0))
@@ -133,7 +151,7 @@ export class Agent {
   }
 
   read(peer: Database): void {
-    if (this.#db.reaches(peer) && this.#db.clock.nowMs >= this.blindUntilMs)
+    if (this.#db.reaches(peer) && this.#db.clock.nowMs >= this.noPollsUntilMs)
       return void this.#peers.set(peer.node, peer.observe(true))
     this.#peers.set(peer.node, 'no answer')
     for (const batch of this.#running.keys())
@@ -144,15 +162,15 @@ export class Agent {
     if (this.assignments === undefined) return
     const [world, db, facts] = [this.#world, this.#db, this.facts()]
     this.planned = (world.mutant.plan ?? plan)(facts)
-    const steps = this.planned.filter((each) => each.kind !== 'wait').map(hurried)
+    const steps = this.planned.filter((each) => each.kind !== 'wait').map(withFastSpare)
     world.ledger.checkPlan(db, facts, steps)
     const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment, assignment) ?? 0
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }
     for (const batch of this.#schedule.take(steps, this.#schedule.running, db.clock.nowMs))
-      this.#running.set(batch, carryOut({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
+      this.#running.set(batch, runSteps({ ...context, isCalledOff: () => this.#isCalledOff(batch) }, batch))
   }
 
-  /** Each running step does up to two transactions. */
+  /** Advances each running step by up to two transactions. */
   work(): void {
     const { random, clock } = this.#world
     for (const [batch, work] of this.#running) {
@@ -181,7 +199,7 @@ export class Agent {
     if (this.#world.mutant.flaw === 'endless leases') return Infinity
     const leads = !assignment || overlapping(this.assignments ?? [], assignment).some(({ role }) => role === 'leader')
     if (!leads || this.#db.disk.boot.standing !== 'resumed') return 0
-    const endMs = assignment && this.#leases.get(pairOf(assignment))
+    const endMs = assignment && this.#leases.get(leaseKeyOf(assignment))
     return (isEndless || (endMs ?? 0) > this.#db.clock.nowMs) && this.#endless.has(keys) ? Infinity : endMs
   }
 

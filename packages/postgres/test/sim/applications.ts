@@ -4,7 +4,11 @@ import { Violation } from './ledger.ts'
 import { TENANTS } from './ranges.ts'
 import type { World } from './world.ts'
 
-/** Writes wherever a fence admits it. */
+/**
+ * Simulates the clients. They insert unique rows into whichever database accepts writes for a tenant, and report each
+ * commit and acknowledgement to the ledger, which checks that no row is lost. While `isBusy` is set, they write in
+ * every tick.
+ */
 export class Applications {
   isBusy = false
   readonly #world: World
@@ -14,7 +18,9 @@ export class Applications {
     this.#world = world
   }
 
-  /** A long transaction stays open for some ticks. */
+  /**
+   * Inserts one row. With `isLong`, the transaction stays open for some ticks, and inserts more rows before it commits.
+   */
   write(tenant: string, isLong = false): void {
     const db = this.#world.databases.find((each) => each.admits(tenant))
     if (db === undefined) return
@@ -27,7 +33,7 @@ export class Applications {
     const { random, databases, clock } = this.#world
     if (this.isBusy && databases.some(({ hasGlobalRows }) => hasGlobalRows)) this.write(GLOBAL, random.int(4) === 0)
     if (this.isBusy) this.write(random.pick(TENANTS), random.int(4) === 0)
-    // All end in one second of four.
+    // Long transactions commit during one second of every four.
     const isDue = clock.nowMs % 4_000 < 1_000
     for (const db of databases) {
       for (const transaction of db.transactions) {
@@ -38,7 +44,7 @@ export class Applications {
     }
   }
 
-  /** Ends the commits that need not wait for a standby any more. */
+  /** Acknowledges the commits that no longer have to wait for a synchronous standby. */
   acknowledge(db: Database): void {
     const { synchronousNames, slots } = db.disk
     for (const transaction of db.transactions) {

@@ -22,9 +22,17 @@ import { voided } from '../../src/streams/steps/copies.ts'
 import { copiesOf, withCopy } from './copies.ts'
 import type { CopyRow } from './copies.ts'
 
-/** The letter of its tenant, and a number. Applications only insert. */
+// The simulation's model of one database. A copy is its record of its rows of a key range. A stream is a logical
+// subscription, and a mark is a numbered heartbeat row in it, which may carry news of changed owners. A fence row
+// permits writes to a shard until its lease ends. A boot is one run of the server, and its standing is the result of
+// the check for a restore.
+
+/**
+ * A row's id: the letter of its tenant and a unique number, such as `a17`. Rows have no values, because applications
+ * only insert.
+ */
 export type Row = string
-/** In place of that letter, for a global row. */
+/** The first character of a global row, which belongs to no tenant and has the lowest key. */
 export const GLOBAL = '*'
 /** The key of a row, by the code of its first character. */
 const KEYS: Key[] = []
@@ -33,22 +41,28 @@ export const isIn = (keys: KeyRange, row: Row): boolean =>
 
 export type MarkRow = Mark & { readonly priorBoot: string }
 
-/** The row filters. Each change makes a new object. */
+/**
+ * The row filter of each publication, by its name. Each change creates a new object, so a transaction can keep the old
+ * one.
+ */
 type Publications = Readonly<Partial<Record<string, readonly KeyRange[]>>>
 
-/** Its LSN is its index in the WAL. */
+/** A committed transaction. Its LSN is its index in the WAL. */
 export interface Commit {
   readonly inserted?: readonly Row[]
   readonly deleted?: readonly Row[]
-  /** A stream has brought it. */
+  /** Set if an apply worker made the commit. PostgreSQL 15 publishes such commits again. */
   readonly isEcho?: boolean
   readonly mark?: MarkRow | undefined
   readonly news?: News | undefined
-  /** When its transaction began. It is decoded with these. */
+  /** The row filters at the start of the transaction, with which it is decoded. */
   readonly publications: Publications
 }
 
-/** Of an application. One with an LSN has committed, and waits for the synchronous standby. */
+/**
+ * An application's unacknowledged transaction. If it has an LSN, it has committed and waits for the synchronous
+ * standby.
+ */
 export interface Transaction extends Pick<Commit, 'publications'> {
   readonly inserted: Row[]
   readonly sinceMs: number
@@ -61,12 +75,14 @@ export interface Subscription {
   flushes: boolean
   isCopied: boolean
   errors: number
-  /** The end of the last commit that it has applied, or of its first copy. */
+  /**
+   * The progress of the replication origin: the source's LSN after the last applied commit, or after the initial copy.
+   */
   origin?: number
   mark?: MarkRow
 }
 
-/** A row of `meridian.lost`. */
+/** An entry of the quarantine, the table `meridian.lost`, which reports lost writes to the operator. */
 export interface Entry {
   readonly shard: ShardId
   readonly keys: KeyRange
@@ -76,6 +92,7 @@ export interface Entry {
   savedAt?: string | undefined
 }
 
+/** The name of the slot that has no subscriber, and retains the WAL from which lost transactions are listed. */
 export const SPARE = 'spare'
 const NO_ROWS: readonly Row[] = []
 const FORM = { tables: 't', columns: 'c' }
@@ -91,6 +108,7 @@ const UNSET = {
   compared: null,
 }
 
+/** The durable state of a new database. A backup copies this state, and a restore replaces it. */
 const emptyDisk = () => ({
   wal: [] as Commit[],
   rows: new Set<Row>(),
@@ -102,12 +120,15 @@ const emptyDisk = () => ({
   publications: {} as Publications,
   mark: { id: '', n: 0, wallMs: 0, boot: '', priorBoot: '', lsn: 0, ...FORM, ...UNSET } as MarkRow,
   lost: [] as Entry[],
-  /** With their confirmed LSN. */
+  /** The confirmed LSN of each replication slot, by its name. */
   slots: new Map<string, number>(),
   subscriptions: new Map<string, Subscription>(),
   /** Streams that have no subscription yet. */
   filling: [] as Stream[],
-  /** For `HomeLedger` alone. A restore takes it back with the rows. */
+  /**
+   * Whether the tables have a complete set of global rows. Only `HomeLedger` uses it; it is here so that a restore
+   * reverts it.
+   */
   isHomeWhole: false,
   fenceRows: [] as FenceRow[],
   synchronousNames: '',
@@ -136,17 +157,20 @@ export class Database {
   disk = emptyDisk()
   hasGlobalRows = false
   isUp = true
-  /** From the global tier. */
+  /** Whether the region is cut off from the control plane. */
   isCut = false
-  /** The databases to which it has no link. */
+  /** The databases that this one cannot connect to. */
   readonly severed = new Set<Database>()
-  /** Of the running subscriptions. `pid` is the time at which it has connected. */
+  /** The running apply workers, by subscription. The time at which a worker connected serves as its `pid`. */
   readonly workers = new Map<string, { readonly pid: number; waitsSinceMs?: number | undefined }>()
   readonly activeSlots = new Set<string>()
   readonly transactions = new Set<Transaction>()
-  /** Since when a transaction is open in another database of the server. */
-  forgottenMs: number | undefined
-  /** Their ends, by fence row. */
+  /**
+   * The start time of a transaction that was left open in another database of the server. It blocks the creation of
+   * slots.
+   */
+  openTransactionSinceMs: number | undefined
+  /** The time at which the lease of each fence row ends. */
   readonly leases = new Map<ShardId, number>()
   #parsed: { readonly rows: readonly CopyRow[]; readonly copies: readonly Copy[] } | undefined
   #start = { id: 'first', replayed: 0, isPromoted: false }
@@ -197,7 +221,7 @@ export class Database {
     for (const row of deleted) rows.delete(row)
   }
 
-  /** As `meridian.next_mark`. It counts only when it is sent. */
+  /** Builds the next mark, as `meridian.next_mark` does. Nothing is stored until `sendMark`. */
   nextMark(): MarkRow {
     const { mark, boot, wal } = this.disk
     const wallMs = boot.standing === 'resumed' ? this.clock.nowMs : mark.wallMs
@@ -209,7 +233,7 @@ export class Database {
     this.commit(this.disk.boot.standing === 'behind' ? {} : { mark, news })
   }
 
-  /** A bare range gets no copy. */
+  /** Stores copies under a new version. A plain key range removes the copy of those keys. */
   put(copies: readonly (Copy | KeyRange)[]): void {
     const { disk } = this
     disk.version += 1
@@ -239,7 +263,7 @@ export class Database {
 
   stop(): void {
     this.isUp = false
-    this.forgottenMs = undefined
+    this.openTransactionSinceMs = undefined
     for (const lost of [this.workers, this.transactions, this.leases]) lost.clear()
   }
 
@@ -249,7 +273,10 @@ export class Database {
     this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, isPromoted }
   }
 
-  /** As in `proof/successors.ts`. */
+  /**
+   * Records the position of the owner on which this database relies when it deletes rows, as `proof/successors.ts`
+   * does.
+   */
   recordSuccessor({ node, boot, wallMs, lsn = 0 }: Position): void {
     const { disk, clock } = this
     const known = disk.successors.find((each) => each.node === node && each.boot === boot)
@@ -260,7 +287,7 @@ export class Database {
     ]
   }
 
-  /** As in `proof/boots.ts`. */
+  /** Records a new start of the server, as `proof/boots.ts` does. A missing spare slot is the sign of a restore. */
   recordBoot(): void {
     const { boot, slots, mark, probedMs, ended } = this.disk
     const { id, replayed, isPromoted } = this.#start
@@ -355,7 +382,7 @@ export class Database {
       if (sinceMs !== undefined)
         writers.push({ xid: '', database: '', pid: 0, gid: null, isHere, ageMs: this.clock.nowMs - sinceMs })
     }
-    add(this.forgottenMs, false)
+    add(this.openTransactionSinceMs, false)
     add(this.transactions.values().next().value?.sinceMs, true)
     return writers.length > 1 ? writers.toSorted((a, b) => b.ageMs - a.ageMs) : writers
   }

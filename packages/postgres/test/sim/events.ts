@@ -16,9 +16,16 @@ import { STALE_TICKS } from './world.ts'
 import type { Range } from './ranges.ts'
 import type { World } from './world.ts'
 
+// The faults and operator commands of which a simulated scenario consists. `play` runs one, such as `takeover eu a`:
+// the region eu takes over the key range of tenant a.
+//
+// A copy is a database's record of its rows of a range. A mark is a numbered heartbeat row in a subscription, and a
+// hole is a run of transactions that a subscription has skipped. The home is the range with the global rows, which all
+// tenants read. The ledger checks the simulation's rules.
+
 const LAG_MS = 10_000
 
-type Happening = (world: World, db: Database, what: string) => void
+type EventHandler = (world: World, db: Database, what: string) => void
 
 function stop(world: World, db: Database): void {
   world.agents.delete(db.node)
@@ -30,7 +37,12 @@ function cut(world: World, db: Database): void {
   for (const other of world.databases) db.severed.add(other)
 }
 
-/** As a forced takeover, it does not ask whether the copy is complete. */
+/**
+ * Cuts the owner off, waits for its lease to end, and gives the range to `db`. Like a forced takeover, it does not
+ * check that the copy is complete.
+ *
+ * @param keepsLinks the owner loses only the control plane, and its replication goes on
+ */
 function takeOver(world: World, db: Database, tenant: string, keepsLinks: boolean): void {
   const range = world.ranges.of(tenant)
   const owner = world.database(range.owner)
@@ -42,8 +54,11 @@ function takeOver(world: World, db: Database, tenant: string, keepsLinks: boolea
   if (range.owner === owner.node && !isEndless) world.move(range, db.node)
 }
 
-/** It takes long enough for the other agents to notice. The agent is not started. */
-function putBack(world: World, db: Database, disk: Disk | undefined, how: 'backup' | 'disk' | 'promotion'): void {
+/**
+ * Restarts a database from an earlier state, after an outage that the other agents notice. Only a disk snapshot keeps
+ * its slots. The agent stays stopped.
+ */
+function restoreFrom(world: World, db: Database, disk: Disk | undefined, how: 'backup' | 'disk' | 'promotion'): void {
   if (disk === undefined) return
   stop(world, db)
   world.run(STALE_TICKS + 3)
@@ -55,12 +70,14 @@ function putBack(world: World, db: Database, disk: Disk | undefined, how: 'backu
   db.start(how === 'promotion')
   world.ledger.afterRestore(db, before)
   world.ledger.unrecoverable.push(...unrecoverableKeys(world))
-  if (how === 'disk') excuseUnmarked(world, db)
-  excuseShortHoles(world, db)
+  if (how === 'disk') exemptUnmarked(world, db)
+  exemptShortHoles(world, db)
 }
 
-/** A limit in restore.md: only a comparison finds a hole that lies between two marks. */
-function excuseShortHoles(world: World, db: Database): void {
+/**
+ * Exempts the rows of a hole that contains no mark. Only a comparison finds such a hole; see "Limits" in restore.md.
+ */
+function exemptShortHoles(world: World, db: Database): void {
   for (const [name, { stream, origin, mark }] of db.disk.subscriptions) {
     const { wal, slots } = world.database(stream.source).disk
     const hole = wal.slice(origin, slots.get(name) ?? 0)
@@ -69,8 +86,11 @@ function excuseShortHoles(world: World, db: Database): void {
   }
 }
 
-/** A limit in restore.md: lost writes after a standby's last mark, on a copied disk. */
-function excuseUnmarked({ databases, ledger }: World, db: Database): void {
+/**
+ * Exempts the writes that an owner has lost to a disk snapshot, if they follow a standby's last mark. See "Limits" in
+ * restore.md.
+ */
+function exemptUnmarked({ databases, ledger }: World, db: Database): void {
   for (const standby of databases) {
     const state = standby.observe()
     const positionsOf = (copy: Copy) =>
@@ -84,7 +104,8 @@ function excuseUnmarked({ databases, ledger }: World, db: Database): void {
     for (const { at, rows } of held) {
       const { mark, boot } = db.disk
       if (at?.node !== db.node || at.n > mark.n || at.boot !== boot.id) continue
-      const isLater = (row: Row) => (ledger.owed.get(row) ?? 0) > mark.wallMs && ledger.commits.get(row)?.db === db
+      const isLater = (row: Row) =>
+        (ledger.protectedRows.get(row) ?? 0) > mark.wallMs && ledger.commits.get(row)?.db === db
       for (const row of rows) if (isLater(row) && !db.disk.rows.has(row)) ledger.unnoticed.get(standby)?.add(row)
     }
   }
@@ -95,59 +116,64 @@ function needsHome({ agents, ranges }: World, node: NodeId): boolean {
   return facts !== undefined && whyNoStandbyOfHome(facts) !== undefined && !ranges.of(GLOBAL).standbys.includes(node)
 }
 
-/** While a restore keeps the home closed, a transfer of other keys waits for the global rows. So the home comes first. */
+/** Whether a transfer must be postponed: it would wait for the global rows, whose owner is closed after a restore. */
 function awaitsHome(world: World, range: Range): boolean {
   const home = world.ranges.of(GLOBAL)
   if (range === home || !world.database(home.owner).observe().hasGlobalRows) return false
   return world.position(home.owner, home)?.obstacle?.includes('--accept-loss') === true
 }
 
-/** Each happens to one region. The last word is a tenant, which stands for its range, or as the name says. */
+/**
+ * The handler of each kind of event. It gets the named region's database, and the event's last word. That word is
+ * usually a tenant, which stands for its range.
+ */
 const EVENTS = {
   wait: (world, _, ticks) => world.run(Number(ticks)),
   write: (world, _, tenant) => world.applications.write(tenant),
+  /** From now on, any new subscription breaks a rule. */
   calm: ({ ledger }) => void (ledger.isCalm = true),
-  /** Its streams from the owner stand still for a while. */
+  /** The database's subscriptions to the range's owner apply nothing for `LAG_MS`. */
   lag: ({ lagsUntilMs, ranges, clock }, { node }, tenant) =>
     void lagsUntilMs.set(`${node} ${ranges.of(tenant).owner}`, clock.nowMs + LAG_MS),
   kill: (world, db) => void world.agents.delete(db.node),
   leave: (world, db) => world.stopAsPlanned(db),
   stop,
   cut,
-  /** Only its link to the owner fails. */
+  /** The connection between the database and the range's owner fails. */
   sever: (world, db, tenant) => void db.severed.add(world.database(world.ranges.of(tenant).owner)),
   slow: ({ agents }, { node }) => void Object.assign(agents.get(node) ?? {}, { isSlow: true }),
   deaf: ({ agents, clock }, { node }) =>
-    void Object.assign(agents.get(node) ?? {}, { deafUntilMs: clock.nowMs + LAG_MS }),
-  /** Its word that the standby is in step arrives late. */
+    void Object.assign(agents.get(node) ?? {}, { noAssignmentsUntilMs: clock.nowMs + LAG_MS }),
+  /** The agent's requests to record its synchronous standby as `in-step` arrive late. */
   delay: ({ synchronous }, { node }) => void synchronous.delayed.add(node),
   'slow-step': ({ agents }, { node }, slowKind) => void Object.assign(agents.get(node) ?? {}, { slowKind }),
   blind: ({ agents, clock }, { node }) =>
-    void Object.assign(agents.get(node) ?? {}, { blindUntilMs: clock.nowMs + LAG_MS }),
+    void Object.assign(agents.get(node) ?? {}, { noPollsUntilMs: clock.nowMs + LAG_MS }),
   mute: ({ agents, clock }, { node }) =>
-    void Object.assign(agents.get(node) ?? {}, { muteUntilMs: clock.nowMs + LAG_MS }),
+    void Object.assign(agents.get(node) ?? {}, { noMarksUntilMs: clock.nowMs + LAG_MS }),
+  /** From now on, this database breaks a rule if it replaces a complete copy. */
   keeps: ({ ledger }, db) => void (ledger.keeper = db),
-  /** A session of another database of its server leaves a transaction open, until `start`. */
-  'forget-commit': ({ clock }, db) => void (db.forgottenMs ??= clock.nowMs),
-  /** It must take writes by now. */
+  /** A session in another database of the same server leaves a transaction open, until the event `start`. */
+  'forget-commit': ({ clock }, db) => void (db.openTransactionSinceMs ??= clock.nowMs),
+  /** Asserts that the database accepts writes for the tenant. */
   serves(world, db, tenant) {
     if (!db.admits(tenant)) throw new Violation('planning ends', `${db.node} is closed at ${world.clock.nowMs}`)
   },
-  /** For a moment, the range is missing from its assignments. */
+  /** The range is missing from the agent's assignments for a moment. */
   gap({ agents }, { node }, tenant) {
     const agent = agents.get(node)
     if (agent?.assignments) agent.assign(agent.assignments.filter((assignment) => !isIn(assignment, tenant)))
   },
   start(world, db) {
     db.isCut = false
-    db.forgottenMs = undefined
+    db.openTransactionSinceMs = undefined
     db.severed.clear()
     world.synchronous.delayed.delete(db.node)
     if (!db.isUp) db.start(false)
     if (!world.agents.has(db.node)) world.startAgent(db)
   },
   'lose-slots': (_, db) => db.disk.slots.clear(),
-  /** A clone of this standby reads its slots to their end. */
+  /** A physical clone of this standby consumes everything in the standby's slots. */
   clone(world, db) {
     for (const { name, source } of db.observe().streams) {
       const { wal, slots } = world.database(source).disk
@@ -155,22 +181,22 @@ const EVENTS = {
       slots.set(name, wal.length)
       db.workers.delete(name)
     }
-    excuseShortHoles(world, db)
+    exemptShortHoles(world, db)
   },
   'back-up': (world, db) => void world.backups.set(db.node, db.snapshot()),
-  restore: (world, db) => putBack(world, db, world.backups.get(db.node), 'backup'),
-  'restore-disk': (world, db) => putBack(world, db, world.backups.get(db.node), 'disk'),
-  /** The physical standby lacks the last tick. */
+  restore: (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'backup'),
+  'restore-disk': (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'disk'),
+  /** Fails over to a physical standby that lacks the commits of the last tick. */
   promote(world, db) {
     const disk = db.snapshot()
     world.run(1)
-    putBack(world, db, disk, 'promotion')
+    restoreFrom(world, db, disk, 'promotion')
   },
   split({ ranges, transfers }, _, tenant) {
     if (!transfers.has(ranges.of(tenant))) ranges.split(tenant)
   },
   merge: ({ ranges, transfers }, _, tenant) => ranges.merge(tenant, (range) => transfers.has(range)),
-  /** A transfer that gets as far as its commit, and stays there. */
+  /** Starts a transfer, and holds it just before its commit, with writes stopped. */
   freeze(world, { node }, tenant) {
     const range = world.ranges.of(tenant)
     play(world, `transfer ${node} ${tenant}`)
@@ -178,7 +204,7 @@ const EVENTS = {
     while (world.transfers.has(range) && !world.transfers.get(range)?.isReached) world.run(1)
   },
   abort: (world, _, tenant) => abort(world, world.ranges.of(tenant)),
-  /** A transfer in which the third database hears the new owner before the old one. */
+  /** Runs a transfer in which the third database receives the new owner's changes before the old owner's last ones. */
   outrun(world, db, tenant) {
     const range = world.ranges.of(tenant)
     const third = world.databases.find(({ node }) => node !== db.node && node !== range.owner) ?? db
@@ -192,7 +218,10 @@ const EVENTS = {
       for (const each of third.disk.subscriptions.values())
         if (each.stream.source === source) replicate(world, third, each, Infinity)
   },
-  /** It is restored to the start of its first copy, while the handover of that is on its way. */
+  /**
+   * Restores a standby to the start of its initial copy, while the mark that ends that copy (the handover) is on its
+   * way.
+   */
   'restore-copying'(world, db, tenant) {
     const { disk } = world.database(world.ranges.of(tenant).owner)
     while (db.copyOf(tenant)?.state !== 'copying') world.run(1)
@@ -205,7 +234,7 @@ const EVENTS = {
     play(world, `restore ${db.node}`)
     play(world, `start ${db.node}`)
   },
-  /** Makes it a standby, or removes it. */
+  /** Adds the region to the range's standbys, or removes it if it is one. */
   standby({ ranges, transfers }, { node }, tenant) {
     const range = ranges.of(tenant)
     if (range.owner !== node && !transfers.has(range)) ranges.toggleStandby(range, node)
@@ -217,7 +246,7 @@ const EVENTS = {
     transfers.set(range, { to: node, sinceMs: clock.nowMs })
   },
   takeover: (world, db, tenant) => takeOver(world, db, tenant, false),
-  /** A takeover from an owner that has lost only the global tier. Its streams go on. */
+  /** Takes over from an owner that has lost only the control plane, so replication goes on. */
   seize: (world, db, tenant) => takeOver(world, db, tenant, true),
   'accept-loss'(_, db) {
     if (!db.isUp) return
@@ -235,7 +264,9 @@ const EVENTS = {
       db.put([detached({ ...copy, unproven: undefined }, { ...reached(db, copy), doubted: true, differs: undefined })])
     }
   },
-  /** The operator does what the obstacles of this agent say. Of two ways, he takes the one without loss. */
+  /**
+   * The operator runs the commands that this agent's messages recommend, and prefers the remedy that loses no writes.
+   */
   advice(world, { node }) {
     for (const range of world.ranges.all) {
       const waits = world.agents.get(node)?.planned.flatMap((it) => (it.kind === 'wait' ? (it.obstacle ?? []) : []))
@@ -253,18 +284,22 @@ const EVENTS = {
       else if (obstacle.includes('--accept-loss')) play(world, `accept-loss ${node}`)
     }
   },
-} satisfies Record<string, Happening>
+} satisfies Record<string, EventHandler>
 
 export type Kind = keyof typeof EVENTS
-/** Such as `takeover eu a`. */
+/** An event's kind, region and optional argument, such as `takeover eu a`. */
 export type Event = `${Kind} ${string}`
 
+/**
+ * The events that damage a database or its slots. After one, the ledger no longer demands exact lists of lost
+ * transactions.
+ */
 export const DAMAGES: readonly Kind[] = ['restore', 'restore-disk', 'promote', 'lose-slots', 'clone']
 
 export function play(world: World, event: Event): void {
   const [kind, node = '', what = 'a'] = event.split(' ')
   if (kind !== 'wait' && kind !== 'advice') world.say(event)
   if ([...DAMAGES, 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
-  const happen: Happening = EVENTS[kind as Kind]
-  happen(world, world.database(node), what)
+  const handle: EventHandler = EVENTS[kind as Kind]
+  handle(world, world.database(node), what)
 }

@@ -6,12 +6,16 @@ import { Violation } from './ledger.ts'
 import type { Ledger } from './ledger.ts'
 import { TENANTS } from './ranges.ts'
 
-/** The rules for global rows. It judges by what was done to the tables, never by the agents' records. */
+/**
+ * Checks the simulation's rules for global rows, which belong to no tenant and are written by one region, the home. No
+ * database may serve tenants without them, and the target of a move must have those that the source had. The checks
+ * rely on what was done to the tables, never on the agents' records.
+ */
 export class HomeLedger {
-  /** The global rows that the owner of each shard had at its last barrier. */
+  /** The global rows that the owner of each shard had when it last stopped writes for a move. */
   readonly #atBarrier = new Map<ShardId, readonly Row[]>()
 
-  /** It has got all global rows of some moment, or is their first home. */
+  /** Notes that a database has loaded a complete set of global rows, or has become the home. */
   filled({ disk }: Database): void {
     disk.isHomeWhole = true
   }
@@ -32,7 +36,10 @@ export class HomeLedger {
     )
   }
 
-  /** The target has these rows, unless a later home has begun without them. */
+  /**
+   * Checks that a move's target has the global rows that its source had, except those that a takeover of the home has
+   * lost.
+   */
   checkReached(target: Database, range: KeyRange & { readonly shard: ShardId }, ledger: Ledger): void {
     if (isIn(range, GLOBAL)) return
     const lacked = this.#atBarrier

@@ -5,6 +5,7 @@ import type { ActionOf, Assignment, Facts, Step } from '../../src/streams/plan/s
 import { isIn } from './database.ts'
 import type { Database, Disk, Entry, Row } from './database.ts'
 
+/** The invariants of the simulation. See docs/internals/testing.md. */
 export type Rule =
   | 'one fence'
   | 'complete copy'
@@ -31,21 +32,34 @@ export class Violation extends Error {
   }
 }
 
-/** Knows each acknowledged row. It judges by tables and quarantines, never by the agents' positions. */
+/**
+ * The simulation's oracle. It tracks every acknowledged row, and throws a `Violation` if an agent loses one without
+ * reporting it. It judges by the contents of the tables and quarantines, never by the positions that agents claim.
+ *
+ * A quarantine is a database's report of lost writes, which the operator reads and drops. A copy is a database's record
+ * of its rows of a key range, and an ownership is the time for which it takes that range's writes. The generation rises
+ * with each change of owner. A mark is a heartbeat row in a subscription.
+ */
 export class Ledger {
-  /** With the time of the commit. A row leaves when a person gives it up, or a restore destroys its last copy. */
-  readonly owed = new Map<Row, number>()
+  /**
+   * The acknowledged rows that must not be lost, with their commit times. A row is removed when the operator gives it
+   * up, or a restore destroys its last copy.
+   */
+  readonly protectedRows = new Map<Row, number>()
   readonly commits = new Map<Row, { readonly db: Database; readonly generation: number; readonly atMs: number }>()
-  /** No database was restored, no slot lost or read by another, and no quarantine dropped. */
+  /** True until a database is restored, a slot is lost or read by a clone, or a quarantine is dropped. */
   isIntact = true
-  /** All copies and streams are there, and no fault is to come. */
+  /** Set when replication is fully set up and no fault will follow, so that no new subscription is needed. */
   isCalm = false
-  /** It is to keep its complete copies, however slow the agents are. */
+  /** A database that must not replace its complete copies, however slow the agents are. */
   keeper: Database | undefined
-  /** By standby: rows in which it differs from its owner, while no mark can show that. See "Limits" in restore.md. */
+  /**
+   * For each standby, the rows in which it differs from its owner although no mark can show that. They are exempt; see
+   * "Limits" in restore.md.
+   */
   readonly unnoticed = new Map<Database, Set<Row>>()
   /** The rows that each database had before its last restore. */
-  readonly takenBack = new Map<Database, ReadonlySet<Row>>()
+  readonly rowsBeforeRestore = new Map<Database, ReadonlySet<Row>>()
   /** The keys whose last complete copy a restore has removed. */
   readonly unrecoverable: KeyRange[] = []
   readonly #databases: readonly Database[]
@@ -76,7 +90,7 @@ export class Ledger {
       )
       if (this.isIntact && next?.rows.has(row) === false)
         throw new Violation('synchronous', `${row} is acknowledged after ${standby} has taken over without it`)
-      this.owed.set(row, atMs)
+      this.protectedRows.set(row, atMs)
     }
   }
 
@@ -92,7 +106,7 @@ export class Ledger {
     )
   }
 
-  /** @returns whether the rows are equal. Only damage from outside may make them differ. */
+  /** Whether a standby's rows equal the owner's. A difference breaks a rule, unless a database or slot was damaged. */
   compared(db: Database, owner: Database, keys: KeyRange): boolean {
     const differing = [...db.disk.rows.symmetricDifference(owner.disk.rows)].filter((row) => isIn(keys, row))
     if (this.isIntact && differing.length > 0)
@@ -110,13 +124,16 @@ export class Ledger {
     if (db === this.keeper) throw new Violation('no needless copy', `${db.node} gives a complete copy up`)
   }
 
-  /** @param plannedMs of the step that is about to give rows up, or to delete them */
+  /** Checks that a step planned at `plannedMs` gives up no rows while an older transaction at the source blocks the new copy. */
   checkReplaceable(db: Database, source: Database, plannedMs: number): void {
-    if ((source.forgottenMs ?? Infinity) < plannedMs)
+    if ((source.openTransactionSinceMs ?? Infinity) < plannedMs)
       throw new Violation('no copy goes early', `${db.node} lets its rows go, and ${source.node} can make no slot`)
   }
 
-  /** A list has the rows that the successor began without. Only those of an earlier ownership may be left to a gap. */
+  /**
+   * Checks that a list of lost transactions has exactly the rows that the new owner began without. A list that declares
+   * a `gap` may omit rows of earlier ownerships.
+   */
   checkList(db: Database, { copy, successor, gap }: ActionOf<'list-lost'>, listed: readonly Row[]): void {
     if (!this.isIntact) return
     const { generation, node } = successor.position
@@ -136,7 +153,10 @@ export class Ledger {
       )
   }
 
-  /** No ownership begins with a first copy, and no database resumes by itself while it sees a standby with rows that it lost. */
+  /**
+   * Checks that a plan treats no unfinished initial copy as complete, and reopens no restored database while a standby
+   * that answers has rows which it has lost.
+   */
   checkPlan(db: Database, { peers, assignments }: Facts, steps: readonly Step[]): void {
     if (
       steps.some((step) => step.kind === 'seal-copy' && db.disk.subscriptions.get(step.copy.stream)?.isCopied === false)
@@ -149,58 +169,64 @@ export class Ledger {
           if (copy.position.generation !== assignment.generation) continue
           // Writes after the standby's last mark are a limit in restore.md.
           const markedMs = other.disk.subscriptions.get(copy.stream)?.mark?.wallMs ?? 0
-          const isLost = (row: Row) => this.takenBack.get(db)?.has(row) && (this.owed.get(row) ?? 0) < markedMs
+          const isLost = (row: Row) =>
+            this.rowsBeforeRestore.get(db)?.has(row) && (this.protectedRows.get(row) ?? 0) < markedMs
           this.checkHas(db, other.rowsOf(copy).filter(isLost), 'when it resumes')
         }
   }
 
-  /** A restore also takes entries of the quarantine back, as restore.md says. */
+  /** Exempts the rows that a restore has destroyed, and those whose quarantine entries it has removed. */
   afterRestore(db: Database, before: Disk): void {
-    this.takenBack.set(db, before.rows)
-    this.giveUp(this.#toldBy(before.lost.filter(({ atMs }) => !db.disk.lost.some((entry) => entry.atMs === atMs))))
-    for (const row of this.owed.keys()) if (!this.#exists(row)) this.owed.delete(row)
+    this.rowsBeforeRestore.set(db, before.rows)
+    this.giveUp(this.#reportedBy(before.lost.filter(({ atMs }) => !db.disk.lost.some((entry) => entry.atMs === atMs))))
+    for (const row of this.protectedRows.keys()) if (!this.#exists(row)) this.protectedRows.delete(row)
   }
 
-  /** The operator has read the entries and the kept rows, and gives up those that no open owner has. */
+  /**
+   * Exempts the rows that the operator gives up by dropping a quarantine: those that it reports or keeps, unless an
+   * open owner has them.
+   */
   beforeDrop(db: Database, shard: ShardId): void {
     const entries = db.disk.lost.filter((entry) => entry.shard === shard)
     const kept = db.copies.flatMap((copy) => (isKept(copy) && copy.shard === shard ? db.rowsOf(copy) : []))
     this.#dropped.push(...entries)
     // A limit in restore.md: this database had no rows left to keep, and only its entry protects those of others.
-    this.giveUp(kept.length === 0 ? this.#toldBy(entries) : [...kept, ...entries.flatMap(({ rows }) => rows)])
+    this.giveUp(kept.length === 0 ? this.#reportedBy(entries) : [...kept, ...entries.flatMap(({ rows }) => rows)])
   }
 
   giveUp(rows: readonly Row[]): void {
     for (const row of rows)
-      if (!this.#databases.some((db) => db.admits(row) && db.disk.rows.has(row))) this.owed.delete(row)
+      if (!this.#databases.some((db) => db.admits(row) && db.disk.rows.has(row))) this.protectedRows.delete(row)
   }
 
   checkDeleted(db: Database, rows: readonly Row[]): void {
-    const last = rows.filter((row) => !this.#exists(row) && this.#counts(row))
+    const last = rows.filter((row) => !this.#exists(row) && this.#isProtected(row))
     if (last.length > 0) throw new Violation('last copy', `${db.node} has deleted ${last.join()}`)
   }
 
   checkHas(db: Database, rows: readonly Row[], when: string): void {
-    const lacked = rows.filter((row) => !db.disk.rows.has(row) && this.#counts(row))
+    const lacked = rows.filter((row) => !db.disk.rows.has(row) && this.#isProtected(row))
     if (lacked.length > 0) throw new Violation('complete copy', `${db.node} lacks ${lacked.join()} ${when}`)
   }
 
   checkAccounted(owner: Database, keys: KeyRange): void {
-    const told = this.#toldBy([...this.#dropped, ...this.#databases.flatMap(({ disk }) => disk.lost)])
-    for (const row of this.owed.keys()) {
-      if (!isIn(keys, row) || owner.disk.rows.has(row) || !this.#counts(row)) continue
-      if (!told.includes(row)) throw new Violation('accounted for', `no quarantine tells of ${row}`)
+    const reported = this.#reportedBy([...this.#dropped, ...this.#databases.flatMap(({ disk }) => disk.lost)])
+    for (const row of this.protectedRows.keys()) {
+      if (!isIn(keys, row) || owner.disk.rows.has(row) || !this.#isProtected(row)) continue
+      if (!reported.includes(row)) throw new Violation('accounted for', `no quarantine tells of ${row}`)
     }
   }
 
-  #toldBy(entries: readonly Entry[]): Row[] {
+  #reportedBy(entries: readonly Entry[]): Row[] {
     return entries.flatMap(({ kind, rows, keys, atMs }) =>
-      kind === 'unlisted' ? [...this.owed].flatMap(([row, ms]) => (ms < atMs && isIn(keys, row) ? row : [])) : rows,
+      kind === 'unlisted'
+        ? [...this.protectedRows].flatMap(([row, ms]) => (ms < atMs && isIn(keys, row) ? row : []))
+        : rows,
     )
   }
 
-  #counts(row: Row): boolean {
-    return this.owed.has(row) && !this.unnoticed.values().some((rows) => rows.has(row))
+  #isProtected(row: Row): boolean {
+    return this.protectedRows.has(row) && !this.unnoticed.values().some((rows) => rows.has(row))
   }
 
   #exists(row: Row): boolean {

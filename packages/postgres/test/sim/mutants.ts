@@ -4,6 +4,9 @@ import { plan } from '../../src/streams/plan/plan.ts'
 import type { Facts, Planned } from '../../src/streams/plan/step.ts'
 import type { Rule } from './ledger.ts'
 
+// Deliberately faulty agents, which prove that the simulation's rules catch real bugs. A mutant either changes the
+// input or output of the real planner, or switches off a safeguard in the simulated steps.
+
 /** A safeguard that the model leaves out. */
 export type Flaw =
   | 'no guard'
@@ -30,11 +33,13 @@ export interface Mutant {
   readonly flaw?: Flaw
 }
 
-const seeing = (change: (local: DatabaseState) => Partial<DatabaseState>): Mutant => ({
+/** A mutant whose planner gets a falsified state of its own database. */
+const withFalseState = (change: (local: DatabaseState) => Partial<DatabaseState>): Mutant => ({
   plan: (facts) => plan({ ...facts, local: { ...facts.local, ...change(facts.local) } }),
 })
 
-const doing = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mutant => ({
+/** A mutant that changes or omits planned steps. */
+const withChangedSteps = (change: (step: Planned, facts: Facts) => Planned | Planned[]): Mutant => ({
   plan: (facts) => plan(facts).flatMap((step) => change(step, facts)),
 })
 
@@ -52,7 +57,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'opens before its own slow steps have set the filters',
     'no needless copy',
-    doing((step, { limits }) =>
+    withChangedSteps((step, { limits }) =>
       step.kind === 'begin-ownership' && step.afterMs ? { ...step, afterMs: limits.settleMs } : step,
     ),
   ],
@@ -64,7 +69,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'resumes a stream right after a takeover',
     'synchronous',
-    doing((step, { local }) => {
+    withChangedSteps((step, { local }) => {
       const stream = local.streams.find(({ name, kind }) => name === step.on && kind === 'steady')
       return stream && step.kind === 'wait' ? { kind: 'start-stream', on: step.on, stream } : step
     }),
@@ -72,7 +77,7 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'lets commits go before it has recorded that',
     'in step',
-    doing((step) =>
+    withChangedSteps((step) =>
       step.kind === 'record-alone' && step.afterMs ? { ...step, kind: 'set-synchronous', names: '' } : step,
     ),
   ],
@@ -83,30 +88,30 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'acknowledges the commits that wait for a lost slot',
     'strict',
-    doing((step) => (step.kind === 'stop-writes' ? { ...step, kind: 'set-synchronous', names: '' } : step)),
+    withChangedSteps((step) => (step.kind === 'stop-writes' ? { ...step, kind: 'set-synchronous', names: '' } : step)),
   ],
   [
     'confirms lost transactions away',
     'exact list',
-    doing((step, { local }) => (step.kind === 'advance-spare' ? { ...step, lsn: local.lsn } : step)),
+    withChangedSteps((step, { local }) => (step.kind === 'advance-spare' ? { ...step, lsn: local.lsn } : step)),
   ],
   [
     'lists all that its slot has',
     'exact list',
-    doing((step, { local: { spare } }) =>
+    withChangedSteps((step, { local: { spare } }) =>
       step.kind === 'list-lost' && spare ? { ...step, from: { slot: spare.name, lsn: spare.confirmed ?? 0 } } : step,
     ),
   ],
   [
     'sends all keys',
     'residency',
-    doing((step) => (step.kind === 'widen-filter' ? { ...step, added: [EVERY_KEY] } : step)),
+    withChangedSteps((step) => (step.kind === 'widen-filter' ? { ...step, added: [EVERY_KEY] } : step)),
   ],
   ['moves a tenant ahead of the global rows', 'home before tenant', { flaw: 'no home at the barrier' }],
   [
     'deletes the global rows before it copies them again',
     'global rows are there',
-    doing((step) => {
+    withChangedSteps((step) => {
       if (step.kind !== 'copy-rows') return step
       const { isHome: _isHome, ...plain } = step
       return plain
@@ -136,47 +141,47 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
       ],
     },
   ],
-  ['drops no slot', 'planning ends', doing((step) => (step.kind === 'drop-slot' ? [] : step))],
+  ['drops no slot', 'planning ends', withChangedSteps((step) => (step.kind === 'drop-slot' ? [] : step))],
   [
     'opens after a restore',
     'complete copy',
-    doing((step) => (step.kind === 'set-standing' ? { ...step, standing: 'resumed' } : step)),
+    withChangedSteps((step) => (step.kind === 'set-standing' ? { ...step, standing: 'resumed' } : step)),
   ],
   [
     'takes a first copy for complete',
     'complete copy',
-    seeing(({ copies }) => ({
+    withFalseState(({ copies }) => ({
       copies: copies.map((copy) => (copy.state === 'copying' ? { ...copy, state: 'following' } : copy)),
     })),
   ],
   [
     'forgets how far a copy had come',
     'last copy',
-    seeing(({ copies }) => ({ copies: copies.map((copy) => ({ ...copy, was: undefined })) })),
+    withFalseState(({ copies }) => ({ copies: copies.map((copy) => ({ ...copy, was: undefined })) })),
   ],
   [
     'deletes rows without recording who has them',
     'last copy',
-    doing((step) => (step.kind === 'delete-rows' ? { ...step, successors: [] } : step)),
+    withChangedSteps((step) => (step.kind === 'delete-rows' ? { ...step, successors: [] } : step)),
   ],
   [
     'lists nothing',
     'exact list',
-    doing((step) => (step.kind === 'list-lost' ? { ...step, from: undefined, unchanged: undefined } : step)),
+    withChangedSteps((step) => (step.kind === 'list-lost' ? { ...step, from: undefined, unchanged: undefined } : step)),
   ],
   [
     'hides a gap in its list',
     'last copy',
-    doing((step) => (step.kind === 'list-lost' ? { ...step, gap: undefined } : step)),
+    withChangedSteps((step) => (step.kind === 'list-lost' ? { ...step, gap: undefined } : step)),
   ],
   [
     'holds on to lost rows without a word',
     'accounted for',
-    doing((step, { assignments }) => (step.kind === 'list-lost' && assignments.length === 0 ? [] : step)),
+    withChangedSteps((step, { assignments }) => (step.kind === 'list-lost' && assignments.length === 0 ? [] : step)),
   ],
   [
     'overlooks a hole',
     'planning ends',
-    seeing(({ marks }) => ({ marks: marks.map((mark) => ({ ...mark, hasHole: false })) })),
+    withFalseState(({ marks }) => ({ marks: marks.map((mark) => ({ ...mark, hasHole: false })) })),
   ],
 ]

@@ -8,7 +8,10 @@ import { Violation } from './ledger.ts'
 export const TENANTS = ['a', 'b', 'c']
 export const TRANSFER = operationId('transfer')
 
-/** A range with one shard. */
+/**
+ * A key range with a single shard. The generation rises with each change of owner or bounds, and the epoch with each
+ * new permission to write. A frozen range has stopped its writes for a move.
+ */
 export interface Range extends KeyRange {
   readonly shard: ShardId
   generation: number
@@ -26,7 +29,7 @@ const isUnchanged = (range: Range, before: Range | undefined): boolean =>
   range.standbys === before.standbys &&
   range.isFrozen === before.isFrozen
 
-/** What the control plane has committed. */
+/** The simulated control plane's record of each key range's owner and standbys. Agents receive it as assignments. */
 export class Ranges {
   all: Range[]
   #shards = 1
@@ -46,7 +49,7 @@ export class Ranges {
     return range
   }
 
-  /** The list stays the same object until a range changes. */
+  /** The orders to one region to own or replicate ranges. The list stays the same object until a range changes. */
   assignmentsOf(node: NodeId): readonly Assignment[] {
     if (
       this.#assigned.length !== this.all.length ||
@@ -86,13 +89,13 @@ export class Ranges {
     Object.assign(range, { owner, standbys, generation: range.generation + 1, epoch: 1, isFrozen: false })
   }
 
-  checkGiven(node: NodeId, row: Row): void {
+  checkResidency(node: NodeId, row: Row): void {
     const { owner, standbys } = this.of(row)
     if (owner !== node && !standbys.includes(node) && !this.#former.some((it) => it.node === node && isIn(it, row)))
       throw new Violation('residency', `${node} receives ${row}`)
   }
 
-  /** With the range before it, if both have the same owner and standbys. */
+  /** Merges the tenant's range with the preceding one, if both have the same owner and standbys and neither is busy. */
   merge(tenant: string, isBusy: (range: Range) => boolean = () => false): void {
     const at = this.all.indexOf(this.of(tenant))
     const [low, high] = [this.all[at - 1], this.of(tenant)]

@@ -33,7 +33,11 @@ const LOST = `select array(select it -> 'new' ->> 'id' from json_array_elements(
   case when id <> '${UNLISTED}' then 'listed' when document::jsonb ? 'changes' then 'saved' else 'unlisted' end as kind
   from meridian.lost order by n`
 
-/** Plays events on two databases of one server, with real reconcilers. A stopped database refuses connections. */
+/**
+ * Plays the simulation's events on real PostgreSQL, so that a test can compare the outcome with the model's. Two
+ * databases of one server stand for two regions, each with the agent's real control loop. A stopped database refuses
+ * connections.
+ */
 export class RealWorld implements Disposable {
   readonly #server: PostgresServer
   readonly #ranges = new Ranges(US, [EU])
@@ -117,7 +121,7 @@ export class RealWorld implements Disposable {
         return this.#start(node)
       case 'restore':
         this.#agent(node).life.abort()
-        // They would keep the database from being dropped.
+        // PostgreSQL refuses to drop a database that has subscriptions.
         await this.#in(node, async (db) => {
           for (const stream of this.#agent(node).session.state.streams) {
             await stopSubscription(db, stream.name)
@@ -126,7 +130,7 @@ export class RealWorld implements Disposable {
         })
         for (const each of [US, EU]) await this.#stop(each)
         await this.#sql(`drop database ${node}`, `alter database backup rename to ${node}`)
-        // As after a base backup, the recovery closes the fence.
+        // Crash recovery closes the ranges for writes, as it does after the restore of a base backup.
         await this.#server.kill()
         await this.#server.start()
         return this.#start(otherThan(node))
@@ -164,7 +168,7 @@ export class RealWorld implements Disposable {
     for (const { reconciler } of this.#agents.values()) reconciler.reassigned()
   }
 
-  /** Until each running database has a later mark of this owner. */
+  /** Waits until the owner has written a new heartbeat row (mark), and each running standby has received it. */
   async #awaitMark(owner: NodeId): Promise<void> {
     const before = await this.#agent(owner).session.observe()
     const isReached = ([

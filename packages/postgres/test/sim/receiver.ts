@@ -6,10 +6,21 @@ import type { News, NewsItem } from '../../src/streams/news.ts'
 import type { Database, MarkRow, Subscription } from './database.ts'
 import type { Flaw } from './mutants.ts'
 
-// The counterpart of `sql/receiver-sql.ts`, function by function. Both pass `../receiver-cases.ts`.
+// Simulates the triggers that an apply worker fires at a mark, the source's numbered heartbeat row. It mirrors
+// `stored/sql/receiver-sql.ts` function by function, and both must pass `../receiver-cases.ts`.
+//
+// A mark may carry news about key ranges, which changes the subscriber's records of them (its copies):
+// - `terms`: an owner has begun or resumed writes, or has stopped them at a barrier. A barrier seals the copy, and a
+//   sealed copy follows again if an owner continues from exactly its position.
+// - `handover`: the permanent (`steady`) subscription takes a range over from the one that made its initial copy.
+// - `leave`: the source no longer publishes the range.
 
+/** How long an apply worker waits at a mark for another subscription to catch up. */
 const PATIENCE_MS = 2_000
-/** Longer than the real one, as a move is here. */
+/**
+ * A worker waits for a former owner's barrier only if that owner's last mark is this recent. The real limit is shorter,
+ * because real moves are faster.
+ */
 const FRESH_MS = 15_000
 
 interface Receiver {
@@ -24,12 +35,17 @@ const partsOf = (db: Database, item: NewsItem): FilledCopy[] =>
 const laterBy = (item: NewsItem, copy: FilledCopy): number =>
   (item.copy?.position.generation ?? NaN) - copy.position.generation
 
+/** Whether the announced owner continues from exactly the position at which this copy has stopped. */
 function continues(copy: FilledCopy, item: NewsItem): boolean {
   if (copy.refusal !== undefined) return false
   if (copy.state === 'sealed') return laterBy(item, copy) >= 0 && isSamePosition(copy.position, item.from)
   return isOwnership(copy) && laterBy(item, copy) > 0 && isSamePosition({ ...copy.position, lsn: undefined }, item.from)
 }
 
+/**
+ * What must come before this news: this database's `list` of its lost transactions, or more of the former owner's
+ * `stream`.
+ */
 function awaited({ db, subscription }: Receiver, item: NewsItem): ('list' | 'stream')[] {
   const { from, to } = item
   if (from === undefined || !to.includes(db.node)) return []
@@ -93,7 +109,12 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
   }
 }
 
-/** With the triggers `after_hole` and `at_handover`. @returns false while the worker waits */
+/**
+ * Applies a mark and its news. Like the triggers `after_hole` and `at_handover`, it disables the subscription if marks
+ * were skipped, or at its own handover.
+ *
+ * @returns false while the worker must wait
+ */
 export function atSignal(receiver: Receiver, mark: MarkRow, sent: News | undefined): boolean {
   const { db, subscription } = receiver
   const { stream, mark: old } = subscription

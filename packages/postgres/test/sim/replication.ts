@@ -5,7 +5,12 @@ import type { Commit, Database, Row, Subscription } from './database.ts'
 import { atSignal } from './receiver.ts'
 import type { World } from './world.ts'
 
-/** Lets the worker of a subscription read so many commits. It begins at its origin or at the slot, whichever is later. */
+// Simulates PostgreSQL's logical replication: the initial copy, the slot, the row filter and the apply worker.
+
+/**
+ * Lets an apply worker read up to `commits` commits. It begins at its origin or at the slot's confirmed LSN, whichever
+ * is later.
+ */
 export function replicate(world: World, db: Database, subscription: Subscription, commits: number): void {
   const { name } = subscription.stream
   const source = world.database(subscription.stream.source)
@@ -29,7 +34,13 @@ export function replicate(world: World, db: Database, subscription: Subscription
   }
 }
 
-/** The filter, and then the guard. @returns false if the worker waits or fails */
+/**
+ * Applies one commit. A row must pass the publication's filter, and then Meridian's replica trigger (the guard), which
+ * admits it only from the subscription that is recorded for its key range.
+ *
+ * @param end the source's LSN after the commit
+ * @returns false if the worker waits or fails
+ */
 function apply(world: World, db: Database, subscription: Subscription, commit: Commit, end: number): boolean {
   const { stream } = subscription
   const fail = (): false => {
@@ -44,7 +55,7 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
   } else {
     const isAdmitted = (row: Row): boolean => {
       if (!filter.some((keys) => isIn(keys, row))) return false
-      world.ranges.checkGiven(db.node, row)
+      world.ranges.checkResidency(db.node, row)
       const copy = db.copyOf(row)
       return world.mutant.flaw === 'no guard' || (copy !== undefined && hasStream(copy) && copy.stream === stream.name)
     }

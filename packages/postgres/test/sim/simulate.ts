@@ -10,14 +10,20 @@ import type { Trace } from './traces.ts'
 import { isClosedByRestore } from './unrecoverable.ts'
 import { World } from './world.ts'
 
+// Runs one scenario (a trace) of the agents' simulation: plays its faults, ends them, and checks that replication
+// recovers and that every acknowledged row is accounted for. A failing trace is shortened for the report.
+
 const ROUNDS_MAX = 40
 
-/** These wait for a delay. */
+/** Whether a step is periodic or a pending timeout, and so is planned even when all is well. */
 const isAlwaysPlanned = (step: Planned): boolean =>
   step.kind === 'advance-spare' || (step.kind !== 'wait' && step.on === 'synchronous_standby_names' && !!step.afterMs)
 
-/** Why the world is not at rest. */
-function unrestOf(world: World): string | undefined {
+/**
+ * The first sign that recovery is unfinished. Undefined if all ranges are open, all standbys are in sync, and nothing
+ * is left over.
+ */
+function whyNotRecovered(world: World): string | undefined {
   for (const [node, { planned }] of world.agents) {
     const step = planned.find((it) => !isAlwaysPlanned(it))
     if (step) return `${node} plans ${step.kind} ${'obstacle' in step ? step.obstacle : ''}`
@@ -53,9 +59,9 @@ function finish(world: World): void {
   for (const agent of world.agents.values()) Object.assign(agent, { isSlow: false, slowKind: undefined })
   world.run(10)
   world.applications.isBusy = false
-  for (let round = 0; unrestOf(world) !== undefined; round++) {
+  for (let round = 0; whyNotRecovered(world) !== undefined; round++) {
     if (round === ROUNDS_MAX && isClosedByRestore(world)) return
-    if (round === ROUNDS_MAX) throw new Violation('planning ends', unrestOf(world) ?? '')
+    if (round === ROUNDS_MAX) throw new Violation('planning ends', whyNotRecovered(world) ?? '')
     for (const { node } of world.databases) play(world, `advice ${node}`)
     world.run(6)
   }
@@ -86,7 +92,10 @@ function shrink(whole: Trace, mutant?: Mutant): Trace {
   return trace
 }
 
-/** Undefined if the trace keeps every rule. Otherwise the log of its shortest form, and in the last line that form itself. */
+/**
+ * A report of the trace's failure: the log of its shortened form, and that form as JSON in the last line. Undefined if
+ * the trace keeps every rule.
+ */
 export function failureOf(trace: Trace, mutant?: Mutant): string | undefined {
   if (simulate(trace, mutant).violation === undefined) return undefined
   const story = shrink(trace, mutant)

@@ -6,6 +6,9 @@ import type { Entry, Row } from './database.ts'
 import type { Event } from './events.ts'
 import type { Trace } from './traces.ts'
 
+// The fixed scenarios (stories) of the agents' simulation. An event has a kind, a region (`us`, `eu` or `ap`), and an
+// optional argument, usually a tenant that stands for its key range. `events.ts` defines the kinds.
+
 /** Short traces for `us`, which owns everything at first, and its standby `eu`. They also run on real PostgreSQL. */
 export const STORIES: Readonly<Record<string, readonly Event[]>> = {
   'a transfer and a split': ['write us a', 'transfer eu', 'write eu c', 'split eu b', 'transfer us c', 'write us c'],
@@ -90,10 +93,10 @@ export const STORIES: Readonly<Record<string, readonly Event[]>> = {
   ],
 }
 
-/** The agents come to rest after each event. */
+/** A wait that is long enough for the agents to finish their steps. */
 export const REST: Event = 'wait us 60'
 
-/** `us` is the home, and `eu` has the tenants from `b` on. `ap` has nothing yet. */
+/** Stories about global rows. `us` writes them, `eu` owns the tenants from `b` on, and `ap` has nothing yet. */
 const HOME_STORIES: readonly (readonly Event[])[] = [
   ['standby ap a', 'standby ap b', REST, 'transfer ap b', 'wait us 1', 'lag ap a'],
   ['standby ap b', REST, 'takeover ap b'],
@@ -107,13 +110,13 @@ const BUSY_STORIES: readonly (readonly [number, ...Event[]])[] = [
   [17, 'slow-step us create-stream', 'transfer ap', 'wait us 16', 'blind ap'],
 ]
 
-/** `eu` must copy again, and no slot can be made at `us`. */
+/** Stories in which `eu` must copy again, while an open transaction at `us` blocks the creation of slots. */
 const FORGOTTEN_STORIES: readonly (readonly Event[])[] = [
   ['lose-slots us', REST, 'takeover eu', 'wait us 30', 'serves eu'],
   ['recopy eu 1.0', REST, 'seize eu', 'wait us 30', 'serves eu'],
 ]
 
-/** With those whose timing only the model can play. */
+/** Stories of synchronous replication. Each runs with and without strict mode. */
 const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   // The standby dies, then the owner, and the stale standby comes back first.
   [REST, 'stop eu', REST, 'stop us', 'start eu', REST],
@@ -122,7 +125,7 @@ const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   [REST, 'lose-slots us', REST, REST],
   // The new owner's standby is in step, and missed the last writes of the old one.
   [REST, REST, 'sever eu', REST, 'takeover ap', REST, REST],
-  // The agent is killed after each number of ticks of its way out of the mode, and of its way back.
+  // The agent is killed at each tick while it stops waiting for the standby, and again while it resumes waiting.
   ...Array.from({ length: 8 }, (_, ticks): Event[] => [
     REST,
     'stop eu',
@@ -138,7 +141,7 @@ const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   ]),
 ]
 
-/** `us` begins without a standby. */
+/** Stories about write leases. `us` begins without a standby, so its lease has no end. */
 const LEASE_STORIES: readonly (readonly Event[])[] = [
   ['kill us', REST, 'serves us', 'cut us', 'start us', 'cut us', REST, 'serves us'],
   ['kill us', 'standby eu', REST, 'takeover eu', REST],

@@ -7,13 +7,16 @@ import type { World } from './world.ts'
 
 const NONE: SynchronousRecord = { state: 'none', standby: '', revision: 0n }
 
-/** The records of synchronous standbys in the global tier, and what they promise. */
+/**
+ * Simulates the control plane's record of each database's synchronous standby. `in-step` promises that commits wait for
+ * the standby, which may then take over automatically; `alone` withdraws that promise.
+ */
 export class SynchronousRecords {
-  /** Their requests stay in the network until the next one has committed. */
+  /** The regions whose `in-step` requests are held in the network until their next request has committed. */
   readonly delayed = new Set<NodeId>()
   readonly #world: World
   readonly #records = new Map<NodeId, SynchronousRecord>()
-  readonly #onTheirWay = new Map<NodeId, SynchronousRecord>()
+  readonly #inFlight = new Map<NodeId, SynchronousRecord>()
   #revision = 0n
 
   constructor(world: World) {
@@ -24,14 +27,14 @@ export class SynchronousRecords {
     return this.#records.get(node) ?? NONE
   }
 
-  /** Undefined: there is no answer, or a refusal. */
+  /** Writes a database's record. Returns undefined if the request is refused or gets no response. */
   set({ node, isCut }: Database, wanted: SynchronousRecord): SynchronousRecord | undefined {
     if (isCut) return undefined
-    if (wanted.state === 'in-step' && this.delayed.has(node)) return void this.#onTheirWay.set(node, wanted)
+    if (wanted.state === 'in-step' && this.delayed.has(node)) return void this.#inFlight.set(node, wanted)
     const answer = this.#commit(node, wanted)
-    const late = this.#onTheirWay.get(node)
+    const late = this.#inFlight.get(node)
     if (late) this.#commit(node, late)
-    this.#onTheirWay.delete(node)
+    this.#inFlight.delete(node)
     return answer
   }
 
@@ -42,7 +45,7 @@ export class SynchronousRecords {
     return this.get(node)
   }
 
-  /** A standby that might take over by itself now has each row that the owner has acknowledged. */
+  /** Checks that each standby which could take over automatically now has every row that the owner has acknowledged. */
   check(): void {
     const world = this.#world
     if (!world.ledger.isIntact) return
@@ -51,7 +54,7 @@ export class SynchronousRecords {
       const candidate = range.standbys.find((node) => node === standby)
       if (state !== 'in-step' || candidate === undefined) continue
       const missing = world.database(range.owner).disk.rows.difference(world.database(candidate).disk.rows)
-      const lacked = [...missing].filter((row) => isIn(range, row) && world.ledger.owed.has(row))
+      const lacked = [...missing].filter((row) => isIn(range, row) && world.ledger.protectedRows.has(row))
       if (lacked.length === 0) continue
       const { steady, installing } = world.position(candidate, range) ?? {}
       if (world.mutant.flaw === 'any copy in step' ? installing === false : steady === true)

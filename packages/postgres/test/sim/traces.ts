@@ -5,6 +5,9 @@ import { TENANTS } from './ranges.ts'
 import { NODES } from './world.ts'
 import type { Setup } from './world.ts'
 
+// Generates the random scenarios (traces) of the agents' simulation. A seed always gives the same traces. `events.ts`
+// defines their events.
+
 export interface Trace extends Setup {
   readonly events: readonly Event[]
 }
@@ -13,7 +16,10 @@ const CALM: Kind[] = ['transfer', 'transfer', 'split', 'merge', 'freeze', 'abort
 const USUAL: Kind[] = ['transfer', 'takeover', 'takeover', 'seize', 'lag']
 const RARE: Kind[] = [...CALM, 'merge', 'kill', 'stop', 'cut', 'sever', 'slow', 'deaf', 'gap', 'standby', 'standby']
 
-/** Of five seeds, one has no faults, and two also damage databases and slots. Each leaves some kinds out, so that the others meet more often. */
+/**
+ * The main trace of a seed. Of five seeds, one has no faults, and two also damage databases and slots. Each omits some
+ * kinds of events, so that the others coincide more often.
+ */
 export function traceOf(seed: number): Trace {
   const random = seededRandom(~seed)
   const [isCalm, isDamaging] = [seed % 5 === 0, seed % 5 > 2]
@@ -47,7 +53,7 @@ export function traceOf(seed: number): Trace {
   }
 }
 
-/** The same faults, with global rows. */
+/** The main trace of a seed, with applications that also write global rows, which belong to no tenant. */
 const globalTraceOf = (seed: number): Trace => ({ ...traceOf(seed), hasGlobalRows: true })
 
 /** The first move to `ap` on a busy machine. Nothing fails, so the old owner must follow without a new copy. */
@@ -67,7 +73,7 @@ function busyTraceOf(seed: number): Trace {
   }
 }
 
-/** Ranges often have no standby, and agents stop as planned. */
+/** A trace that tests write leases: ranges often have no standby, and agents shut down gracefully. */
 function leaseTraceOf(seed: number): Trace {
   const random = seededRandom(~seed)
   const kinds: Kind[] = [

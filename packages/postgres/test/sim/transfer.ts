@@ -13,12 +13,16 @@ import { TRANSFER } from './ranges.ts'
 import type { Range } from './ranges.ts'
 import type { World } from './world.ts'
 
+// Simulates the control plane's side of a transfer, the planned move of a key range to a standby. The owner freezes
+// (stops writes) and reports its last position, the barrier. The range changes its owner when the target has reached
+// that position.
+
 const TRANSFER_MS_MAX = 35_000
 
 export interface Transfer {
   readonly to: NodeId
   readonly sinceMs: number
-  /** It does not commit. */
+  /** If set, the transfer stops just before its commit. */
   isHeld?: boolean
   isReached?: boolean
   barrier?: Barrier | undefined
@@ -29,7 +33,10 @@ export function abort({ transfers, ranges }: World, range: Range): void {
   ranges.freeze(range, false)
 }
 
-/** As `Comparer.forTransfer`. */
+/**
+ * Whether the target has passed the checks before the freeze, as in `Comparer.forTransfer`. A target that is ahead of a
+ * restored owner is not compared.
+ */
 function hasPassed(world: World, target: Database, range: Range): boolean {
   const facts = world.agents.get(target.node)?.facts()
   const assignment = facts?.assignments.find(({ shard }) => shard === range.shard)
@@ -51,13 +58,14 @@ function hasPassed(world: World, target: Database, range: Range): boolean {
   return world.position(target.node, range)?.installing === false
 }
 
+/** Whether the target must still wait for global rows, which all tenants read. */
 function isHeldForHome({ agents }: World, target: Database, range: Range, position: ShardPosition): boolean {
   const facts = agents.get(target.node)?.facts()
   const assignment = facts?.assignments.find(({ shard }) => shard === range.shard)
   return facts !== undefined && assignment !== undefined && heldForHome(facts, assignment, position) !== undefined
 }
 
-/** As the driver of transfers does: compare, freeze, wait for the barrier, commit. */
+/** Advances a transfer by one tick, through its stages: compare, freeze, wait for the barrier, commit. */
 export function drive(world: World, range: Range, transfer: Transfer): void {
   if (world.clock.nowMs - transfer.sinceMs > TRANSFER_MS_MAX) return abort(world, range)
   const [source, target] = [world.database(range.owner), world.database(transfer.to)]

@@ -46,5 +46,5 @@ export const unrecoverableKeys = (world: World): KeyRange[] => [
 
 /** Whether, after a restore, there is still no complete copy of a whole range or of some unrecoverable keys. */
 export const isClosedByRestore = (world: World): boolean =>
-  world.ledger.takenBack.size > 0 &&
+  world.ledger.rowsBeforeRestore.size > 0 &&
   (rangesWithoutCopy(world).length > 0 || common(keysWithoutCopy(world), union(world.ledger.unrecoverable)).length > 0)

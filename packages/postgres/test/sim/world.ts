@@ -7,7 +7,7 @@ import { overlapping } from '../../src/db/key-sets.ts'
 import type { Assignment } from '../../src/streams/plan/step.ts'
 import { Agent } from './agent.ts'
 import { Applications } from './applications.ts'
-import { compareUnasked } from './comparer.ts'
+import { compareInBackground } from './comparer.ts'
 import { Database, GLOBAL } from './database.ts'
 import type { Disk } from './database.ts'
 import { HomeLedger } from './home-ledger.ts'
@@ -25,25 +25,29 @@ const TICK_MS = 500
 const LEASE_MS = 2_000
 const STOP_LEASE_MS = 12_000
 const COMPARE_TICKS = 12
-/** A reading of another database, an assignment and a healthy stream are at most so many ticks behind. */
+/** Polls of other databases, assignments and healthy subscriptions lag by at most this many ticks. */
 export const STALE_TICKS = 3
 
 export interface Setup {
-  /** It decides the order in which agents, streams and applications act. */
+  /** The seed of the order in which agents, subscriptions and applications act. */
   readonly seed: number
-  /** Of PostgreSQL, for each region. */
+  /** The major version of PostgreSQL in each region. Its length is the number of regions. */
   readonly majors: readonly number[]
-  /** The commits of `eu` wait for `us`, and those of the others for `eu`. */
+  /** Turns synchronous replication on: the commits of `eu` wait for `us`, and those of the others for `eu`. */
   readonly isSynchronous?: boolean
-  /** No database goes on without that standby. */
+  /** With `isSynchronous`, a database refuses writes while its synchronous standby is away. */
   readonly isStrict?: boolean
   /** Applications also write global rows. */
   readonly hasGlobalRows?: boolean
-  /** At first `us` owns everything. Default: all others. */
+  /** The initial standbys of `us`, which owns all keys at first. The default is all other regions. */
   readonly standbys?: readonly NodeId[]
 }
 
-/** Regions with a database and an agent each, and the control plane as far as agents see it. */
+/**
+ * A deterministic simulation of two or three regions, each with a database and the agent that manages its replication,
+ * and of the control plane as far as agents see it. In each tick of `run`, all parts act in a random order. A broken
+ * rule throws a `Violation`.
+ */
 export class World {
   readonly clock = { nowMs: 1_000 }
   readonly log: string[] = []
@@ -51,9 +55,9 @@ export class World {
   readonly agents = new Map<NodeId, Agent>()
   readonly backups = new Map<NodeId, Disk>()
   readonly transfers = new Map<Range, Transfer>()
-  /** As the global tier has recorded them. */
+  /** For each region, the keys whose write lease is recorded as having no end. No standby may take them over. */
   readonly endlessKeys = new Map<NodeId, readonly KeyRange[]>()
-  /** Until when the streams of a reader from a source stand still. */
+  /** The time until which replication stalls, by subscriber and source. */
   readonly lagsUntilMs = new Map<`${string} ${string}`, number>()
   readonly applications = new Applications(this)
   readonly ranges: Ranges
@@ -65,7 +69,7 @@ export class World {
   readonly mutant: Mutant
   readonly #isSynchronous: boolean
   readonly #leasedUntilMs = new Map<NodeId, number>()
-  /** The end of each region's planned stop, as the global tier has it. */
+  /** The end of the longer lease that each region has recorded for a graceful shutdown of its agent. */
   readonly #stoppedUntilMs = new Map<NodeId, number>()
   #ticks = 0
 
@@ -101,7 +105,10 @@ export class World {
     return this.#isSynchronous ? NODES[node === NODES[1] ? 0 : 1] : undefined
   }
 
-  /** What the control plane hears from an agent that knows the present generation. */
+  /**
+   * The agent's report on a range. Undefined if the agent is unreachable, or does not know the range's present
+   * generation.
+   */
   position(node: NodeId, { shard, generation }: Range): ShardPosition | undefined {
     const position = this.database(node).isCut ? undefined : this.agents.get(node)?.position(shard)
     return position?.promised?.generation === BigInt(generation) ? position : undefined
@@ -117,7 +124,7 @@ export class World {
     return [this.#leasedUntilMs, this.#stoppedUntilMs].some((ends) => (ends.get(node) ?? 0) > this.clock.nowMs)
   }
 
-  /** The agent ends as after SIGTERM. */
+  /** Shuts an agent down gracefully, as SIGTERM does. Its ranges stay open under a longer lease. */
   stopAsPlanned({ node, isCut }: Database): void {
     const [agent, untilMs] = [this.agents.get(node), this.clock.nowMs + STOP_LEASE_MS]
     this.agents.delete(node)
@@ -170,7 +177,7 @@ export class World {
     if (agent === undefined) return
     for (const other of this.databases) if (other !== db && this.#isDue()) acts.push(() => agent.read(other))
     if (!db.isCut && this.#isDue()) acts.push(() => agent.assign(this.ranges.assignmentsOf(db.node)))
-    if (this.#ticks % COMPARE_TICKS === 0) acts.push(() => compareUnasked(this, db))
+    if (this.#ticks % COMPARE_TICKS === 0) acts.push(() => compareInBackground(this, db))
     acts.push(
       () => agent.reconcile(),
       () => agent.work(),
@@ -178,7 +185,7 @@ export class World {
     )
   }
 
-  /** Probes, leases and marks. */
+  /** Runs an agent's periodic duties: probes the database, renews the leases, and writes a heartbeat row (mark). */
   #heartbeat(db: Database, agent: Agent): void {
     const [{ disk, node }, { nowMs }] = [db, this.clock]
     if (this.random.int(2) === 0) disk.probedMs = nowMs
@@ -189,7 +196,8 @@ export class World {
       agent.recordEndless()
     }
     const synchronous = disk.synchronousNames === '' ? null : (this.synchronousStandbyOf(node) ?? null)
-    if (disk.boot.standing === 'resumed' && nowMs >= agent.muteUntilMs) db.sendMark({ ...db.nextMark(), synchronous })
+    if (disk.boot.standing === 'resumed' && nowMs >= agent.noMarksUntilMs)
+      db.sendMark({ ...db.nextMark(), synchronous })
   }
 
   #replicate(): void {

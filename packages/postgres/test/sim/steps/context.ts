@@ -6,11 +6,17 @@ import type { KnownRecord } from '../../../src/streams/standby-record.ts'
 import type { Database } from '../database.ts'
 import type { World } from '../world.ts'
 
-/** What the real step would throw. */
+// Shared helpers of the simulated steps, which do to an in-memory database what the agent's real steps do to
+// PostgreSQL.
+
+/** An error that the real step would throw too. The agent retries after it, whereas any other error fails the test. */
 export class StepFailure extends Error {}
 
 export const OUTDATED = 'its plan is out of date'
 
+/**
+ * What a running step can use. `local` is the state from which it was planned, and `db` is the database as it is now.
+ */
 export interface Context {
   readonly world: World
   readonly db: Database
@@ -20,7 +26,7 @@ export interface Context {
   readonly isCalledOff: () => boolean
 }
 
-/** It yields between its transactions. There, others act, and its agent may die. */
+/** A running step. It yields between its transactions, where other parts may act and its agent may be killed. */
 export type Work = Generator<undefined, void>
 
 export const newId = ({ clock }: Database): string => String(++clock.nowMs).padStart(12, '0')
@@ -30,26 +36,35 @@ export function connectTo({ world, db }: Context, node: NodeId): Database {
   return world.database(node)
 }
 
+/** Stores the records of some key ranges, and fails if any of them has changed since the step was planned. */
 export function storeCopies({ world, db, local }: Context, copies: readonly (Copy | KeyRange)[]): void {
   const hasChanged = common(db.disk.copies, copies).some(({ version }) => version > local.version)
   if (hasChanged && world.mutant.flaw !== 'no versions') throw new StepFailure(OUTDATED)
   db.put(copies)
 }
 
+/** Fails if a publication's row filter has lost keys since the step was planned. */
 export function assertFilters({ db, local }: Context): void {
   if (db.disk.narrowed > local.version) throw new StepFailure(OUTDATED)
 }
 
-/** Until the transactions that run now have ended. */
-export function* outlast({ transactions }: Database): Work {
+/** Waits until the database's currently open transactions have ended. */
+export function* awaitOpenTransactions({ transactions }: Database): Work {
   const older = [...transactions]
   while (older.some((each) => transactions.has(each))) yield
 }
 
-/** As the making of a slot does. @param isCalledOff ends the wait, and its step */
-export function* outlastServer(db: Database, isCalledOff = () => false): Work {
-  const [{ forgottenMs }, own] = [db, outlast(db)]
-  while (!own.next().done || (forgottenMs !== undefined && db.forgottenMs === forgottenMs)) {
+/**
+ * Waits for the open transactions of the whole server, as the creation of a logical slot does.
+ *
+ * @param isCalledOff cancels the wait, and fails the step
+ */
+export function* awaitServerTransactions(db: Database, isCalledOff = () => false): Work {
+  const [{ openTransactionSinceMs }, own] = [db, awaitOpenTransactions(db)]
+  while (
+    !own.next().done ||
+    (openTransactionSinceMs !== undefined && db.openTransactionSinceMs === openTransactionSinceMs)
+  ) {
     yield
     if (isCalledOff()) throw new StepFailure(OUTDATED)
   }
@@ -57,6 +72,6 @@ export function* outlastServer(db: Database, isCalledOff = () => false): Work {
 
 export function* awaitCopyStart(context: Context, source: NodeId): Work {
   if (context.world.mutant.flaw !== 'no wait for the copy')
-    yield* outlastServer(connectTo(context, source), context.isCalledOff)
+    yield* awaitServerTransactions(connectTo(context, source), context.isCalledOff)
   context.world.ledger.checkReplaceable(context.db, connectTo(context, source), context.local.nowMs)
 }

@@ -8,10 +8,15 @@ import type { Database, Entry, Row } from '../database.ts'
 import { connectTo, StepFailure, storeCopies } from './context.ts'
 import type { Context } from './context.ts'
 
+// The simulated steps that write the quarantine, a database's report of writes that a takeover or restore has lost. A
+// copy is the database's record of its rows of a key range, and a voided copy may be deleted unless it is kept for the
+// operator.
+
 function note(db: Database, copy: Copy, kind: Entry['kind'], rows: readonly Row[], savedAt?: string): void {
   db.disk.lost.push({ shard: copy.shard, keys: keysOf(copy), kind, rows, savedAt, atMs: db.clock.nowMs })
 }
 
+/** Reads the rows that the new owner lacks from the former owner's WAL. */
 export function list(context: Context, step: ActionOf<'list-lost'>): void {
   const [{ world, db }, { copy, successor, from, gap }] = [context, step]
   const { wal, slots } = db.disk
@@ -27,11 +32,13 @@ export function list(context: Context, step: ActionOf<'list-lost'>): void {
   if (gap !== undefined) note(db, named, 'unlisted', [])
 }
 
+/** Reports that writes were lost which cannot be listed. */
 export function unlisted(context: Context, { copy, keeps, successor, peerAt }: ActionOf<'note-unlisted'>): void {
   storeCopies(context, [keeps ? { ...voided(copy), isKept: true, ownerAt: peerAt } : voided(copy, successor?.position)])
   note(context.db, copy, 'unlisted', [])
 }
 
+/** Saves the rows that another database lacks, before their copy is deleted. */
 export function save(context: Context, { copy, peer, peerAt, at }: ActionOf<'save-rows'>): void {
   const owner = connectTo(context, peer)
   const own = context.db.rowsOf(copy).filter((row) => !owner.disk.rows.has(row))
@@ -39,6 +46,7 @@ export function save(context: Context, { copy, peer, peerAt, at }: ActionOf<'sav
   if (own.length > 0) note(context.db, copy, 'saved', own, JSON.stringify(at))
 }
 
+/** Drops saved rows if their writes are known to be elsewhere, and otherwise leaves them to the operator. */
 export function settle({ world, db }: Context, { shard, at, isKnown }: ActionOf<'settle-saved'>): void {
   const { disk } = db
   const settled = disk.lost.filter((entry) => entry.shard === shard && entry.savedAt === at)

@@ -11,7 +11,15 @@ import type { Database } from '../database.ts'
 import { assertFilters, newId, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 
-/** @param stream that is handed over */
+// The simulated steps with which a database begins, pauses (freezes) and ends (retires) its ownership of a key range. A
+// fence row permits writes to one shard. Each change reaches the standbys with a mark, a heartbeat row in the
+// replication stream.
+
+/**
+ * Stores changed ownerships, and sends them to the standbys.
+ *
+ * @param stream the subscription of an initial copy, if its ranges are to pass to the permanent one at this mark
+ */
 export function announce(context: Context, change: (at: Moment) => OwnershipChange[], stream?: string): void {
   const { db, local } = context
   const mark = db.nextMark()
@@ -29,7 +37,11 @@ export function announce(context: Context, change: (at: Moment) => OwnershipChan
 const over = (fenceRows: readonly FenceRow[], ranges: readonly KeyRange[]): FenceRow[] =>
   ranges.flatMap((keys) => overlapping(fenceRows, keys))
 
-/** It ends their transactions, also those that wait for a standby. @returns the present fence rows of these shards */
+/**
+ * Closes shards for writes and ends their transactions, including those that wait for a synchronous standby.
+ *
+ * @returns the present fence rows of these shards
+ */
 export function drain(db: Database, shards: readonly Pick<FenceRow, 'shard'>[]): FenceRow[] {
   db.close(shards)
   const fenceRows = db.disk.fenceRows.filter((fenceRow) => shards.some(({ shard }) => shard === fenceRow.shard))

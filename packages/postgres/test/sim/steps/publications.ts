@@ -6,8 +6,11 @@ import type { Filter } from '../../../src/stored/state.ts'
 import type { ActionOf } from '../../../src/streams/plan/step.ts'
 import { GLOBAL, isIn } from '../database.ts'
 import type { Database } from '../database.ts'
-import { assertFilters, outlast } from './context.ts'
+import { assertFilters, awaitOpenTransactions } from './context.ts'
 import type { Context, Work } from './context.ts'
+
+// The simulated steps that change publications and their row filters. Keys that are added to a filter count as
+// `settled` once all older transactions have ended, because those may be sent only in part.
 
 export function publish({ disk }: Database, name: string, keys: readonly KeyRange[]): void {
   disk.publications = { ...disk.publications, [name]: keys }
@@ -33,12 +36,13 @@ export function widen(db: Database, { name, reader, added }: ActionOf<'widen-fil
 
 export function* awaitOldTransactions(context: Context, name: string): Work {
   const { world, db, local } = context
-  if (world.mutant.flaw !== 'no outwait') yield* outlast(db)
+  if (world.mutant.flaw !== 'no outwait') yield* awaitOpenTransactions(db)
   const [filter, planned] = [filterOf(db.observe(), name), filterOf(local, name)]
   assertFilters(context)
   if (filter && planned) storeFilter(db, { ...filter, settled: planned.keys })
 }
 
+/** Removes keys from the filters for one subscriber, or for all, and announces that to them. */
 export function narrow(db: Database, ranges: readonly KeyRange[], reader?: NodeId): void {
   const cuts = union(ranges)
   const filters = db.disk.filters.filter(

@@ -14,10 +14,13 @@ import { narrow, awaitOldTransactions, purge, unpublish, widen } from './publica
 import { abandon, detach, fetched, makeStream, seal, unsubscribe } from './streams.ts'
 import { recordInStep, write } from './synchronous.ts'
 
+// Maps each kind of step that the real planner produces to its simulated implementation.
+
 type Runner<Kind extends Action['kind']> = (context: Context, steps: Batch<ActionOf<Kind>>) => Work | void
 
 const copies = <C>(steps: readonly { copy: C }[]): C[] => steps.map(({ copy }) => copy)
 
+/** The steps' copies (records of key ranges) that the control plane confirms this region no longer needs. */
 const released = <C extends Copy>({ world, db }: Context, steps: readonly { copy: C }[]): C[] =>
   copies(steps).filter((copy) => world.isReleased(db, copy))
 
@@ -123,8 +126,8 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'record-in-step': (context, [step]) => recordInStep(context, step),
 }
 
-/** The counterpart of `runSteps`. */
-export function* carryOut(context: Context, steps: Batch<Action>): Work {
+/** Runs a batch of steps of one kind, as the agent's `runSteps` does. */
+export function* runSteps(context: Context, steps: Batch<Action>): Work {
   const run = RUNNERS[steps[0].kind] as Runner<Action['kind']> | undefined
   if (run === undefined) throw new Error(`the model has no step "${steps[0].kind}"`)
   yield* run(context, steps) ?? []

@@ -8,9 +8,16 @@ import { stillHas } from '../../../src/streams/plan/fetch.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
 import { detached, givenUp, reachedBy, sealed, sealedAsPlanned } from '../../../src/streams/steps/detach.ts'
 import type { Database } from '../database.ts'
-import { awaitCopyStart, connectTo, newId, outlastServer, storeCopies } from './context.ts'
+import { awaitCopyStart, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { narrow, publish, purge, storeFilter } from './publications.ts'
+
+// The simulated steps that create and drop streams: subscriptions with their slots. A `steady` stream is permanent, a
+// `temporary` one makes a standby's initial copy, and a `fetch` brings rows to a new owner. With `isHome`, a stream
+// brings the global rows, which one transaction replaces.
+//
+// A copy is the database's record of its rows of a key range. When it is detached from its stream, it is either sealed
+// at the position that it has reached, or given up (voided).
 
 export function* makeStream(
   context: Context,
@@ -28,9 +35,9 @@ export function* makeStream(
   const [other, publication] = [connectTo(context, source), temporaryPublication(name)]
   if (kind === 'fetch') publish(other, publication, keys)
   if (kind === 'temporary') storeFilter(other, { name: publication, reader: db.node, keys, settled: [] })
-  // PostgreSQL shows the slot while it waits.
+  // A slot is already visible while its creation waits for open transactions.
   other.disk.slots.set(name, other.disk.wal.length)
-  yield* outlastServer(other)
+  yield* awaitServerTransactions(other)
   connectTo(context, source).disk.slots.set(name, other.disk.wal.length)
   const { tables, timeline } = local
   const stream = { name, source, kind, tables, timeline, freezes: 0, madeMs: db.clock.nowMs, failover: false }
@@ -60,7 +67,7 @@ export function* makeStream(
   forgetFilling(db, name)
   const old = keys.flatMap((each) => db.rowsOf(each))
   const [inserted, deleted] = [staged.filter((row) => !old.includes(row)), old.filter((row) => !staged.includes(row))]
-  for (const row of inserted) world.ranges.checkGiven(db.node, row)
+  for (const row of inserted) world.ranges.checkResidency(db.node, row)
   db.commit({ inserted, deleted })
   world.ledger.checkDeleted(db, deleted)
   world.home.filled(db)
@@ -105,6 +112,7 @@ export function* unsubscribe(db: Database, { name }: Stream, next = detached): W
   forgetFilling(db, name)
 }
 
+/** Ends a fetch. The rows count as complete only if the source's copy has not changed meanwhile. */
 export function fetched(context: Context, stream: Stream): Work {
   const source = connectTo(context, stream.source).observe()
   return unsubscribe(context.db, stream, (copy, at) =>

@@ -2,9 +2,12 @@ import type { ActionOf } from '../../../src/streams/plan/step.ts'
 import { StepFailure } from './context.ts'
 import type { Context, Work } from './context.ts'
 
+// The simulated steps that record in the control plane whether commits wait for the synchronous standby (`in-step`) or
+// not (`alone`). Before `in-step`, the standby must confirm all WAL written so far.
+
 const TRIAL_MS_MAX = 5_000
 
-/** A kill may come between the commit and its answer. */
+/** Writes the record. The agent may be killed between the commit and its response. */
 export function* write({ world, db, record }: Context, ...wanted: Parameters<Context['record']['asks']>): Work {
   const answer = world.synchronous.set(db, record.asks(...wanted))
   yield
