@@ -5,8 +5,8 @@ import type { ActionOf, Assignment, Step } from './step.ts'
 // Cancels running steps of the agent that have lost their purpose. A step locks its key range against other steps, so
 // one that waits for a long transaction could otherwise keep the range from taking writes.
 //
-// Example: the standby eu is to copy a range again, and waits for a transaction that someone has left open at us. Then
-// eu is told to take over. The copy is cancelled, and eu opens with the rows that it has.
+// Example: the standby eu-west is to copy a range again, and waits for a transaction that someone has left open at
+// us-east. Then eu-west is told to take over. The copy is cancelled, and eu-west opens with the rows that it has.
 
 /**
  * Whether a step waits without a time limit for applications' transactions: to stop a range's writes, or to create a

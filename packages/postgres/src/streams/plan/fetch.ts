@@ -11,9 +11,9 @@ import type { Assignment, Facts, Planned } from './step.ts'
 // Gets the rows of a key range for a database that has become its owner without a complete copy. It prevents the range
 // from opening empty, or with older rows than another database has.
 //
-// Example: eu is forced to take over during its initial copy from us. The other standby, ap, has a complete copy. Once
-// ap has stopped applying changes, eu copies the range from ap through a temporary subscription (a fetch), and then
-// opens.
+// Example: eu-west is forced to take over during its initial copy from us-east. The other standby, ap-south, has a
+// complete copy. Once ap-south has stopped applying changes, eu-west copies the range from ap-south through a temporary
+// subscription (a fetch), and then opens.
 //
 // Copies are compared by their position: the generation of the range, which rises with each change of owner, and then
 // how much of that owner's WAL they have applied.
@@ -33,22 +33,23 @@ export function waitForCopy(facts: Facts, keys: KeyRange): Planned {
  */
 export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): Planned[] {
   const { local } = facts
-  const held = reachable(facts).flatMap(({ node, copies, schema }) =>
+  const candidates = reachable(facts).flatMap(({ node, copies, schema }) =>
     within(copies, own).flatMap((copy) => (node === null ? [] : [{ node, copy, schema }])),
   )
-  const [best] = held
+  const [best] = candidates
     .flatMap(({ copy, ...of }) => (isAtRest(copy) && standsStill(copy) ? [{ ...of, copy }] : []))
     .toSorted(
       (a, b) => Number(isBefore(a.copy.position, b.copy.position)) - Number(isBefore(b.copy.position, a.copy.position)),
     )
-  const isMoving = held.some(
+  const isStillChanging = candidates.some(
     ({ copy }) =>
       copy.state === 'leading' ||
       (copy.state === 'following' && copy.position.generation >= (best?.copy.position.generation ?? 0)),
   )
+  // No copy can be from a later generation if the best one is from the previous owner, or if every database answers.
   const isNewest =
     best?.copy.position.generation === assignment.generation - 1 || reachable(facts).length === facts.peers.size
-  if (best === undefined || !isNewest || isMoving || best.schema.freezes !== local.schema.freezes)
+  if (best === undefined || !isNewest || isStillChanging || best.schema.freezes !== local.schema.freezes)
     return [waitForCopy(facts, own)]
   const copy = { ...clip(own, best.copy), shard: assignment.shard }
   const { doubted: _doubted, differs: _differs, ...peerAt } = best.copy.position
@@ -75,9 +76,9 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
  * not fit together.
  */
 export function stillHas(source: DatabaseState, copy: StreamCopy): boolean {
-  const sure = (each: FilledCopy): Position => ({ ...each.position, doubted: false })
+  const withoutDoubt = (each: FilledCopy): Position => ({ ...each.position, doubted: false })
   const same = within(source.copies, copy).filter(
-    (each) => isAtRest(each) && standsStill(each) && isSamePosition(sure(each), sure(copy)),
+    (each) => isAtRest(each) && standsStill(each) && isSamePosition(withoutDoubt(each), withoutDoubt(copy)),
   )
   return holds(same, copy)
 }

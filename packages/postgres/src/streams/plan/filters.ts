@@ -13,41 +13,43 @@ import type { Assignment, Facts, Step } from './step.ts'
 // plan prevents a region from receiving rows that it may not hold, and a standby from missing the first writes of a new
 // owner.
 //
-// Example: us owns a range with the standbys eu and ap. The publication of eu for ap already includes the range,
-// although eu writes nothing to it. When the range moves to eu, no publication changes, and ap misses nothing.
+// Example: us-east owns a range with the standbys eu-west and ap-south. The publication of eu-west for ap-south already
+// includes the range, although eu-west writes nothing to it. When the range moves to eu-west, no publication changes,
+// and ap-south misses nothing.
 //
 // So a filter has the keys that its reader may hold, whoever owns them. The owner learns them from the control plane's
 // assignments, and a standby from the owner's filter. PostgreSQL may send only a part of a transaction that was running
 // when keys were added. So keys count as `settled` only when all such transactions have ended.
 //
-// PostgreSQL 15 lacks `origin = none`, and also publishes the rows that it has received. Each would lock its original
-// at the owner. There, a filter has only the keys that its database owns.
+// PostgreSQL 15 lacks `origin = none`, so a standby also publishes the changes that it has received. The owner's apply
+// worker would lock each such row before skipping the change, and so contend with applications. On that version, a
+// filter therefore has only the keys that its database owns.
 
 /**
  * Which of the keys that a reader may hold belong in its filter.
  *
  * - `all`: also those of which this database is a standby.
- * - `led`: only those that this database owns, because one side runs PostgreSQL 15.
+ * - `owned`: only those that this database owns, because one side runs PostgreSQL 15.
  * - `present`: those that it owns or the filter already has, because the reader does not answer and its version is
  *   unknown.
  */
-type Reach = 'all' | 'led' | 'present'
+type FilterScope = 'all' | 'owned' | 'present'
 
-function reachOf({ local }: Facts, reader: DatabaseState | undefined): Reach {
-  if (Math.min(local.major, reader?.major ?? Infinity) < 16) return 'led'
+function scopeOf({ local }: Facts, reader: DatabaseState | undefined): FilterScope {
+  if (Math.min(local.major, reader?.major ?? Infinity) < 16) return 'owned'
   return reader === undefined ? 'present' : 'all'
 }
 
 /** The keys of which this database has complete rows, by its role. */
 interface Holdings {
   /** The keys that the database's own records show it to own, or to have owned until a moment ago. */
-  readonly own: readonly KeyRange[]
+  readonly recordedOwned: readonly KeyRange[]
   /** The keys that the database is assigned to own, and of which it has a complete copy. */
-  readonly led: readonly KeyRange[]
-  /** For each standby, the keys of `led` that it is to receive. */
-  readonly learned: ReadonlyMap<NodeId, readonly KeyRange[]>
+  readonly assignedOwned: readonly KeyRange[]
+  /** For each standby, the keys of `assignedOwned` that it is to receive. */
+  readonly byStandby: ReadonlyMap<NodeId, readonly KeyRange[]>
   /** For each other owner, the keys that this database holds as its standby, and so may take over. */
-  readonly followed: ReadonlyMap<NodeId, readonly KeyRange[]>
+  readonly byOwner: ReadonlyMap<NodeId, readonly KeyRange[]>
 }
 
 const holdingsOf = memo((assignments: readonly Assignment[], copies: readonly Copy[]): Holdings => {
@@ -56,9 +58,9 @@ const holdingsOf = memo((assignments: readonly Assignment[], copies: readonly Co
   )
   const leading = assignments.filter(({ role }) => role === 'leader')
   const completeKeys = union(complete)
-  const ledOf = (some: readonly Assignment[]): KeyRange[] => common(union(some), completeKeys)
+  const completeKeysOf = (some: readonly Assignment[]): KeyRange[] => common(union(some), completeKeys)
   const learners = new Set(leading.flatMap((assignment) => assignment.learners))
-  const byOwner = Map.groupBy(
+  const copiesByOwner = Map.groupBy(
     common(
       complete.filter((copy) => !isOwnership(copy)),
       union(assignments),
@@ -66,12 +68,15 @@ const holdingsOf = memo((assignments: readonly Assignment[], copies: readonly Co
     ({ position }) => position.node,
   )
   return {
-    own: union(complete.filter(isOwnership)),
-    led: ledOf(leading),
-    learned: new Map(
-      [...learners].map((node) => [node, ledOf(leading.filter((assignment) => assignment.learners.includes(node)))]),
+    recordedOwned: union(complete.filter(isOwnership)),
+    assignedOwned: completeKeysOf(leading),
+    byStandby: new Map(
+      [...learners].map((node) => [
+        node,
+        completeKeysOf(leading.filter((assignment) => assignment.learners.includes(node))),
+      ]),
     ),
-    followed: new Map([...byOwner].map(([node, some]) => [node, union(some)])),
+    byOwner: new Map([...copiesByOwner].map(([node, some]) => [node, union(some)])),
   }
 })
 
@@ -86,21 +91,25 @@ interface Difference {
 /**
  * Compares a row filter with the keys that its reader should receive.
  *
- * @param ofOwners for each owner in `followed`, the keys that this owner publishes for the same reader
+ * @param ofOwners for each owner in `byOwner`, the keys that this owner publishes for the same reader
  */
 const differenceOf = memo(
   (
     filter: Filter,
-    { led, learned, followed }: Holdings,
-    reach: Reach,
-    ...ofOwners: (readonly KeyRange[])[]
+    { assignedOwned, byStandby, byOwner }: Holdings,
+    scope: FilterScope,
+    ...ownersFilters: (readonly KeyRange[])[]
   ): Difference => {
     const inherited = union(
-      [...followed].flatMap(([owner, keys], at) => (owner === filter.reader ? keys : common(keys, ofOwners[at] ?? []))),
+      [...byOwner].flatMap(([owner, keys], at) =>
+        owner === filter.reader ? keys : common(keys, ownersFilters[at] ?? []),
+      ),
     )
     const wanted = union([
-      ...(learned.get(filter.reader) ?? []),
-      ...(reach === 'all' ? inherited : common(inherited, reach === 'led' ? led : union([...led, ...filter.keys]))),
+      ...(byStandby.get(filter.reader) ?? []),
+      ...(scope === 'all'
+        ? inherited
+        : common(inherited, scope === 'owned' ? assignedOwned : union([...assignedOwned, ...filter.keys]))),
     ])
     return {
       added: minus(wanted, filter.keys),
@@ -115,11 +124,11 @@ function differenceFor(facts: Facts, reader: NodeId): Difference {
   const filter = filterFor(local, reader) ?? { name: '', reader, keys: [], settled: [] }
   const holdings = holdingsOf(assignments, local.copies)
   // While an owner does not answer, this database's own filter stands in for that owner's, so nothing changes.
-  const ofOwners = [...holdings.followed.keys()].map((owner) => {
+  const ownersFilters = [...holdings.byOwner.keys()].map((owner) => {
     const state = peerState(facts, owner)
     return ((state && filterFor(state, reader)) ?? filter).keys
   })
-  return differenceOf(filter, holdings, reachOf(facts, peerState(facts, reader)), ...ofOwners)
+  return differenceOf(filter, holdings, scopeOf(facts, peerState(facts, reader)), ...ownersFilters)
 }
 
 /** Whether every standby of these keys would receive whole transactions if this database began to write them now. */
@@ -172,15 +181,25 @@ function planFilter(facts: Facts, reader: NodeId): Step[] {
 function planNarrowing(facts: Facts, reader: NodeId, surplus: readonly KeyRange[]): Step[] {
   const { local, assignments, limits } = facts
   const [name, theirs] = [steadyPublication(reader), peerState(facts, reader)]
-  const { own, led } = holdingsOf(assignments, local.copies)
+  const { recordedOwned, assignedOwned } = holdingsOf(assignments, local.copies)
   const narrow = (ranges: readonly KeyRange[], afterMs: number): Step[] =>
     ranges.map((keys) => ({ kind: 'narrow-filter', on: `${name} ${formatKeyRange(keys)}`, reader, keys, afterMs }))
-  // A removed standby stops following by itself. One that still follows may only be missing from this region's view for
-  // a while, so its keys stay longer.
-  const read = common(own, theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus))
+  // There are three cases, in the order of the list below:
+  // - This database owns the keys, and the reader may still apply them. A removed standby stops by itself, so this one
+  //   may only be missing from the region's view for a while. Its keys stay longest.
+  // - This database owns the keys, and the reader has stopped applying them. They go after `idleMs`.
+  // - This database neither owns the keys nor is about to. On PostgreSQL 15 they go at once, because the rows that it
+  //   receives would be published again.
+  const stillApplied = common(
+    recordedOwned,
+    theirs === undefined ? surplus : common(activeKeys(theirs.copies), surplus),
+  )
   return [
-    ...narrow(read, Math.max(limits.deleteAfterMs, limits.idleMs)),
-    ...narrow(minus(common(own, surplus), read), limits.idleMs),
-    ...narrow(minus(minus(surplus, own), led), reachOf(facts, theirs) === 'led' ? 0 : limits.idleMs),
+    ...narrow(stillApplied, Math.max(limits.deleteAfterMs, limits.idleMs)),
+    ...narrow(minus(common(recordedOwned, surplus), stillApplied), limits.idleMs),
+    ...narrow(
+      minus(minus(surplus, recordedOwned), assignedOwned),
+      scopeOf(facts, theirs) === 'owned' ? 0 : limits.idleMs,
+    ),
   ]
 }

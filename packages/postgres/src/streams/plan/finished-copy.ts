@@ -9,10 +9,11 @@ import type { Facts, Step } from './step.ts'
 
 // Prevents a standby from giving up a finished initial copy when a restore may have made it the last copy of a key range.
 //
-// Example: eu has copied all tables from the owner ap, and waits for the handover, in which ap moves the range to eu's
-// permanent subscription. Only then does the copy count as complete. But ap is restored to a time when it had no rows, so
-// the handover never comes. If eu gave its copy up, the range could never open again. So eu seals the copy: it stops
-// applying changes, and records its position. Then ap can fetch the rows from eu.
+// Example: eu-west has copied all tables from the owner ap-south, and waits for the handover, in which ap-south moves
+// the range to eu-west's permanent subscription. Only then does the copy count as complete. But ap-south is restored to
+// a time when it had no rows, so the handover never comes. If eu-west gave its copy up, the range could never open
+// again. So eu-west seals the copy: it stops applying changes, and records its position. Then ap-south can fetch the
+// rows from eu-west.
 
 /**
  * Seals the finished initial copies of a subscription if their source has lost their writes in a restore, or if no

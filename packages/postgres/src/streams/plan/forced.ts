@@ -7,8 +7,8 @@ import type { Assignment, Facts, Step } from './step.ts'
 // lease from the control plane; with that command, the operator opens it without one. This plan prevents both a gap in
 // writes when the control plane returns, and a forced range that stays open beside a new owner.
 //
-// Example: two shards of us are forced open during an outage. Afterwards the control plane still assigns the first to
-// us, so it passes to the lease without closing. The second now belongs to eu, so it closes.
+// Example: two shards of us-east are forced open during an outage. Afterwards the control plane still assigns the first
+// to us-east, so it passes to the lease without closing. The second now belongs to eu-west, so it closes.
 
 /**
  * Whether the operator has opened this shard with `force-open`. The agent's usual reasons to stop its writes then do

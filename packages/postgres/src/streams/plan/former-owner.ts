@@ -7,10 +7,10 @@ import type { ActionOf, Facts, Planned } from './step.ts'
 
 // Prevents a takeover from losing acknowledged transactions without a record.
 //
-// Example: us has committed up to LSN 900 when it is cut off, and its standby eu takes over at LSN 700. When us
-// returns, it decodes its own WAL from 700 on, and stores those transactions in the quarantine (the table
-// `meridian.lost`), from which the operator can replay them. If the list cannot be complete, it has a `gap`, and us
-// keeps its old rows too.
+// Example: us-east has committed up to LSN 900 when it is cut off, and its standby eu-west takes over at LSN 700. When
+// us-east returns, it decodes its own WAL from 700 on, and stores those transactions in the quarantine (the table
+// `meridian.lost`), from which the operator can replay them. If the list cannot be complete, it has a `gap`, and
+// us-east keeps its old rows too.
 //
 // An ownership is the time for which one database takes the writes of a key range. The new owner's ownership is the
 // successor, and its `history` has the position up to which it had applied each earlier owner's WAL. A position with a
@@ -76,9 +76,11 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
   const taken = successor.history[facts.self]
   const doubt = taken?.doubted ? DOUBTED : undefined
   if (taken !== undefined && isInOwnership(taken, ownership)) {
+    // Nothing was lost if the successor has reached the barrier at which this ownership ended.
     if (taken.barrier !== ownership.position.barrier) return after(taken, taken, doubt)
     return { from: undefined, unchanged: ownership.position, gap: doubt }
   }
+  // From here on, the successor has none of this ownership's writes, and may lack earlier ones too.
   if (ownership.isMerged) return after(ownership.since, undefined, MERGED)
   const lacked = Object.values(ownership.history).find(
     (had) => had !== undefined && lacks(facts, successor, had, had.node === ownership.base?.node),

@@ -9,10 +9,10 @@ import type { Facts, Planned, Step } from './step.ts'
 
 // Prevents an agent from deleting the last copy of acknowledged rows.
 //
-// Example: us owns a range, and its standby eu has applied its writes up to 12:00. Then us is restored from a backup of
-// 11:00. To replicate again, eu must delete its rows and copy them anew, but only eu still has that last hour. So eu
-// keeps the rows, and reports them in the quarantine: the table `meridian.lost`, which the operator reads and then
-// drops.
+// Example: us-east owns a range, and its standby eu-west has applied its writes up to 12:00. Then us-east is restored
+// from a backup of 11:00. To replicate again, eu-west must delete its rows and copy them anew, but only eu-west still
+// has that last hour. So eu-west keeps the rows, and reports them in the quarantine: the table `meridian.lost`, which
+// the operator reads and then drops.
 //
 // A copy is a database's rows of a key range. One that has been given up is `void`, and its field `was` is the position
 // that it had reached in the WAL of the database that wrote the rows, their writer. An ownership is the time for which

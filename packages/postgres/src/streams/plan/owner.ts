@@ -16,8 +16,9 @@ import { mayOpen, whyClosed } from './synchronous.ts'
 // Plans how a database begins, pauses and resumes to take the writes of a key range (a shard). It prevents a range from
 // opening with only a part of its rows, or while the former owner's changes are still being applied.
 //
-// Example: eu is told to take over while its initial copy from us is half done. If eu opened, us would later replace
-// its own complete rows with that half. So eu gives the half up, fetches a complete copy, and opens only then.
+// Example: eu-west is told to take over while its initial copy from us-east is half done. If eu-west opened, us-east
+// would later replace its own complete rows with that half. So eu-west gives the half up, fetches a complete copy, and
+// opens only then.
 //
 // An assignment is the control plane's order to own a shard. Its generation rises with each change of owner or bounds,
 // and its epoch with each new permission to write within a generation. An ownership is the database's record that it
@@ -65,7 +66,7 @@ export function needsPeers({ copies, standing }: DatabaseState, assignment: Assi
  * Whether a shard that was split off still shares an open fence row with its neighbours. It gets its own row before a
  * freeze, which would otherwise stop their writes too.
  */
-const isUncut = ({ fenceRows }: DatabaseState, assignment: Assignment): boolean =>
+const sharesFenceRow = ({ fenceRows }: DatabaseState, assignment: Assignment): boolean =>
   overlapping(fenceRows, assignment).some((row) => row.isOpen && covers(row, assignment) && !covers(assignment, row))
 
 /**
@@ -75,16 +76,16 @@ const isUncut = ({ fenceRows }: DatabaseState, assignment: Assignment): boolean 
 export function planLead(facts: Facts, assignment: Assignment): Planned[] {
   const { local, limits } = facts
   const parts = ownershipsOf(local, assignment)
-  const isHeld = !mayOpen(facts)
-  const mayWrite = !local.schema.isPaused && !isHeld
-  const freezes = assignment.freeze !== undefined && !(mayWrite && isUncut(local, assignment))
+  const awaitsSynchronous = !mayOpen(facts)
+  const mayWrite = !local.schema.isPaused && !awaitsSynchronous
+  const freezes = assignment.freeze !== undefined && !(mayWrite && sharesFenceRow(local, assignment))
   const opens = !freezes && mayWrite && assignment.leased
   if (parts === undefined) return planBegin(facts, assignment, !freezes && mayWrite)
   if (freezes)
     return isFrozenFor(parts, assignment) ? [] : [{ kind: 'freeze-fence', on: assignment, assignment, parts }]
   if (!isOpenFor(local, assignment) || !parts.every((part) => isRunningFor(part, assignment))) {
     if (opens) return [{ kind: 'open-fence', on: assignment, assignment, parts, opens }]
-    return [{ kind: 'wait', on: assignment, ...(isHeld && { obstacle: whyClosed(facts) }) }]
+    return [{ kind: 'wait', on: assignment, ...(awaitsSynchronous && { obstacle: whyClosed(facts) }) }]
   }
   return parts.length > 1 && isSettled(facts, assignment)
     ? [{ kind: 'merge-ownerships', on: assignment, assignment, parts, afterMs: limits.idleMs }]
@@ -133,7 +134,9 @@ function planBegin(facts: Facts, assignment: Assignment, mayWrite: boolean): Pla
   // everything again.
   const isEarly = parts.some((part) => !isOwnership(part) && !isSent(facts, part))
   const opening = mayWrite && !assignment.leased ? ({ opens: false, lacksLease: true } as const) : { opens: mayWrite }
-  return [{ kind: 'begin-ownership', on: assignment, assignment, parts, ...opening, ...(isEarly && settling(facts)) }]
+  return [
+    { kind: 'begin-ownership', on: assignment, assignment, parts, ...opening, ...(isEarly && filterDelay(facts)) },
+  ]
 }
 
 /**
@@ -146,7 +149,7 @@ const OWN_STEPS_FACTOR = 5
  * How long a new ownership waits for the row filters of its publications. The wait is shorter if an application's
  * transaction delays them, because that transaction may never end.
  */
-function settling({ local, limits: { settleMs } }: Facts): Pick<Step, 'afterMs' | 'soonerMs'> {
+function filterDelay({ local, limits: { settleMs } }: Facts): Pick<Step, 'afterMs' | 'soonerMs'> {
   const isHeldUp = local.writers.some(({ isHere, ageMs }) => isHere && ageMs >= settleMs)
   return { afterMs: OWN_STEPS_FACTOR * settleMs, ...(isHeldUp && { soonerMs: settleMs }) }
 }
@@ -180,6 +183,7 @@ function planUnknown(facts: Facts, assignment: Assignment, keys: KeyRange): Plan
     return [{ kind: 'wait', on: keys, obstacle }]
   }
   if (peers.some(({ copies }) => overlapping(copies, keys).length > 0)) return claim(facts, assignment, keys)
+  // A range in its first generation has had no other owner, so a database that fails to answer need not be waited for.
   const isKnown = [...facts.peers.values()].every(
     (state) => typeof state === 'object' || (state !== undefined && assignment.generation === 1),
   )

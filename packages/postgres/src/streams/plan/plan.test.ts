@@ -16,7 +16,8 @@ import { AGENT_LIMITS } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
-// What the simulation has no event for, or meets seldom. Each case changes a pool at rest, in which `eu` follows `us`.
+// Tests the planner in situations that the simulation seldom or never generates. Each case changes the state of two
+// idle databases, of which `eu` is the standby of `us`.
 
 const [US, EU, AP] = NODES
 const world = new World({ seed: 0, majors: [17, 17] })
@@ -29,7 +30,7 @@ const EMPTY = { copies: [], fenceRows: [], open: {} }
 const WRITTEN: Position = { ...ownership.position, n: 9, lsn: 500, wallMs: 2_000 }
 
 type Change = Partial<DatabaseState>
-/** A text: the database does not answer. */
+/** The other database: changes to its state, the reason that it does not answer, or undefined while a poll is pending. */
 type Peer = Change | string | undefined
 
 const changed = (state: DatabaseState, peer: Peer) => (typeof peer === 'object' ? { ...state, ...peer } : peer)
@@ -51,7 +52,7 @@ function nameOf(step: Planned): string {
   return step.afterMs === undefined ? step.kind : `${step.kind} later`
 }
 
-/** The steps on a thing, or else on keys. */
+/** The planned steps that lock the name `thing`, or by default those that lock key ranges. */
 const stepsOn = (facts: Facts, thing?: string): string =>
   plan(facts)
     .filter(({ on }) => (thing === undefined ? typeof on !== 'string' : on === thing))

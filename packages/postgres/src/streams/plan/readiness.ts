@@ -6,8 +6,9 @@ import type { Assignment, Facts } from './step.ts'
 
 // Prevents a planned move from leaving a key range (a shard) without a standby.
 //
-// Example: a range moves from us to ap, which has only just copied it. If ap took writes before us had subscribed to
-// ap, us would miss them and have to copy the whole range again. Until then, no database could take over.
+// Example: a range moves from us-east to ap-south, which has only just copied it. If ap-south took writes before
+// us-east had subscribed to ap-south, us-east would miss them and have to copy the whole range again. Until then, no
+// database could take over.
 
 /**
  * Whether the owner and the other standbys of a shard could follow this database without a new copy: it publishes the

@@ -8,8 +8,8 @@ import type { Assignment, Facts, Planned } from './step.ts'
 
 // Prevents a database that was restored from a backup from taking writes as if nothing were missing.
 //
-// Example: us is restored to 11:00, while its standby eu has its writes up to 12:00. If us opened, the two would
-// diverge. So us stays closed until the operator moves its ranges to eu, or accepts the loss.
+// Example: us-east is restored to 11:00, while its standby eu-west has its writes up to 12:00. If us-east opened, the
+// two would diverge. So us-east stays closed until the operator moves its ranges to eu-west, or accepts the loss.
 //
 // A restored disk can look like a plain restart, so each boot (one run of the server) is checked. Its standing begins
 // as `started`, or as `restored` if the replication slots are gone. It becomes `behind` if another database has writes

@@ -14,7 +14,7 @@ it('keeps every rule in each story, and under random faults', { timeout: 0 }, ()
   for (const trace of traces(COUNT)) expect(failureOf(trace)).toBeUndefined()
 })
 
-it('tells a failure as a story that fails without the generator', { timeout: 0 }, () => {
+it('reports a failure as a story that fails without the generator', { timeout: 0 }, () => {
   const [, rule, mutant] = MUTANTS.find(([name]) => name === 'drops no slot') ?? expect.unreachable()
   const failing =
     traces(COUNT).find((trace) => simulate(trace, mutant).violation?.rule === rule) ?? expect.unreachable()

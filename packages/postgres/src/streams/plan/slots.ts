@@ -12,9 +12,9 @@ import { forgottenWriter } from './writers.ts'
 // Plans the replication slots of this database. It prevents two failures: an abandoned slot that fills the disk, and
 // the removal of WAL that is needed to list the transactions that a takeover has lost.
 //
-// Example: eu takes over one range at LSN 700 of us, and goes on replicating other ranges from us. Its subscription
-// skips the later rows of that range, but confirms them, so its slot moves to 900. The spare slot, which no
-// subscription reads, stays at 700, and us can still decode the lost transactions from it.
+// Example: eu-west takes over one range at LSN 700 of us-east, and goes on replicating other ranges from us-east. Its
+// subscription skips the later rows of that range, but confirms them, so its slot moves to 900. The spare slot, which
+// no subscription reads, stays at 700, and us-east can still decode the lost transactions from it.
 //
 // The pool is the set of databases that share the sharded tables. A stream is a subscription between two of them, with
 // its slot, and its reader is the subscriber. A copy is a database's rows of a key range; the owner's copy is an
@@ -127,7 +127,7 @@ function planSpare(facts: Facts): Step[] {
   if (confirmed === null) return []
   const lsn = [...facts.peers.keys()]
     .flatMap((node) => neededBy(facts, node, confirmed))
-    .concat(fetchable(ownOwnerships(local.copies), facts.assignments))
+    .concat(fetchableLsns(ownOwnerships(local.copies), facts.assignments))
     .filter((needed) => needed >= confirmed && local.lsn - needed <= limits.slotBytesMax)
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
@@ -141,7 +141,7 @@ function planSpare(facts: Facts): Step[] {
  * The LSNs at which this database stopped owning ranges that it is still assigned. A new owner without rows may fetch
  * them at that position. If the range then returns here and is taken over again, the lost transactions begin there.
  */
-const fetchable = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
+const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts['assignments']): number[] =>
   ownerships
     .filter((each) => each.state === 'retired' && overlapping(assignments, each).length > 0)
     .flatMap(({ position }) => position.lsn ?? []),
@@ -160,18 +160,21 @@ function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[]
   if (theirs === undefined) return [oldest]
   const steady = steadyFrom(theirs, self)
   // A standby that crashes may lose what it has applied but not confirmed.
-  const kept = Math.min(markOf(theirs, steady?.name)?.lsn ?? 0, usableSlot(local, steady?.name)?.confirmed ?? Infinity)
-  const streamed = steady === undefined ? [] : [Math.max(oldest, kept)]
-  return [...streamed, ...placesOf(theirs.copies, ownerships, steady?.name)]
+  const durableLsn = Math.min(
+    markOf(theirs, steady?.name)?.lsn ?? 0,
+    usableSlot(local, steady?.name)?.confirmed ?? Infinity,
+  )
+  const streamed = steady === undefined ? [] : [Math.max(oldest, durableLsn)]
+  return [...streamed, ...stoppedLsnsOf(theirs.copies, ownerships, steady?.name)]
 }
 
 /**
  * For each complete copy of another database that does not follow its subscription `steady`: the LSN up to which it has
  * the writes of this database's ownerships.
  */
-const placesOf = memo(
+const stoppedLsnsOf = memo(
   (copies: readonly Copy[], ownerships: readonly Ownership[], steady: string | undefined): number[] => {
-    const places = ownerships.flatMap((ownership) =>
+    const lsns = ownerships.flatMap((ownership) =>
       overlapping(copies, ownership).flatMap((copy) => {
         if (copy.state === 'void' || copy.state === 'copying') return []
         if (copy.state === 'following' && copy.stream === steady) return []
@@ -179,6 +182,6 @@ const placesOf = memo(
         return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]
       }),
     )
-    return [...new Set(places)]
+    return [...new Set(lsns)]
   },
 )

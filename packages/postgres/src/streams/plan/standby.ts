@@ -24,8 +24,9 @@ import { blockingWriter } from './writers.ts'
 // Plans how a standby gets a copy of a key range (a shard), and keeps it through changes of the owner. It prevents a
 // standby from applying a new owner's changes to rows that differ from those with which that owner began.
 //
-// Example: us fails, and eu takes over at LSN 700 of us. The other standby, ap, had applied up to 650. If ap simply
-// followed eu, it would lack 650 to 700 for ever. So ap stops its copy, and copies the range again from eu.
+// Example: us-east fails, and eu-west takes over at LSN 700 of us-east. The other standby, ap-south, had applied up to
+// 650. If ap-south simply followed eu-west, it would lack 650 to 700 for ever. So ap-south stops its copy, and copies
+// the range again from eu-west.
 //
 // A copy is `void` (empty or given up), `copying` (in its initial copy), `following` (complete, and applying changes)
 // or `sealed` (complete, and stopped at a known position). A stream is a subscription with its slot: each source has

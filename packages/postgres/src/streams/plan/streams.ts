@@ -26,9 +26,9 @@ import type { Assignment, Facts, Planned, Step } from './step.ts'
 // Plans the streams that this database reads. A stream is a logical subscription with its slot at the source. The plan
 // prevents a subscription that has skipped transactions, which PostgreSQL does not report, from passing for a good one.
 //
-// Example: the standby eu is restored from a backup. Its slot at us has confirmed later transactions, and never sends
-// them again. The source's marks, which are numbered heartbeats, then jump from 40 to 90. This is a hole: the stream is
-// dropped and created anew, and its ranges are copied again.
+// Example: the standby eu-west is restored from a backup. Its slot at us-east has confirmed later transactions, and
+// never sends them again. The source's marks, which are numbered heartbeats, then jump from 40 to 90. This is a hole:
+// the stream is dropped and created anew, and its ranges are copied again.
 //
 // Each source has one `steady` stream for all key ranges. A `temporary` stream brings the initial copy of some ranges,
 // and hands them over to the steady one. A `fetch` brings rows to a new owner that has none. A copy is this database's
@@ -196,7 +196,7 @@ function isStuck(
 ): boolean {
   const { level, freezes } = local.schema
   // An odd level means that a schema change is half done.
-  const isSameForm =
+  const isSameSchema =
     level % 2 === 0 &&
     source.schema.level >= level &&
     source.schema.freezes === freezes &&
@@ -204,7 +204,7 @@ function isStuck(
   // A source without an agent sends no marks, so a silent stream is stuck only if the source has sent a later one.
   const isBehind = (ownMark(source)?.n ?? 0) > (mark?.n ?? 0)
   const owesList = ownOwnerships(local.copies).some(({ state }) => state === 'retired')
-  return errors > 0 && isSameForm && isBehind && !owesList && (isEmpty || (mark !== undefined && mark.level < level))
+  return errors > 0 && isSameSchema && isBehind && !owesList && (isEmpty || (mark !== undefined && mark.level < level))
 }
 
 /**

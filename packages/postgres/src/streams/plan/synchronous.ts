@@ -11,8 +11,8 @@ import type { Facts, Recorded, Step } from './step.ts'
 // Plans synchronous replication to a standby in another region. It prevents that standby from taking over automatically
 // while it lacks acknowledged commits.
 //
-// Example: the standby eu fails, and us stops waiting for it so that writes go on. Then us fails, and eu returns first.
-// Nothing in its own database shows eu that it has missed commits.
+// Example: the standby eu-west fails, and us-east stops waiting for it so that writes go on. Then us-east fails, and
+// eu-west returns first. Nothing in its own database shows eu-west that it has missed commits.
 //
 // So the global tier, the consensus store that all regions share, has a record of each database: `in-step` or `alone`.
 // A standby takes over automatically only if it says `in-step`. The agent records `alone` before commits stop waiting,
@@ -71,6 +71,7 @@ function inOrder(facts: Facts, recorded: Recorded, change: Step | undefined): St
   const { local, synchronousStandby: standby } = facts
   const alone: Step = { kind: 'record-alone', on, standby }
   if (recorded.standby !== standby || (recorded.state === 'in-step' && !isSynchronous(local))) return [alone]
+  // Spreading `alone` over the change keeps the change's delay, so the record is written when the change becomes due.
   if (recorded.state === 'in-step') return change === undefined ? [] : [{ ...change, ...alone }]
   const stream = joiningStream(facts)
   if (standby !== undefined && stream !== undefined && local.synchronousNames === namesFor(facts, stream)) {
