@@ -21,7 +21,6 @@ import { messageOf, nodeId, poolName, regionId, RELEASE, zoneId } from '@meridia
 import type { NodeId, Release } from '@meridian/topology'
 import { afterAll, beforeAll, vi } from 'vitest'
 import { dropSlot, removeStreams } from '../../packages/postgres/src/stored/remove-streams.ts'
-import { REGION_TIMING } from '../../packages/region/src/region-timing.ts'
 import { systemPorts } from '../../packages/server/src/region-server.ts'
 import { knownStep } from './agent-steps.ts'
 import { CLUSTER_STARTING, CommandError, untilWith } from './command-error.ts'
@@ -169,7 +168,6 @@ async function fencedDatabases(options: RegionsOptions): Promise<readonly TestDa
 
 export async function startPostgresRegions(options: RegionsOptions): Promise<PostgresRegions> {
   steadyWallClock()
-  Object.assign(REGION_TIMING, { unfollowGraceMs: options.unfollowGraceMs ?? UNFOLLOW_GRACE_MS })
   const made = await fencedDatabases(options)
   return onFreePorts(() => startAround(made, options))
 }
@@ -191,7 +189,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
     return log
   }
   const broken: string[] = []
-  const control = await startControlPlane(stack, logger, broken, options.release)
+  const control = await startControlPlane(stack, logger, broken, options)
   const cut = { streams: new Set<Name>(), regions: new Set<Name>() }
   const membersOf = (name: Name): Pick<PostgresServer, 'port'>[] =>
     [servers[NAMES.indexOf(name)] ?? [], options.members?.[name] ?? []].flat()
@@ -397,7 +395,7 @@ async function startControlPlane(
   stack: AsyncDisposableStack,
   logger: (name: string) => Logger,
   broken: string[],
-  release = RELEASE,
+  { release = RELEASE, unfollowGraceMs = UNFOLLOW_GRACE_MS }: RegionsOptions,
 ) {
   const { path } = stack.use(await tempDir('postgres-regions-'))
   const addresses = new Map<Name, string>()
@@ -460,7 +458,8 @@ async function startControlPlane(
     }
     let isPlanned = false
     const isStopPlanned = (): boolean => isPlanned
-    const server = await startRegionServer({ config, place, ports, log, onFailure, release, isStopPlanned })
+    const limits = { unfollowGraceMs }
+    const server = await startRegionServer({ config, place, ports, log, onFailure, release, limits, isStopPlanned })
     running.use(server)
     stops.set(name, (how) => {
       isPlanned = how === 'planned'

@@ -55,7 +55,8 @@ export interface RegionServerOptions {
   readonly services?: readonly Service[]
   /** Default: the release of this source. */
   readonly release?: Release
-  readonly limits?: LargeRegionLimits | undefined
+  /** Replaces defaults of `REGION_TIMING` that have no configuration key. Simulations and tests lower them. */
+  readonly limits?: (LargeRegionLimits & { readonly unfollowGraceMs?: number }) | undefined
   readonly log: Logger
   /** Called when a loop failed without which the server is unsafe. The process should then end and be started again. */
   readonly onFailure: (loop: string, error: unknown) => void
