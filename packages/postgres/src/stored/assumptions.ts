@@ -117,6 +117,10 @@ export interface DatabaseAssumption extends Pick<TableAssumption, 'endangersCopi
   readonly message: string
 }
 
+/** What goes wrong in a session with `session_replication_role = replica`. The fence still checks each row that it writes. */
+export const REPLICA_ROLE_EFFECT =
+  "Meridian's triggers for TRUNCATE, child tables, changes of tenant and deletes of global rows do not fire"
+
 export const DATABASE_ASSUMPTIONS: readonly DatabaseAssumption[] = [
   {
     breakers: `select pubname from meridian.stamp join pg_publication on pubname = name where ${PUBLISHES_WRONGLY}`,
@@ -133,8 +137,7 @@ export const DATABASE_ASSUMPTIONS: readonly DatabaseAssumption[] = [
     breakers: `select current_database() where exists (select from pg_db_role_setting
         where setrole = 0 and setdatabase in (0, ${THIS_DATABASE}) and 'session_replication_role=replica' ilike any(setconfig))
       or exists (select from pg_settings where name = 'session_replication_role' and reset_val = 'replica' and source = 'configuration file')`,
-    message:
-      'sessions of the database %s begin with session_replication_role = replica, so they pass the fence. `meridian postgres check` prints the fix',
+    message: `sessions of the database %s begin with session_replication_role = replica, so ${REPLICA_ROLE_EFFECT}. \`meridian postgres check\` prints the fix`,
   },
 ]
 

@@ -4,6 +4,7 @@ import type { Database } from '../../db/connection.ts'
 import { MAJOR_MIN } from '../../db/local/programs.ts'
 import { otherManager, providerOf } from '../../db/providers.ts'
 import type { Provider } from '../../db/providers.ts'
+import { REPLICA_ROLE_EFFECT } from '../../stored/assumptions.ts'
 import { connectionFindings, WITHOUT_CONNECTION } from './connection-findings.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -144,7 +145,7 @@ async function settingFindings(db: Database, major: number, provider: Provider |
     )
   const role = settings.get('session_replication_role')
   if (role?.setting === 'replica' && ['configuration file', 'command line'].includes(role.source))
-    change(refused, role.name, 'origin', 'is replica, so the fence checks no write.')
+    change(refused, role.name, 'origin', `is replica, so ${REPLICA_ROLE_EFFECT}.`)
   if (text('synchronous_standby_names')?.includes('*')) {
     const message =
       'has *, so a stream to another region can confirm commits in the place of your standbys. List them by name.'
@@ -170,7 +171,7 @@ async function settingFindings(db: Database, major: number, provider: Provider |
 
 /**
  * Reports roles and databases with a stored `session_replication_role = replica`. Ordinary triggers do not fire in their
- * sessions, so their writes bypass the fence.
+ * sessions. Meridian still refuses their writes to tenants that another database owns, but its other triggers are skipped.
  */
 async function replicaFindings(db: Database): Promise<Finding[]> {
   const name = 'session_replication_role'
@@ -185,7 +186,7 @@ async function replicaFindings(db: Database): Promise<Finding[]> {
       (role === null ? refused : warning)(
         'setting',
         name,
-        `is replica for ${role ?? 'all roles'}, whose writes the fence does not check.`,
+        `is replica for ${role ?? 'all roles'}, so ${REPLICA_ROLE_EFFECT}.`,
         sql,
       ),
     )
