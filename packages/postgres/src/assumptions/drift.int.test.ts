@@ -53,10 +53,10 @@ afterAll(() => started.disposeAsync())
 
 describe.each(findPostgres())('a database on PostgreSQL $major', (programs) => {
   let server, other, admin, watch
-  const watchOf = (database, peer) =>
+  const watchOf = (database, peer?) =>
     new DriftWatch({
       address: database.address(),
-      peers: new Map([[nodeId('eu-pg'), { address: peer.address(), state: {} }]]),
+      peers: new Map(peer && [[nodeId('eu-pg'), { address: peer.address(), state: {} }]]),
       clock: systemClock,
     })
   beforeAll(async () => {
@@ -166,7 +166,9 @@ describe.each(findPostgres())('a database on PostgreSQL $major', (programs) => {
     const itsOwn = watchOf(other, own)
     await admin.query(change)
     const found = [await poll(itsOwn), await findings('unsupported-object', [other])]
+    const withoutPeers = await poll(watchOf(other))
     await admin.query(undo)
+    expect(withoutPeers).toEqual([expect.stringContaining(text)])
     expect(found).toEqual([[expect.stringContaining(text)], [expect.stringMatching(`^warning: .*${text}`)]])
     expect(await poll(itsOwn)).toEqual([])
   })

@@ -41,6 +41,15 @@ select common, local, concat(common, local, ${FINGERPRINT_SQL}) as fingerprint,
 from (select array(select relation::oid from meridian.listed_table order by 1) as common,
   array(select relation::oid from meridian.local_table order by 1) as local) listed`
 
+async function readSummary(db: Database): Promise<Summary> {
+  const [summary] = await rows<Summary>(db, SUMMARY_SQL)
+  if (summary === undefined) throw new Error('assertion: the summary of the catalogs has no row')
+  return summary
+}
+
+const refusedNotes = async (db: Database, tables: ListedTables): Promise<string[]> =>
+  (await findRefusedObjects(db, tables)).map(({ subject, message }) => `${subject} ${message}`)
+
 type Reading = Summary & { readonly definitions: Definitions }
 
 /**
@@ -82,6 +91,7 @@ export class DriftWatch {
   }
 
   async poll(signal: AbortSignal): Promise<void> {
+    if (this.#options.peers.size === 0) return this.#pollAlone(signal)
     let own: Reading | undefined
     for (const [node, peer] of this.#options.peers) {
       let last: string[]
@@ -104,13 +114,20 @@ export class DriftWatch {
     }
   }
 
+  /** A database without peers has nothing to compare, but its refused objects would be missing from its first standby. */
+  async #pollAlone(signal: AbortSignal): Promise<void> {
+    const read = async (db: Database): Promise<string[]> => refusedNotes(db, await readSummary(db))
+    this.#refused = await askPeer(this.#options.address, read, ANSWER_MS_MAX, signal).catch((error: unknown) => {
+      signal.throwIfAborted()
+      return isLockFailure(error) ? this.#refused : [`the kinds of objects cannot be checked: ${messageOf(error)}`]
+    })
+  }
+
   /** Reads the definitions again only if the catalogs have changed. It needs a new session to see the default settings. */
   #read(node: NodeId | undefined, address: DatabaseAddress, signal: AbortSignal): Promise<Reading> {
     const read = async (db: Database): Promise<Reading> => {
-      const [summary] = await rows<Summary>(db, SUMMARY_SQL)
-      if (summary === undefined) throw new Error('assertion: the summary of the catalogs has no row')
-      if (node === undefined)
-        this.#refused = (await findRefusedObjects(db, summary)).map(({ subject, message }) => `${subject} ${message}`)
+      const summary = await readSummary(db)
+      if (node === undefined) this.#refused = await refusedNotes(db, summary)
       const before = this.#readings.get(node)
       const definitions =
         before?.fingerprint === summary.fingerprint
