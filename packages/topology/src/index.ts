@@ -391,7 +391,13 @@ export { clientName, isClientName } from './ids.ts'
 /** @internal */
 export { nodeRelease } from './nodes/node-release.ts'
 /** @internal */
-export { ENDLESS_LEASE_VERSION, IN_STEP_VERSION, PLANNED_STOP_VERSION, SHARED_STREAMS_VERSION } from './release.ts'
+export {
+  ENDLESS_LEASE_VERSION,
+  IN_STEP_VERSION,
+  isOlderVersion,
+  PLANNED_STOP_VERSION,
+  SHARED_STREAMS_VERSION,
+} from './release.ts'
 /** @internal */
 export {
   formatTenant,

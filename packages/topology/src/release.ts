@@ -63,10 +63,11 @@ const WRITTEN_SINCE = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']
 export function canRun(version: string, clusterVersion: number): boolean {
   const since = WRITTEN_SINCE[clusterVersion - 1]
   // Only a later release can write a format that this one does not know.
-  return since === undefined ? isBefore(RELEASE.version, version) : !isBefore(version, since)
+  return since === undefined ? isOlderVersion(RELEASE.version, version) : !isOlderVersion(version, since)
 }
 
-const isBefore = (a: string, b: string): boolean => a.localeCompare(b, 'en', { numeric: true }) < 0
+/** Whether the version `a` precedes `b`, as 0.9.0 precedes 0.10.0. */
+export const isOlderVersion = (a: string, b: string): boolean => a.localeCompare(b, 'en', { numeric: true }) < 0
 
 /** The part of its release that a process tells others. */
 export type ReportedRelease = Pick<Release, 'version' | 'format'>

@@ -1,4 +1,4 @@
-import { MeridianError } from '@meridian/topology'
+import { isOlderVersion, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { GlobalView } from '../global-view.ts'
 
@@ -18,7 +18,7 @@ export function checkNamedTarget(view: Pick<GlobalView, 'ranges' | 'regions'>, l
       `${target} is not a standby of any range of ${lost}. Name one of: ${[...standbys].toSorted().join(', ')}`,
     )
   for (const { region, releases = [] } of view.regions.values()) {
-    const older = releases.find(({ version }) => version.localeCompare(OBEYED_SINCE, 'en', { numeric: true }) < 0)
+    const older = releases.find(({ version }) => isOlderVersion(version, OBEYED_SINCE))
     if (region !== lost && older !== undefined)
       throw new MeridianError(
         'VERSION_MISMATCH',

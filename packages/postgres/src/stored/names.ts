@@ -21,7 +21,11 @@ export const tagOf = (node: NodeId): string => getOrInsert(tags, node, () => dig
 /** The name of both the slot at the source and the subscription at the reader. */
 export const streamName = (id: string, reader: NodeId): string => `meridian_${id}_${tagOf(reader)}`
 
-export const isStreamName = (name: string): boolean => /^meridian_[\da-f]{12}_[\da-f]{12}$/.test(name)
+/** A regular expression for the results of {@link streamName}, which works both in SQL and in JavaScript. */
+export const STREAM_NAME_PATTERN = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
+const STREAM_NAME = new RegExp(STREAM_NAME_PATTERN)
+
+export const isStreamName = (name: string): boolean => STREAM_NAME.test(name)
 
 export const isReadBy = (stream: string, reader: NodeId): boolean => stream.endsWith(`_${tagOf(reader)}`)
 

@@ -4,7 +4,7 @@ import type { NodeId } from '@meridian/topology'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName } from '../db/quoting.ts'
-import { signatureOf } from './names.ts'
+import { signatureOf, STREAM_NAME_PATTERN } from './names.ts'
 import { DROP_COPY_ORIGINS } from './own-writes.ts'
 import { unpinStreamSettings } from './stream-settings.ts'
 
@@ -15,7 +15,6 @@ const IN_USE = '55006'
 const TRIES_MAX = 500
 export const OWN_SUBSCRIPTION =
   'from pg_subscription where subname = $1 and subdbid = (select oid from pg_database where datname = current_database())'
-const STREAM = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
 
 /**
  * Drops what the agent has made outside the schema `meridian`: subscriptions, slots, publications, origins and settings.
@@ -25,9 +24,9 @@ export async function removeStreams(db: Database): Promise<void> {
   const names = async (sql: string): Promise<string[]> =>
     (await rows<{ name: string }>(db, sql)).map(({ name }) => name)
   const subscriptions = await names(`select subname as name from pg_subscription
-    where subname ~ '${STREAM}' and subdbid = (select oid from pg_database where datname = current_database())`)
+    where subname ~ '${STREAM_NAME_PATTERN}' and subdbid = (select oid from pg_database where datname = current_database())`)
   const slots = await names(`select slot_name as name from pg_replication_slots
-    where database = current_database() and slot_name ~ '${STREAM}|^meridian_spare_[0-9]+$'`)
+    where database = current_database() and slot_name ~ '${STREAM_NAME_PATTERN}|^meridian_spare_[0-9]+$'`)
   const awaited = (await value<string>(db, 'show synchronous_standby_names')) ?? ''
   const node = await value<NodeId>(db, 'select node from meridian.agent')
   // Each commit would wait for these streams for ever.

@@ -35,7 +35,6 @@ export type SequenceFault = 'increment' | 'offset' | 'behind-rows' | 'behind-pee
 
 export interface SequenceChange {
   readonly fault: SequenceFault
-  /** Undefined if the other databases leave no offset free. */
   /** The new increment, and a value with the new offset. Undefined if the other databases leave no offset free. */
   readonly wanted: Progression | undefined
   /** The sequence must continue beyond this value. */

@@ -1,3 +1,5 @@
+import { STREAM_NAME_PATTERN } from '../names.ts'
+
 // From PostgreSQL 16 on, Meridian's subscriptions between regions (streams) have `origin = none`, so that no row returns to
 // its sender. They therefore skip every transaction with a replication origin. The rows of a user's own subscription, for
 // example, would reach no other region, and a failover would lose them. So the fence, Meridian's triggers on each
@@ -6,10 +8,12 @@
 /** SQL: streams from this server skip the transactions that have a replication origin. */
 export const SKIPS_ORIGINS = `current_setting('server_version_num')::integer >= 160000`
 
-/** A regular expression for the names of Meridian's subscriptions and their slots. */
-export const STREAM_NAME_PATTERN = '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'
-
-/** A PL/pgSQL statement that refuses a session with a replication origin. Ordinary roles pay only for one cached privilege check. */
+/**
+ * A PL/pgSQL statement that refuses a session with a replication origin. Ordinary roles pay only for one cached privilege check.
+ *
+ * The fence needs it both at a write and at the commit, because a session can set and reset its origin inside a transaction.
+ * Logical decoding skips a row that was written under an origin, and also a whole transaction that commits under one.
+ */
 export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
     and meridian.has_origin() then perform meridian.refuse_origin(); end if;`
 

@@ -3,6 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { BASE_LOCKS } from '../fence/fence-sql.ts'
+import { STREAM_NAME_PATTERN } from '../names.ts'
 import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 import { replicaWriteSql } from './replica-write-sql.ts'
@@ -27,7 +28,7 @@ create or replace function meridian.own_stream() returns text language plpgsql a
 begin
   if current_setting('meridian.stream', true) <> '' then return current_setting('meridian.stream'); end if;
   return set_config('meridian.stream', coalesce((select subname::text from pg_catalog.pg_stat_subscription
-    where pid = pg_backend_pid() and subname ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'), '-'), false);
+    where pid = pg_backend_pid() and subname ~ '${STREAM_NAME_PATTERN}'), '-'), false);
 end $$;
 
 -- Whether the tenant is replicated by the stream "own". A row without a version is from 0.4.0, whose streams need no guard.
