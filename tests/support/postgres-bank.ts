@@ -67,8 +67,8 @@ export interface Bank extends AsyncDisposable {
   readonly acknowledged: ReadonlyMap<string, Name>
   /** Those that failed without a refusal, and may have committed. */
   readonly unknown: ReadonlySet<string>
-  /** Until this database has acknowledged so many more transactions of each of these tenants. */
-  wrote(site: Branch, count?: number, tenants?: readonly number[]): Promise<void>
+  /** Until this database, or one of these, has acknowledged so many more transactions of each of these tenants. */
+  wrote(sites: Branch | readonly Branch[], count?: number, tenants?: readonly number[]): Promise<void>
   stop(): Promise<void>
   /** Stops, and waits until these databases have the same rows. @returns the acknowledged transactions that they lack */
   missing(sites?: readonly Branch[]): Promise<string[]>
@@ -132,10 +132,13 @@ export async function startBank(
     acknowledged,
     unknown,
     stop,
-    async wrote({ name }, count = 3, of = tenants) {
+    async wrote(sites, count = 3, of = tenants) {
+      const names = [sites].flat().map(({ name }) => name)
       const before = new Map(counts)
       const since = (key: string): number => (counts.get(key) ?? 0) - (before.get(key) ?? 0)
-      await regions.until(`${name} takes writes`, () => of.every((tenant) => since(`${name} ${tenant}`) >= count))
+      await regions.until(`${names.join(' or ')} takes writes`, () =>
+        of.every((tenant) => names.some((name) => since(`${name} ${tenant}`) >= count)),
+      )
     },
     async missing(sites = regions.sites) {
       await stop()

@@ -73,14 +73,14 @@ async function finished({ until, sites }: Regions): Promise<void> {
   for (const site of sites) await until(`${site.name} is upgraded`, async () => (await site.sql(left)).length === 0)
 }
 
-/** `eu` takes over, and lacks the last transactions of `us`. That stays cut off. */
+/** The best standby takes over, and lacks the last transactions of `us`, which stays cut off. Old servers do not allow `--to`. */
 async function loseOwner(regions: Regions): Promise<void> {
-  const { us, eu, bank } = regions
+  const { us, sites, bank } = regions
   regions.cutStreams('us', true)
   await bank.wrote(us)
   regions.cutOff('us', true)
-  await regions.failOver('us', 'eu')
-  await bank.wrote(eu)
+  await regions.failOver('us')
+  await bank.wrote(sites.filter((site) => site !== us))
 }
 
 /** As an agent of 0.4.0 does once a minute. */
