@@ -55,6 +55,10 @@ async function spread(regions: PostgresRegions, to: Name): Promise<void> {
 const move = ({ until, command }: PostgresRegions, range: string, to: Name): Promise<string> =>
   until(`${range} moves to ${to}`, () => command(`range transfer ${range} --to ${to}`), MOVE_ABORTED)
 
+/** What `region failover` would do, on one line. */
+const failoverPlan = async ({ command }: PostgresRegions, lost: Name): Promise<string> =>
+  (await command(`region failover ${lost} --dry-run --even-alive`, [0, 6])).replaceAll(/\s+/g, ' ')
+
 function third({ sites }: PostgresRegions): Site {
   if (sites[2] === undefined) throw new Error('three servers are needed')
   return sites[2]
@@ -227,6 +231,11 @@ describe('the home', () => {
     regions.cutStreams('eu', false)
     // The tenants first, while there is no home.
     await until('a tenant is served', () => eu.sql('insert into members values (20, 1)'))
+    await until('the plan prefers the newer global rows', async () =>
+      /ap +chosen.*has the newest global rows.*eu +possible.*has older global rows than ap/.test(
+        await failoverPlan(regions, 'us'),
+      ),
+    )
     await regions.failOver('us', 'eu')
     await until('the new home takes writes', () => eu.sql('insert into users values (2001)'))
     await arrived(regions, ap, 'users where id = 2001')
@@ -270,6 +279,7 @@ describe('the home', () => {
       ap.positions().every(({ installing, obstacle }) => !installing && !obstacle),
     )
     regions.cutOff('eu', true)
+    expect(await failoverPlan(regions, 'eu')).toContain('lacks the global rows')
     await regions.failOver('eu')
     await regions.noted(ap, /stays closed without the global rows/)
     await expect(ap.sql('insert into notes values (60)')).rejects.toThrow('NOT_LEADER')

@@ -4,6 +4,8 @@
 // time. The range goes to the second, because its replication position is higher. The configured order only decides between equals.
 import { formatMs } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
+import { isHomeRange, judgeGlobalRows } from './global-rows.ts'
+import type { GlobalRowsVerdict } from './global-rows.ts'
 import type { StandbyFacts, TakeRight, TakeVerdict, TakeWorld } from './takeover-plan.ts'
 
 /** A standby of a range, as a possible new owner. `objection` and `doubt` complete a sentence that begins with the region. */
@@ -16,35 +18,46 @@ export interface Candidate {
   readonly doubt: string | undefined
   /** The objection is a possible loss of writes, which an operator may accept. */
   readonly isBeyondLimit: boolean
+  /** The owner's commits wait for this standby, so it has every acknowledged write. */
+  readonly isInStep: boolean
+  readonly globalRows: GlobalRowsVerdict
 }
 
 /** Returns all standbys of a range, the best first. Those that cannot take the range come last. */
 export function rankStandbys(range: RangeDescriptor, right: TakeRight, world: TakeWorld): Candidate[] {
-  const judged = range.standbys.map((region) => {
-    const facts = world.standbyFacts(range.rangeId, region)
+  const standbys = range.standbys.map((region) => ({ region, facts: world.standbyFacts(range.rangeId, region) }))
+  const judged = standbys.map(({ region, facts }): Candidate => {
     const copy: CopyVerdict = range.status === 'vacant' ? {} : judgeCopy(facts, range, right)
     const objection = world.objection(region) ?? facts.unfit ?? copy.objection
-    const hasAllWrites = facts.synchronous === true && copy.doubt === undefined
-    const doubt = hasAllWrites ? undefined : (copy.doubt ?? facts.strain ?? world.doubt?.(region))
+    const globalRows = judgeGlobalRows(range, facts, standbys)
+    const isInStep = facts.synchronous === true && copy.doubt === undefined
+    const doubt = copy.doubt ?? globalRows.doubt ?? (isInStep ? undefined : (facts.strain ?? world.doubt?.(region)))
     const isBeyondLimit = copy.isBeyondLimit === true && objection === copy.objection
-    return { region, facts, objection, doubt, isBeyondLimit, hasAllWrites }
+    return { region, facts, objection, doubt, isBeyondLimit, isInStep, globalRows }
   })
-  // A strained region may be unable to serve. An automatic takeover avoids it, but only for a standby that does not lag.
+  // An automatic takeover avoids a region that may be unable to serve, but only for a standby that does not lag.
   const avoidsStrain = !right.forced && judged.some(({ objection, doubt }) => (objection ?? doubt) === undefined)
   return judged.toSorted((a, b) => {
-    const prefer = (isBetter: (candidate: typeof a) => boolean): number => Number(isBetter(b)) - Number(isBetter(a))
+    const prefer = (isBetter: (candidate: Candidate) => boolean): number => Number(isBetter(b)) - Number(isBetter(a))
     return (
       prefer(({ objection }) => objection === undefined) ||
-      prefer(({ hasAllWrites }) => hasAllWrites) ||
+      prefer(({ isInStep }) => isInStep) ||
       prefer(({ facts }) => range.status === 'vacant' || facts.unfinished !== true) ||
-      prefer(({ facts }) => !avoidsStrain || (facts.strain ?? facts.stopped) === undefined) ||
+      // All regions go back to the global rows of the new home. The owner of another range gets the missing ones later.
+      prefer(({ globalRows }) => !isHomeRange(range) || globalRows.doubt === undefined) ||
+      prefer(({ facts }) => !avoidsStrain || isReadyToServe(facts)) ||
       comparePositions(b.facts, a.facts) ||
       prefer(({ facts }) => facts.synchronous === true) ||
+      prefer(({ facts }) => facts.globalRows?.missing !== true) ||
+      prefer(({ globalRows }) => globalRows.doubt === undefined) ||
       prefer(({ doubt }) => doubt === undefined) ||
       prefer(({ facts }) => facts.lagging !== true)
     )
   })
 }
+
+const isReadyToServe = ({ strain, stopped, globalRows }: StandbyFacts): boolean =>
+  (strain ?? stopped) === undefined && globalRows?.missing !== true
 
 /** Returns a positive number if copy `a` is ahead of copy `b`. An unknown position is behind every known one. */
 function comparePositions({ position: a }: StandbyFacts, { position: b }: StandbyFacts): number {
@@ -55,13 +68,11 @@ function comparePositions({ position: a }: StandbyFacts, { position: b }: Standb
 
 /** Says that a candidate may lack writes which another one has. Undefined: nothing shows that it does. */
 export function behindText(candidate: Candidate, others: readonly Candidate[]): string | undefined {
-  if (isInStep(candidate)) return undefined
+  if (candidate.isInStep) return undefined
   const ahead = others.find(({ facts }) => comparePositions(facts, candidate.facts) > 0)
   if (ahead === undefined) return undefined
   return candidate.facts.position === undefined ? 'has not reported its position' : `is behind ${ahead.region}`
 }
-
-const isInStep = ({ facts, doubt }: Candidate): boolean => facts.synchronous === true && doubt === undefined
 
 /** Decides which standby gets a range whose owner can no longer write, or why none does. */
 export function chooseStandby(range: RangeDescriptor, right: TakeRight, world: TakeWorld): TakeVerdict {
@@ -82,7 +93,7 @@ export function chooseStandby(range: RangeDescriptor, right: TakeRight, world: T
     why: best.doubt === undefined ? why : `${why}, although it ${best.doubt}`,
   })
   if (named !== undefined) return take('named by the operator')
-  if (isInStep(best)) return take('its synchronous standby')
+  if (best.isInStep) return take('its synchronous standby')
 
   // The better standby may have dropped out after the operator confirmed the plan, and only for a moment.
   const better = excluded.find(({ facts }) => comparePositions(facts, best.facts) > 0)
@@ -94,7 +105,10 @@ export function chooseStandby(range: RangeDescriptor, right: TakeRight, world: T
   const passedOver = configured
     .slice(0, configured.indexOf(best))
     .filter(({ objection }) => objection === undefined)
-    .map((each) => `${each.region} ${behindText(each, [best]) ?? each.doubt ?? 'may lack writes'}`)
+    .map(
+      (each) =>
+        `${each.region} ${behindText(each, [best]) ?? each.globalRows.doubt ?? each.doubt ?? 'may lack writes'}`,
+    )
   return take([...objections, ...passedOver].join(', '))
 }
 

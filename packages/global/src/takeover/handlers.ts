@@ -174,13 +174,14 @@ function takesOf(server: TakeoverParts, region: RegionId, plan: FailOverPlan, po
 function candidatesOf({ copies }: TakeoverParts, plan: FailOverPlan): FailOverCandidate[] {
   return [...plan.candidates].flatMap(([rangeId, ranked]) =>
     ranked.map((candidate): FailOverCandidate => {
-      const { region, facts, objection = '', doubt } = candidate
+      const { region, facts, objection = '', doubt, globalRows } = candidate
       const silence = facts.trouble?.state === 'unknown' ? `is not known to work: ${facts.trouble.why}` : undefined
+      const remarks = new Set([behindText(candidate, ranked), doubt, globalRows.remark, silence])
       return {
         rangeId,
         region,
         objection,
-        remarks: [behindText(candidate, ranked), doubt, silence].filter((text) => text !== undefined),
+        remarks: [...remarks].filter((text) => text !== undefined),
         synchronous: facts.synchronous === true,
         lagMs: shownLagMs(facts),
         lagEntries: copies.load(rangeId)?.lagEntries.get(region),

@@ -10,6 +10,7 @@ import {
 } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 import { expect, test } from 'vitest'
+import { rankStandbys } from './choose-standby.ts'
 import { planTakes } from './takeover-plan.ts'
 import type { StandbyFacts, TakeRight, TakeWorld } from './takeover-plan.ts'
 
@@ -255,6 +256,14 @@ test('ranges are taken over by importance, then by range id, in full batches of 
   expect(plan(many).batches.map(({ takes }) => takes.length)).toEqual([RANGES_PER_COMMIT_MAX, RANGES_PER_COMMIT_MAX, 1])
 })
 
+const US_LOST: TakeRight = { region: regionId('us'), forced: false, poweredOff: false, goneMs: 0 }
+const worldWith = (eu: Partial<StandbyFacts>, ap: Partial<StandbyFacts>): TakeWorld => ({
+  ranges: [range('1@us/eu/ap')],
+  standbyFacts: (_, region) => ({ hasPage: true, ...(region === 'eu' ? eu : ap) }),
+  importance: () => 0,
+  holds: [],
+  objection: () => undefined,
+})
 const applied = (index: bigint, more: Partial<StandbyFacts> = {}): Partial<StandbyFacts> => ({
   position: { generation: 2n, index, isStreaming: false },
   lagging: false,
@@ -337,15 +346,43 @@ test.each<[string, Partial<StandbyFacts>, Partial<StandbyFacts>, Partial<TakeRig
     'to ap, eu is behind ap',
   ],
 ])('the choice between two copies: %s', (_, eu, ap, right, note) => {
-  const planned = planTakes(
-    { region: regionId('us'), forced: false, poweredOff: false, goneMs: 0, ...right },
-    {
-      ranges: [range('1@us/eu/ap')],
-      standbyFacts: (__, region) => ({ hasPage: true, ...(region === 'eu' ? eu : ap) }),
-      importance: () => 0,
-      holds: [],
-      objection: () => undefined,
-    },
-  )
+  const planned = planTakes({ ...US_LOST, ...right }, worldWith(eu, ap))
   expect(planned.note).toBe(`1 ${note}`)
+})
+
+const NO_USERS = { globalRows: { missing: true } }
+const usersUntil = (wallMs: number): Partial<StandbyFacts> => ({ globalRows: { missing: false, wallMs } })
+const [OLD_USERS, RECENT_USERS, ALL_USERS] = [usersUntil(1000), usersUntil(59_800), usersUntil(60_000)]
+const EU_LACKS = 'eu lacks the global rows, and takes no writes until it has them'
+const [EU_OLDER, AP_NEWEST] = ['eu has older global rows than ap', 'ap has the newest global rows']
+
+test.each<[string, Partial<StandbyFacts>, Partial<StandbyFacts>, { forced?: boolean; isHome?: true }, string[]]>([
+  ['the first has none', applied(9n, NO_USERS), applied(9n, ALL_USERS), BY_HAND, ['ap', EU_LACKS]],
+  ['the first has none, and both lag', { ...LAGS, ...NO_USERS }, { ...LAGS, ...ALL_USERS }, {}, ['ap', EU_LACKS]],
+  ['a closed range is avoided', applied(9n, NO_USERS), applied(8n, ALL_USERS), {}, ['ap', EU_LACKS]],
+  ['by hand, no write is given up', applied(9n, NO_USERS), applied(8n, ALL_USERS), BY_HAND, [EU_LACKS, 'ap']],
+  ['the other one lags', applied(99n, NO_USERS), applied(1n, { ...LAGS, ...ALL_USERS }), {}, [EU_LACKS, 'ap']],
+  ['the synchronous one has none', { synchronous: true, ...NO_USERS }, ALL_USERS, {}, [EU_LACKS, 'ap']],
+  ['the first has old ones', applied(9n, OLD_USERS), applied(9n, ALL_USERS), {}, ['ap', EU_OLDER]],
+  ['old ones cost no writes of tenants', applied(9n, OLD_USERS), applied(8n, ALL_USERS), {}, [EU_OLDER, 'ap']],
+  ['both follow a running home', applied(9n, RECENT_USERS), applied(9n, ALL_USERS), {}, ['eu', 'ap']],
+  [
+    'one does not report them',
+    applied(9n),
+    applied(9n, ALL_USERS),
+    {},
+    ['eu has not reported the age of its global rows', 'ap'],
+  ],
+  ['the home is lost', applied(8n, RECENT_USERS), applied(9n, ALL_USERS), { isHome: true }, [AP_NEWEST, EU_OLDER]],
+  [
+    'the home is lost, and ap has set a tenant aside',
+    applied(9n, OLD_USERS),
+    applied(5n, ALL_USERS),
+    { isHome: true },
+    [AP_NEWEST, EU_OLDER],
+  ],
+])('global rows in the ranking of standbys: %s', (_, eu, ap, { forced = false, isHome }, expected) => {
+  const lost = { ...range('1@us/eu/ap'), ...(isHome && { start: keyOfText('') }) }
+  const ranked = rankStandbys(lost, { ...US_LOST, forced }, worldWith(eu, ap))
+  expect(ranked.map(({ region, globalRows }) => `${region} ${globalRows.remark ?? ''}`.trim())).toEqual(expected)
 })

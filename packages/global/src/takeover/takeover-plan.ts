@@ -1,3 +1,4 @@
+import type { GlobalRowsPosition } from '@meridian/protocol'
 import {
   allowedRegions,
   batchWeight,
@@ -53,6 +54,8 @@ export interface StandbyFacts {
   readonly lagMsMax?: number
   /** The replication position that the copy last reported. Undefined: not known. */
   readonly position?: CopyPosition
+  /** Its copy of the rows that belong to no tenant. Undefined: the keyspace has none, or the copy has not reported them. */
+  readonly globalRows?: GlobalRowsPosition
   /** The owner's commits wait for it. */
   readonly synchronous?: boolean
   /** The owner is in synchronous mode, and this copy may lack writes that it has acknowledged: why. */

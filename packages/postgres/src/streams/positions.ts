@@ -16,6 +16,7 @@ import {
 import { UNFENCED } from '../stored/state.ts'
 import type { Copy, DatabaseState, FilledCopy, Mark, Position } from '../stored/state.ts'
 import { assignmentsByShard } from './assignments.ts'
+import { globalRowsPosition } from './home/home-progress.ts'
 import { obstacleFinder, troubleOf } from './obstacles.ts'
 import type { Obstacle } from './obstacles.ts'
 import { copiesOn, ownOwnerships } from './plan/copy-index.ts'
@@ -71,11 +72,13 @@ export function barriersOf(facts: Facts, operation: OperationId, asked?: Readonl
 export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): ShardPosition[] {
   const { local, assignments, lost } = reported
   const positions = new Map<ShardId, ShardPosition>()
+  const globalRows = globalRowsPosition(local)
   for (const assignment of assignmentsAmong(reported, asked)) {
     const position = assigned(reported, assignment)
     positions.set(assignment.shard, {
       ...position,
       obstacle: position.obstacle ?? upgradeObstacle(reported, assignment),
+      ...(globalRows && assignment.role === 'standby' && { globalRows }),
     })
   }
   if (positions.size === asked?.size) return [...positions.values()]

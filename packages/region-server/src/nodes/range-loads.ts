@@ -1,6 +1,7 @@
 import type { RangeLoad } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
+import type { GlobalRowsPosition } from '@meridian/protocol'
 import { isMeridianError, rangeIsOpen } from '@meridian/topology'
 import type { Generation, InPool, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import { finishedCopies } from '../finished-copies.ts'
@@ -57,6 +58,7 @@ export interface LogPosition {
   readonly synchronous?: boolean | undefined
   readonly steady?: boolean | undefined
   readonly ownerForced?: string | undefined
+  readonly globalRows?: GlobalRowsPosition | undefined
   readonly obstacle?: string | undefined
 }
 

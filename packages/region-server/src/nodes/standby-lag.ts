@@ -1,5 +1,6 @@
 import { decodeRegionLease } from '@meridian/global'
 import type { GlobalView, StandbyFacts } from '@meridian/global'
+import type { GlobalRowsPosition } from '@meridian/protocol'
 import { shardsStopped } from '@meridian/region'
 import { factsOf, getOrInsert, nodesById, nodesIn, regionLeaseKey, UnreadableRecords } from '@meridian/topology'
 import type { Generation, NodeRecord, Page, RangeDescriptor, RangeId, RegionId } from '@meridian/topology'
@@ -28,6 +29,7 @@ interface CopyFreshness {
   readonly upToMs: number
   readonly toldMs: number
   readonly position: CopyPosition
+  readonly globalRows?: GlobalRowsPosition | undefined
   readonly synchronous: boolean
   /** See `ShardPosition.steady`. */
   readonly isSteady?: boolean
@@ -59,6 +61,7 @@ export function freshnessAfter(
         upToMs: known.upToMs,
         toldMs: known.toldMs,
         position: { ...known.position, isStreaming: false },
+        globalRows: known.globalRows,
         synchronous: false,
         ...forced,
       })
@@ -74,6 +77,7 @@ export function freshnessAfter(
         index: quorums.reduce((sum, { lastIndex }) => sum + lastIndex, 0n),
         isStreaming: leaders.length === shards.length && behindMs <= STREAMING_MS_MAX,
       },
+      globalRows: quorums[0]?.globalRows,
       synchronous,
       ...(isSteady && { isSteady }),
       ...forced,
@@ -97,6 +101,7 @@ export interface StandbyLag {
   readonly lagMs: number
   readonly lagMsMax: number
   readonly position?: CopyPosition
+  readonly globalRows?: GlobalRowsPosition
   readonly synchronous?: boolean
   readonly isSteady?: boolean
   readonly ownerForced?: string
@@ -134,6 +139,7 @@ export function standbyLags(sources: LagSources): (range: RangeDescriptor, regio
       lagMs: behind(untilMs),
       lagMsMax: behind(Math.max(untilMs, endMs)),
       position: copy.position,
+      ...(copy.globalRows && { globalRows: copy.globalRows }),
       ...(copy.synchronous && { synchronous: true }),
       ...(copy.isSteady && { isSteady: true }),
       ...(copy.ownerForced !== undefined && { ownerForced: copy.ownerForced }),

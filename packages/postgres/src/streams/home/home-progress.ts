@@ -1,11 +1,11 @@
-import type { ShardPosition } from '@meridian/protocol'
+import type { GlobalRowsPosition, ShardPosition } from '@meridian/protocol'
 import { overlapping } from '../../db/key-sets.ts'
 import { hasHome } from '../../stored/home-keys.ts'
 import { hasStream, isDoubted, isOwnership, positionOf, subscriptionOf } from '../../stored/state-queries.ts'
-import type { Copy, DatabaseState, HomeProgress } from '../../stored/state.ts'
+import type { Copy, DatabaseState, HomeProgress, Position } from '../../stored/state.ts'
 import { peerState } from '../plan/step.ts'
 import type { Assignment, Facts } from '../plan/step.ts'
-import { atHome, whyNoStandbyOfHome } from './home-copy.ts'
+import { atHome, lacksGlobalRows, whyNoStandbyOfHome } from './home-copy.ts'
 
 // Prevents a tenant from moving to a database that lacks global rows which the tenant refers to. Global rows, such as
 // users, belong to no tenant. One region, the home, writes them, and replicates them to all others.
@@ -28,7 +28,7 @@ const BEHIND_MS_MAX = 1_000
  */
 export function homeProgressOf(state: DatabaseState, n: number): HomeProgress | undefined {
   const copy = state.hasGlobalRows ? atHome(state, state.copies) : undefined
-  const at = copy?.state === 'void' ? copy.was : copy && positionOf(state, copy)
+  const at = lastPositionOf(state, copy)
   if (copy === undefined || at === undefined) return undefined
   const { node, generation } = at
   if (at.barrier !== undefined) return { node, generation, n: at.n }
@@ -36,6 +36,17 @@ export function homeProgressOf(state: DatabaseState, n: number): HomeProgress | 
   const lsn = copy.state === 'following' ? subscriptionOf(state, copy.stream)?.receivedLsn : undefined
   return { node, generation, n: at.n + 1, lsn: lsn ?? undefined }
 }
+
+/** How current the global rows here are, for the choice of a standby in a takeover. Undefined if the keyspace has none. */
+export function globalRowsPosition(state: DatabaseState): GlobalRowsPosition | undefined {
+  if (!state.hasGlobalRows) return undefined
+  if (lacksGlobalRows(state)) return { missing: true }
+  return { missing: false, wallMs: lastPositionOf(state, atHome(state, state.copies))?.wallMs }
+}
+
+/** The position of a copy of the global rows. A void copy keeps its rows until a new one replaces them. */
+const lastPositionOf = (state: DatabaseState, copy: Copy | undefined): Position | undefined =>
+  copy?.state === 'void' ? copy.was : copy && positionOf(state, copy)
 
 function hasReached(local: DatabaseState, copy: Copy, wanted: HomeProgress): boolean {
   if (copy.state === 'void') return false

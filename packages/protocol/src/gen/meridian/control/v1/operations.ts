@@ -89,7 +89,7 @@ export interface PlannedTransfer {
   writesPerS: number;
   /** What makes it take longer without standing in its way. */
   remarks: string[];
-  /** How far the target is behind the owner, ms. Absent when its nodes do not report it. */
+  /** How far the target is behind the owner, ms. Absent when its nodes do not tell it. */
   lagMs?:
     | number
     | undefined;
@@ -289,7 +289,7 @@ export interface RangeLoss {
   /** Entries that the target lacked when its nodes last reported. They would be lost. Absent when not known. */
   lagEntries?: bigint | undefined;
   writesPerS: number;
-  /** How far the target is behind the owner, ms. Absent when its nodes do not report it. */
+  /** How far the target is behind the owner, ms. Absent when its nodes do not tell it. */
   lagMs?:
     | number
     | undefined;

@@ -452,7 +452,19 @@ export interface ShardPosition {
    * From a standby. "open": a person has forced the owner's database open, so it may write without a lease. "unread": the node
    * has just started, and has not looked yet. In both cases, this replica does not take over without an operator.
    */
-  ownerForced?: string | undefined;
+  ownerForced?:
+    | string
+    | undefined;
+  /** From a standby, if the keyspace has global rows. A takeover prefers a standby that has them. */
+  globalRows?: GlobalRowsPosition | undefined;
+}
+
+/** How current a node's copy of the global rows is. These rows belong to no tenant, and the owner of the first range writes them. */
+export interface GlobalRowsPosition {
+  /** The node has no copy, so a shard that it takes over stays closed until it has one. */
+  missing: boolean;
+  /** The copy has all global writes until this time of their writer's clock, ms since 1970. Absent: not known. */
+  wallMs?: number | undefined;
 }
 
 /** How far a node is with the list of the writes that takeovers left behind in one log. */
@@ -3928,6 +3940,7 @@ function createBaseShardPosition(): ShardPosition {
     synchronous: undefined,
     steady: undefined,
     ownerForced: undefined,
+    globalRows: undefined,
   };
 }
 
@@ -4004,6 +4017,9 @@ export const ShardPosition: MessageFns<ShardPosition> = {
     }
     if (message.ownerForced !== undefined) {
       writer.uint32(122).string(message.ownerForced);
+    }
+    if (message.globalRows !== undefined) {
+      GlobalRowsPosition.encode(message.globalRows, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -4171,6 +4187,71 @@ export const ShardPosition: MessageFns<ShardPosition> = {
             }
 
             message.ownerForced = reader.string();
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.globalRows = GlobalRowsPosition.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGlobalRowsPosition(): GlobalRowsPosition {
+  return { missing: false, wallMs: undefined };
+}
+
+export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
+  encode(message: GlobalRowsPosition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.missing !== false) {
+      writer.uint32(8).bool(message.missing);
+    }
+    if (message.wallMs !== undefined) {
+      writer.uint32(17).double(message.wallMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GlobalRowsPosition {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGlobalRowsPosition();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.missing = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.wallMs = reader.double();
             continue;
           }
         }
