@@ -94,7 +94,11 @@ function end(lease: ReadLease, state: Exclude<ReadLease['state'], 'held'>): void
   if (state !== 'recalled') lease.untilMs = -Infinity
 }
 
-const leaseFor = (shard: ShardRow, state: ReadLease['state']): ReadLease => ({
+/** Returns a new read lease on a shard. It has no users, and is not valid yet. */
+export const leaseFor = (
+  shard: Pick<ShardRow, 'opening' | 'token' | 'start' | 'end'>,
+  state: ReadLease['state'],
+): ReadLease => ({
   opening: shard.opening,
   token: shard.token,
   start: shard.start,

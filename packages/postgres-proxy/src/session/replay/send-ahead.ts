@@ -6,6 +6,7 @@ import { tenantsIn, WAITER_LOCKS } from '@meridian/postgres'
 import type { KeyType } from '@meridian/postgres'
 import { EMPTY_KEY } from '@meridian/topology'
 import type { Key, Token } from '@meridian/topology'
+import { leaseFor } from '../../fence-watch.ts'
 import type { ReadLease } from '../../fence-watch.ts'
 import { statement, SYNC } from '../../server-connection.ts'
 import type { ServerConnection } from '../../server-connection.ts'
@@ -139,16 +140,5 @@ async function sendAhead(
  * Returns a placeholder for the read lease, the new owner's proof of ownership. It is never valid, so responses wait for the
  * real one.
  */
-export const awaitedLease = (key: Key, token: Token): ReadLease => ({
-  opening: 0,
-  token,
-  start: key,
-  end: key,
-  state: 'none',
-  untilMs: -Infinity,
-  isOpen: false,
-  doubtedAtMs: -Infinity,
-  users: 0,
-  isLeaving: false,
-  successors: [],
-})
+export const awaitedLease = (key: Key, token: Token): ReadLease =>
+  leaseFor({ opening: 0, token, start: key, end: key }, 'none')
