@@ -40,7 +40,9 @@ export class Transaction {
     return this.#reportedTenant
   }
 
+  /** Replaces the permit. One that was forgotten without its end would keep its read lease in use, and so delay moves. */
   admit(permit: Permit): void {
+    this.#permit?.end()
     this.#permit = permit
   }
 
@@ -78,8 +80,8 @@ export class Transaction {
     this.#reportedTenant = undefined
   }
 
-  /** Notes that the rollback is complete, and forgets the lost permit. */
+  /** Notes that the rollback is complete. The permit may be a later one than that whose loss caused the rollback. */
   finishAbort(): void {
-    this.#permit = undefined
+    this.endPermit()
   }
 }
