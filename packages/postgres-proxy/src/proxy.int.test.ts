@@ -16,6 +16,7 @@ import { sendCancel } from './dial.ts'
 import { Users } from './login/users.ts'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { STATEMENT_BYTES_MAX } from './sql/statement-watch.ts'
+import { countMainThreadWork } from './testing/main-thread-work.ts'
 import { answers, bind, copyData, execute, isReady, NEVER, query, rawSession } from './testing/raw-client.ts'
 import { one, TwoRegions } from './testing/two-regions.ts'
 import type { RunningProxy } from './testing/two-regions.ts'
@@ -687,15 +688,11 @@ describe('a session', () => {
   ])('does not keep the event loop for %s', async (_, texts) => {
     const peer = await rawSession(running.port, 'shop')
     const queries = texts().map(query)
-    // Unlike the time on the clock, the CPU time of this thread does not depend on other processes.
-    let [last, longestMs] = [process.threadCpuUsage().user, 0]
-    using _timer = setInterval(() => {
-      const now = process.threadCpuUsage().user
-      ;[last, longestMs] = [now, Math.max(longestMs, (now - last) / 1000)]
-    }, 1)
+    using work = countMainThreadWork()
     peer.socket.write(Buffer.concat(queries))
     for (let left = queries.length; left > 0; left--) expect(await answers(peer, isReady)).toEqual(['E 42703', 'Z I'])
-    expect(longestMs).toBeLessThan(250)
+    expect(work.statements).toBeGreaterThanOrEqual(queries.length)
+    expect(work.mostCharsInOneTurn).toBeLessThan(48 * 1024)
     peer.end()
   })
 
