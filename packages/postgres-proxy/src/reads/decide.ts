@@ -197,29 +197,31 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
 
 function withoutCopy(statement: Judged, at: Situation): Decision {
   const cause = `it ${causeOf(statement, at)}`
+  // A statement whose tenant is known is confined already. Its transaction keeps it from the owner.
+  const remedy = at.owner === 'elsewhere' ? 'Use two transactions' : NAME_IT
   if (at.copy === 'current') {
     const message = `the snapshot of this transaction may lack rows of other regions, which this statement needs: ${cause}`
     if (at.hasTenant && !at.isAway && !at.isReading)
-      return never(message, `${NAME_IT}, or use READ COMMITTED. ${ALLOW_OLD}`)
+      return never(message, `${remedy}, or use READ COMMITTED. ${ALLOW_OLD}`)
     return at.isAway
-      ? never(message, `${NAME_IT}, or use READ COMMITTED.`)
+      ? never(message, `${remedy}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
   }
   if (at.copy === 'absent' && at.hasPolled && at.isAway)
     return never(
       `the database that owns what this transaction writes or locks keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${NAME_IT}. ${IN_EACH}`,
+      `${remedy}. ${IN_EACH}`,
     )
   if (at.copy === 'absent' && at.hasPolled)
     return never(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${NAME_IT}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
+      `${remedy}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
     )
   if (!at.isOverdue) return WAIT
   return refuse(
     SQLSTATE.notNow,
     `this database has no current copy of the tenants of other regions, and this statement needs one: ${cause}`,
-    `See meridian status. ${NAME_IT}.${needsLatest(statement, at) ? '' : ` ${ALLOW_OLD}`}`,
+    `See meridian status. ${remedy}.${needsLatest(statement, at) ? '' : ` ${ALLOW_OLD}`}`,
   )
 }
 
