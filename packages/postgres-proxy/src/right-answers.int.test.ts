@@ -472,8 +472,6 @@ describe('a session that changes its database', () => {
 
   it('moves with operators of its own, and with the shortest statement_timeout', async () => {
     await inBoth(`create operator other.= (leftarg = text, rightarg = text, function = pg_catalog.textne)`)
-    // While this operator exists, the analyzer can confine no statement to a tenant.
-    onTestFinished(async () => void (await inBoth('drop operator other.= (text, text)')))
     const client = await running.connect()
     await client.query(`set work_mem = '7MB'; set search_path = other, pg_catalog; set statement_timeout = 1`)
     // The client's own statements may time out.

@@ -132,7 +132,7 @@ export class SharedCatalog {
     const { sql = '' } = prepared
     if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return
     const analyzed = this.analyze(prepared, server)
-    if (analyzed !== undefined) this.seen.note(analyzed.analysis)
+    if (analyzed !== undefined) this.seen.note(analyzed.verdict)
     else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
   }
 
@@ -161,7 +161,7 @@ export class SharedCatalog {
         if (json !== this.json) this.json = json
         this.#fingerprint = { text, atMs }
         this.#known = new WeakMap()
-        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).analysis)
+        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
       } finally {
         server.close()
       }

@@ -61,7 +61,7 @@ function unanswered(error: unknown): never {
 const FIRST_SEEN_MS = new WeakMap<object, number>()
 
 /** Returns when a statement of this shape first arrived, since the catalog was loaded. */
-function firstSeenMs({ analysis }: AnalyzedText, arrivedAtMs: number): number {
+function firstSeenMs({ verdict: analysis }: AnalyzedText, arrivedAtMs: number): number {
   if (!FIRST_SEEN_MS.has(analysis)) FIRST_SEEN_MS.set(analysis, arrivedAtMs)
   return FIRST_SEEN_MS.get(analysis) ?? arrivedAtMs
 }
@@ -148,7 +148,7 @@ export class ReadCheck {
     const { statement, bind } = firstStatement(reader, watch)
     const analyzed = statement && destinations.catalog.analyze(statement, server)
     if (statement === undefined || analyzed === undefined) return false
-    const { analysis } = analyzed
+    const { verdict: analysis } = analyzed
     if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
     if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
@@ -157,7 +157,7 @@ export class ReadCheck {
 
   /** Decides what becomes of the client's current statement. The session calls this again after each wait. */
   judge(given: Statement): Admission {
-    const statement = this.#prepared.expand(given)
+    const statement = this.#prepared.expand(given, this.#session.client.reader)
     if (!this.#session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
     const { upstream, transaction, tenancy, destinations } = this.#session
     if (tenancy.current === undefined) destinations.unused.usedAll()
@@ -180,8 +180,8 @@ export class ReadCheck {
       tenancy.current !== undefined && localTables.size > 0 && server.address !== destinations.reading.address
     if (analyzed === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
     analyzed ??= catalog.analyze(statement, server)
-    let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.analysis, tenancy.current !== undefined)
-    if (hasOtherTables && analyzed?.analysis.localNames?.some((name) => localTables.has(asBytes(name))))
+    let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.verdict, tenancy.current !== undefined)
+    if (hasOtherTables && analyzed?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
       uses = [...(uses ?? []), 'tables']
     if (uses?.length === 0 || (session.hasFailed && exchange.isAnswered && statement.shape.isAtomic)) return RUN
 
@@ -231,7 +231,7 @@ export class ReadCheck {
   sent(statement: Statement, isRefused: boolean): void {
     const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
-    const analysis = pending?.analyzed?.analysis
+    const analysis = pending?.analyzed?.verdict
     const hasTenant = session.tenancy.current !== undefined
     if (!isRefused) {
       this.#settings.sent(statement, analysis?.changesSettings)
@@ -242,7 +242,7 @@ export class ReadCheck {
     const { regional } = this.#settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
     if (!session.isReplaying && !this.#settings.keepsToOwned) {
-      const counted = analysis ?? pending?.perDatabase?.analysis
+      const counted = analysis ?? pending?.perDatabase?.verdict
       if (counted === undefined) this.#sample(this.#prepared.expand(statement), hasTenant)
       else destinations.catalog.seen.note(counted, hasTenant, regional)
     }
@@ -298,7 +298,7 @@ export class ReadCheck {
     const { destinations, server } = this.#session
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
     if (hasTenant) {
-      const analysis = destinations.catalog.analyze(statement, server)?.analysis
+      const analysis = destinations.catalog.analyze(statement, server)?.verdict
       return analysis && destinations.catalog.seen.note(analysis, true, this.#settings.regional)
     }
     isCatalogFresh(this.#session)
@@ -316,13 +316,13 @@ export class ReadCheck {
     const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
     const isOff = view !== undefined && !this.#isOn(view)
     if (isOff && analyzed === undefined && session.tenancy.current !== undefined) return RUN
-    const hasUnknownName = analyzed?.analysis.hasUnknownName === true
+    const hasUnknownName = analyzed?.verdict.hasUnknownName === true
     const isFresh = isCatalogFresh(session, hasUnknownName ? pending.sinceMs : undefined)
     const own = analyzed && this.#runIfOwn(statement, analyzed, pending, view)
     if (own !== undefined) return own
     destinations.unused.usedAll()
     if (view !== undefined && analyzed !== undefined) {
-      const hasRows = statement.shape.isAtomic || analyzed.analysis.reach !== 'none'
+      const hasRows = statement.shape.isAtomic || analyzed.verdict.reach !== 'none'
       const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
       // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks.
       const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(session, firstSeenMs(analyzed, pending.sinceMs))
@@ -348,7 +348,7 @@ export class ReadCheck {
   }
 
   /** Whether a statement may have to go to the home, although it locks nothing. */
-  #mayNeedHome({ analysis }: AnalyzedText, view: CopyView | undefined): boolean {
+  #mayNeedHome({ verdict: analysis }: AnalyzedText, view: CopyView | undefined): boolean {
     return (
       (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !this.#isAtHome
     )
@@ -369,7 +369,7 @@ export class ReadCheck {
     if (tenancy.current === undefined || this.#mayNeedHome(analyzed, view)) return undefined
     if (tenancy.isVisiting) {
       // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
-      const { writes, ownerOnly, unproven } = analyzed.analysis
+      const { writes, ownerOnly, unproven } = analyzed.verdict
       const wasLed = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
       const isWriting = isReplaying || this.#session.transaction.globalWrite.table !== undefined
       if (!wasLed || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
@@ -385,15 +385,15 @@ export class ReadCheck {
     const [session, { statement, copy, view, pending }] = [this.#session, facts]
     // The statement's Parse may have taken the snapshot.
     if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
-    const maySettingsConfine = given.analysis.bySettings !== undefined && view.isOn && !session.hasFailed
+    const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
     const analyzed = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
     if (Array.isArray(analyzed))
       return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analyzed)], (rows) => {
         for (const [at, sql] of analyzed.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
       })
-    for (const analysis of partsOf(analyzed.analysis)) {
-      const part = { ...analyzed, analysis }
-      const own = analysis === given.analysis ? undefined : this.#runIfOwn(statement, part, pending, view)
+    for (const analysis of partsOf(analyzed.verdict)) {
+      const part = { ...analyzed, verdict: analysis }
+      const own = analysis === given.verdict ? undefined : this.#runIfOwn(statement, part, pending, view)
       const outcome = own ?? this.#check(part, facts)
       if (outcome.kind !== 'run') return outcome
     }
@@ -403,7 +403,7 @@ export class ReadCheck {
   #check(analyzed: AnalyzedText, facts: Facts): Admission {
     const session = this.#session
     const { destinations, server, exchange } = session
-    const [{ analysis }, { statement, view, pending }] = [analyzed, facts]
+    const [{ verdict: analysis }, { statement, view, pending }] = [analyzed, facts]
     const isOn = this.#isOn(view)
     const needsSettings =
       analysis.reach !== 'none' || analysis.unproven !== undefined || this.#mayNeedHome(analyzed, view)
@@ -478,7 +478,7 @@ export class ReadCheck {
   #goHome(pending: Pending): Admission {
     const session = this.#session
     const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
-    if (pending.analyzed?.analysis.searchesGlobal !== true) return route
+    if (pending.analyzed?.verdict.searchesGlobal !== true) return route
     session.meter?.writesGlobalRows()
     this.#transaction.wasSentHome = !session.exchange.isIdle
     // A replay waits by itself.
@@ -544,7 +544,7 @@ export class ReadCheck {
   }
 
   /** Returns the situation of a statement as long as the owner of its rows is not known. */
-  #situation({ analysis }: AnalyzedText, { statement, view, pending: { sinceMs } }: Facts): Situation {
+  #situation({ verdict: analysis }: AnalyzedText, { statement, view, pending: { sinceMs } }: Facts): Situation {
     const { destinations, server, tenancy, recorder, isReplaying, upstream } = this.#session
     const [transaction, settings, nowMs] = [this.#transaction, this.#settings, systemClock.nowMs()]
     const { snapshot } = transaction
@@ -603,7 +603,7 @@ export class ReadCheck {
   #namedBy({ types }: Statement, analyzed: AnalyzedText): Named | 'incomplete' | undefined {
     const { client, server } = this.#session
     const { reader } = client
-    if (reader.type !== CLIENT.bind || analyzed.analysis.pins.length === 0)
+    if (reader.type !== CLIENT.bind || analyzed.verdict.pins.length === 0)
       return namedBy(analyzed, [], this.#values.answers)
     const start = reader.peek(Math.min(reader.size, STATEMENT_BYTES_MAX))
     return start === undefined

@@ -69,6 +69,17 @@ describe('what each database has for itself', () => {
     await app.end()
   })
 
+  it('is found when a Bind runs a statement of PREPARE', async () => {
+    const peer = await rawSession(running.port, 'shop/100')
+    peer.socket.write(query('prepare own (bigint) as select body from notes where tenant = $1 and id = 2 for update'))
+    await answers(peer, isReady)
+    peer.socket.write(query('prepare held as select pg_advisory_xact_lock(7)'))
+    await answers(peer, isReady)
+    peer.socket.write(Buffer.concat([bind('own', '100'), execute(), bind('held'), execute(), SYNC]))
+    expect(await answers(peer, isReady)).toEqual(expect.arrayContaining(['D west', 'E 0A000']))
+    peer.end()
+  })
+
   it('is shared by all sessions at the home', async () => {
     const [app, lowest, pooled] = [await connect(), await running.connect({ database: 'shop/0' }), await connect()]
     await app.query('listen news; select pg_advisory_lock(8)')

@@ -1,8 +1,11 @@
 import { MAY_NEED_HOME } from '@meridian/postgres/statements'
+import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
 import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
 import { sqlTokens } from '../sql/tokens.ts'
-import { SERVER } from '../wire/messages.ts'
+import { boundStatementName } from '../wire/bind.ts'
+import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT, SERVER } from '../wire/messages.ts'
 
 const COMMANDS: Readonly<Record<'prepare' | 'execute', RegExp>> = { prepare: /prepare/i, execute: /execute/i }
 const NAMES_MAX = 1_000
@@ -53,10 +56,15 @@ export class SqlPrepared {
     this.#isDroppingSurplus = false
   }
 
-  /** Returns the statement to analyze: the given one, preceded by the texts that have prepared what it executes. */
-  expand(statement: Statement): Statement {
-    const { sql, shape, scanned } = statement
-    if (this.#texts.size === 0 || shape.isAtomic || sql === undefined) return statement
+  /**
+   * Returns the statement to analyze: the given one, preceded by the texts that have prepared what it executes.
+   *
+   * @param reader has the statement's message as its current one
+   */
+  expand(statement: Statement, reader?: MessageReader): Statement {
+    if (this.#texts.size === 0) return statement
+    const { sql = reader && this.#executeOf(reader), shape, scanned } = statement
+    if (shape.isAtomic || sql === undefined) return statement
     const textsOf = (name: string): string[] | string => {
       const known = this.#texts.get(name)
       return known?.every((text) => text !== undefined) ? known : (this.#surplus ?? [])
@@ -64,10 +72,20 @@ export class SqlPrepared {
     const names = scanned?.executes ?? namesAfter('execute', sql)
     // A list that was cut off may lack any name.
     const texts = new Set((names.length > NAMES_MAX ? [...names, ...this.#texts.keys()] : names).flatMap(textsOf))
-    if (texts.size === 0) return statement
+    if (texts.size === 0 && statement.sql !== undefined) return statement
     const text = [...texts, sql].join('\n;')
     const last = this.#expanded
     return (this.#expanded = { ...statement, sql: text, scanned: last?.sql === text ? last.scanned : undefined })
+  }
+
+  /** A Bind can run what SQL's PREPARE has prepared, as libpq's `PQexecPrepared` does. Returns the equivalent EXECUTE. */
+  #executeOf(reader: MessageReader): string | undefined {
+    const start = reader.type === CLIENT.bind ? reader.peek(Math.min(reader.size, SHORT_BYTES_MAX)) : undefined
+    const name = start === undefined ? '' : boundStatementName(start).slice(0, NAME_BYTES)
+    const texts = this.#texts.get(name)
+    if (texts === undefined) return undefined
+    const parameters = [...new Set(texts.join().match(/\$\d+/g))].map((_, at) => `$${at + 1}`)
+    return `execute "${name.replaceAll('"', '""')}"${parameters.length > 0 ? ` (${parameters.join()})` : ''}`
   }
 
   #add(name: string, sql: string, mayNeedHome: boolean): void {

@@ -9,7 +9,16 @@ import type { Peer } from '../wire/peer.ts'
 export const NEVER: AbortSignal = new AbortController().signal
 
 export const query = (text: string): Buffer => message(CLIENT.query, text)
-export const bind = (name: string): Buffer => message(CLIENT.bind, '', name, int16(0), int16(0), int16(0))
+export const bind = (name: string, ...values: string[]): Buffer =>
+  message(
+    CLIENT.bind,
+    '',
+    name,
+    int16(0),
+    int16(values.length),
+    ...values.flatMap((each) => [Buffer.byteLength(each), Buffer.from(each)]),
+    int16(0),
+  )
 export const execute = (rowsMax = 0): Buffer => message(CLIENT.execute, '', rowsMax)
 export const copyData = (text: string): Buffer => message(CLIENT.copyData, Buffer.from(text))
 

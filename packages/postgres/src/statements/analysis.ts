@@ -24,7 +24,7 @@ export interface StatementAnalysis extends Confinement {
   /** The text without its literals and comments. Empty if they could not be told from the rest. */
   readonly shape: string
   /** A narrower confinement, which holds in a session where its conditions and all `settingQueries` of its pins give a value. */
-  readonly bySettings?: Confinement | undefined
+  readonly bySettings?: (Confinement & Pick<StatementAnalysis, 'unproven' | 'needsLatest'>) | undefined
   readonly touches: ReadonlySet<TableKind>
   readonly writes: ReadonlySet<TableKind>
   /** The kinds of tables that the statement locks, by `FOR UPDATE` and the like. */
@@ -188,11 +188,19 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   const isLoose = confinement.reach === 'open' || confinement.pins.some(({ key }) => key)
   // The proxy asks for the settings before the statement runs, so a statement that changes them cannot rely on them.
   const maySettingsConfine = isLoose && found.settingPins.size + conditions.length > 0 && !effects.changesSettings
+  const facts = factsOf(effects)
+  const { unproven, needsLatest = false } = facts
+  const { lockedUnknownTable: locked } = found
   return {
     shape,
     ...confinement,
-    ...factsOf(effects),
-    bySettings: maySettingsConfine ? { ...found.confinement(codeDoubt, found.settingPins), conditions } : undefined,
+    ...facts,
+    // Unless the conditions hold, an unknown name may be a temporary view of a tenant table.
+    unproven: unproven ?? (locked && `locks rows of ${locked}, which is a temporary view, new or missing`),
+    needsLatest: needsLatest || found.writesUnknownTable,
+    bySettings: maySettingsConfine
+      ? { ...found.confinement(codeDoubt, found.settingPins), conditions, unproven, needsLatest }
+      : undefined,
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,

@@ -91,6 +91,11 @@ const CODE = `
   create function lock_global() returns trigger language plpgsql as $$ begin perform from g for update; return old; end $$;
   create trigger lock_global before delete on counting for each row execute function lock_global();
   create table ruled (n int); create rule locks as on insert to ruled do instead select take(1);
+  create table announced (n int); create rule announce as on insert to announced do also notify news;
+  create function returns_take(who int) returns int language plpgsql as $$ declare r a%rowtype; n public.a.x%type := take(who);
+    begin if take(who) > 0 then n := 1 + take(who); end if; return take(who); end $$;
+  create function takes_next(who int) returns int language plpgsql as $$ begin who := abs(who + 1); return take(who); end $$;
+  create function takes_both(int, int) returns boolean language sql return take($1) > take($2);
   create table defaulted (n int default take(1));
   create operator !!! (function = calls_take, rightarg = int);
   create function current_tenant() returns int stable language sql return nullif(current_setting('app.tenant', true), '')::int;
@@ -98,6 +103,24 @@ const CODE = `
   create policy mine on secured using (t = (select current_tenant()) and x > 0); create policy audit on secured to auditor using (true);
   create view as_owner as table secured; create view as_reader with (security_invoker) as table secured;
   create function as_definer() returns bigint security definer language sql as 'select count(*) from secured'`
+const EXTENSIONS =
+  'citext hstore ltree pg_trgm btree_gist pgcrypto uuid-ossp unaccent intarray moddatetime insert_username'
+const ORDINARY_SCHEMA = `
+  ${EXTENSIONS.split(' ')
+    .map((name) => `create extension "${name}"`)
+    .join(';')};
+  create domain address as citext check (value ~ '@');
+  alter table c add email address, add tags hstore, add path ltree, add changed timestamptz default now(), add words tsvector,
+    add token bytea default gen_random_bytes(8), alter code set default uuid_generate_v4(), add exclude using gist (t with =, id with =);
+  create view contacts as select t, email, unaccent(name) from c;
+  create trigger changed before update on c for each row execute function moddatetime(changed);
+  create trigger author before insert on c for each row execute function insert_username(name);
+  create trigger words before insert on c for each row execute function tsvector_update_trigger(words, 'pg_catalog.simple', name);
+  create function audit() returns trigger language plpgsql as $$ declare parent a%rowtype; begin
+    select * into parent from a where t = coalesce(new.t, old.t) for share;
+    if hstore(new) - hstore(old) <> '' then insert into b (t, x) values (new.t, txid_current()); end if;
+    return coalesce(new, old); end $$;
+  create trigger audit after insert or update or delete on c for each row execute function audit()`
 const TABLES = tablesFile.parse({
   keyspace: 'shop',
   column: 't',
@@ -207,6 +230,9 @@ const CASES = String.raw`
   update v set x = 1 where t = 1 => open
   select take(4, 5) => pinned 4
   select take(what := 5, who := 4) => pinned 4
+  select returns_take(4) => pinned 4
+  select takes_both(4, 5) => pinned 4 5
+  select takes_next(4) => open
   select calls_take(4) => pinned 4
   select take(t) from c where t = 4 => pinned 4
   select take(x) from c where t = 4 => open
@@ -290,7 +316,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
 
   function outcome(sql: string, parameters?: Bound[]): string {
     const analyzed = analyzer.analyze(sql)
-    const { reach } = analyzed.analysis
+    const { reach } = analyzed.verdict
     const named = namedBy(analyzed, parameters)
     if (named === undefined) return reach === 'open' ? reach : `${reach} unreadable`
     const keys = named.lookUps.map((each) => each.replace(/.*"(\w+)" where "(\w+)".*'(.*)'.*/, '$1.$2=$3'))
@@ -304,11 +330,11 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   it('takes as open what it cannot read for sure', () => {
     expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('pinned 12')
     expect(outcome(`select 1${'+1'.repeat(8_000)}`)).toBe('open')
-    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).analysis.why).toContain(
+    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).verdict.why).toContain(
       'more than 1048576 characters',
     )
     expect(outcome(`select '${'x'.repeat(100_000)}' from a where t = 1`)).toBe('pinned 1')
-    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).analysis.reach).toBe(
+    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).verdict.reach).toBe(
       'open',
     )
     expect(outcome('-- nothing')).toBe('none')
@@ -349,6 +375,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['select pg_try_advisory_lock(1)', 'uses an advisory lock, at-home'],
     ['select pg_advisory_unlock_all()', 'uses an advisory lock'],
     [`notify news, 'x'`, 'uses NOTIFY, at-home'],
+    ['insert into announced values (1)', 'writes local, uses the local table announced, at-home'],
     ['do $$ begin notify news; end $$', 'complete-copy, at-home'],
     [`do $$ begin execute 'select 1'; perform pg_advisory_lock(1); end $$`, 'one-owner, at-home'],
     ['do $$ begin update g set notify = 1; end $$', 'complete-copy'],
@@ -361,7 +388,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['insert into compared default values', 'writes local, uses the local table compared, complete-copy'],
     [`select x, '###' from a where t = 1`, ''],
   ])('knows what else this does: %s', (sql, expected) => {
-    const { analysis } = analyzer.analyze(sql)
+    const { verdict: analysis } = analyzer.analyze(sql)
     const facts = [
       ...[...analysis.writes].map((kind) => `writes ${kind}`),
       ...[...analysis.locks].map((kind) => `locks ${kind}`),
@@ -415,10 +442,12 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       `select dynamic('')`,
       'select pg_temp.f()',
       'execute unknown',
+      'select from temporary_view for update',
+      String.raw`do E'begin\nexecute current_setting(\'app.job\'); end'`,
       `do language plperl ''`,
     ].map((sql) => [sql, 'unproven']),
   ])('allows on a copy only what is listed: %s', (sql, expected) => {
-    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).analysis
+    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).verdict
     const found = [
       locks.size > 0 && `locks ${[...locks].join()}`,
       ownerOnly && 'owner',
@@ -464,14 +493,63 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['postgres', `select from a where t = current_setting('app.tenant')::int`, '7'],
     ['postgres', `select from a where t = current_setting('app.tenant')::int + 1`, undefined],
   ])('finds the tenant in a setting, for the role %s: %s', async (role, sql, expected) => {
-    const { analysis, literals } = analyzer.analyze(sql)
+    const { verdict: analysis, literals } = analyzer.analyze(sql)
     const narrowed = { ...analysis, ...analysis.bySettings }
     const settings = new Map<string, string | undefined>()
     await owner.query(`begin; set local role ${role}; set local app.tenant = 7`)
     for (const query of narrowed.pins.flatMap((pin) => settingQueries(pin, literals)))
       settings.set(query, await value<string>(owner, query))
     await owner.query('rollback')
-    expect(namedBy({ analysis: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
+    expect(namedBy({ verdict: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
+  })
+
+  /** Runs checks against a changed schema, and rolls the change back. */
+  async function withSchema(change: string, check: () => void): Promise<void> {
+    const usual = analyzer
+    try {
+      await owner.query(`begin; ${change}`)
+      analyzer = new Analyzer(parseCatalog((await value<string>(owner, CATALOG_SQL)) ?? ''))
+      check()
+    } finally {
+      analyzer = usual
+      await owner.query('rollback')
+    }
+  }
+
+  it('needs only the owner of the tenant beside common extensions, triggers, defaults and views', () =>
+    withSchema(ORDINARY_SCHEMA, () => {
+      for (const sql of [
+        `insert into c (t, email) values (1, 'a')`,
+        `update c set tags = tags || hstore('a', 'b'), name = crypt('a', gen_salt('bf')) where t = 1 and email = 'A'`,
+        `delete from c where t = 1 and path <@ 'a.b' and nlevel(path) > 1`,
+        `select similarity(unaccent(name), 'a'), set_limit(0.5), x <-> 3, sort(array[x]) from c where t = 1 and name % 'a' for update`,
+        `select max(email), uuid_generate_v1mc() from contacts where t = 1`,
+      ])
+        expect([outcome(sql).split(' ')[1], needsOf(analyzer.analyze(sql).verdict)], sql).toEqual(['1', []])
+    }))
+
+  it('distrusts only the comparisons that an operator of the application may take over', async () => {
+    const operator = (left: string, right: string, body = 'true'): string => `
+      create function same(${left}, ${right}) returns boolean language sql return ${body};
+      create operator = (function = same, leftarg = ${left}, rightarg = ${right});`
+    await withSchema(operator('json', 'json') + operator('int', 'text') + operator('uuid', 'uuid'), () => {
+      expect(outcome('select from a where t = 1')).toBe('pinned 1')
+      expect(outcome('select from a where t = $1', [text('1')])).toBe('pinned 1')
+      expect(outcome('select from a where t = $1', [text('1', 25)])).toBe('pinned unreadable')
+      expect(outcome(`select from c where code = '${UUID}'`)).toBe('open')
+    })
+    await withSchema(operator('int', 'bigint'), () => expect(outcome('select from a where t = 1')).toBe('open'))
+    await withSchema(operator('json', 'json', 'take(1) > 0'), () =>
+      expect([...analyzer.analyze('select $1::json = $2').verdict.locks]).toEqual(['tenant']),
+    )
+  })
+
+  it('finds the writes that a stale copy would skip', () => {
+    expect(analyzer.analyze('insert into g values (1) on conflict do nothing').verdict.searchesGlobal).toBe(true)
+    expect(analyzer.analyze('delete from temporary_view').verdict).toMatchObject({
+      needsLatest: true,
+      bySettings: { needsLatest: false },
+    })
   })
 
   it('gives SQL that finds the tenant of a key', async () => {
@@ -481,16 +559,16 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
 
   it('keeps one analysis for a shape, until newer ones need the room', () => {
     const small = new Analyzer(catalog, 10_000)
-    const { analysis } = small.analyze(`select 'a' from a where t = 1 /* one */`)
-    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).analysis).toBe(analysis)
+    const { verdict: analysis } = small.analyze(`select 'a' from a where t = 1 /* one */`)
+    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).verdict).toBe(analysis)
     for (let n = 0; n < 10; n += 1) small.analyze(`select x${n}`)
-    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).analysis).not.toBe(analysis)
+    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).verdict).not.toBe(analysis)
   })
 
   it('counts statements without their literals and comments, and no flood hides a row lock', () => {
     let nowMs = 0
     const seen = new SeenStatements(() => nowMs)
-    const note = (sql: string): void => seen.note(analyzer.analyze(sql).analysis)
+    const note = (sql: string): void => seen.note(analyzer.analyze(sql).verdict)
     note(`select from a where x in (7, 8) /* secret */ for update`)
     note(`select from a where x in ('9')  for update`)
     note('select from a where t = 1')
@@ -520,10 +598,10 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     }
     expect(stamps.map((stamp) => stamps.indexOf(stamp))).toEqual([0, 0, 2, 3, 4])
     const doubting = new Analyzer(await read())
-    expect(doubting.analyze('select 1').analysis.why).toBe('may run the domain checked, which may use a')
+    expect(doubting.analyze('select 1').verdict.why).toBe('may run the domain checked, which may use a')
     await owner.query('create domain locking as int check (take(value) > 0)')
-    expect([...new Analyzer(await read()).analyze('select 1::locking').analysis.locks]).toEqual(['tenant'])
-    expect(doubting.analyze('commit').analysis.reach).toBe('none')
+    expect([...new Analyzer(await read()).analyze('select 1::locking').verdict.locks]).toEqual(['tenant'])
+    expect(doubting.analyze('commit').verdict.reach).toBe('none')
   })
 
   it('confines only statements whose answer stays when the rows of other tenants are gone', async () => {

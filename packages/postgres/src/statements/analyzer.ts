@@ -15,7 +15,7 @@ import type { StatementAnalysis } from './analysis.ts'
 
 export interface AnalyzedText {
   /** The analysis of the shape. All short statements of one shape share this object while it is cached. */
-  readonly analysis: StatementAnalysis
+  readonly verdict: StatementAnalysis
   readonly literals: readonly (string | undefined)[]
 }
 
@@ -86,13 +86,13 @@ export class Analyzer {
       if (HAS_DO.test(shape)) analysis = this.#withCodeOfDo(analysis, sql, hasStandardStrings, shapeCharsMax)
       else if (shape.length <= shapeCharsMax) this.#keep(analysis)
     }
-    if (folded === undefined) return { analysis, literals }
+    if (folded === undefined) return { verdict: analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
     return unfold(analysis, folded, sql, hasStandardStrings)
   }
 
   #withoutShape(sql: string, why: string): AnalyzedText {
-    return { analysis: judgeByWords(sql, '', why, this.#catalog), literals: [] }
+    return { verdict: judgeByWords(sql, '', why, this.#catalog), literals: [] }
   }
 
   #judge(shaped: Shaped, shapeCharsMax: number): StatementAnalysis {
@@ -120,7 +120,9 @@ export class Analyzer {
     if (sources.size > 0 && !sources.has(undefined)) return withCode(analysis, [...sources], this.#catalog)
     // In a string with escapes, `\n` separates two words.
     const words = sql.replaceAll(/\\[nrtf]/g, ' ')
-    return judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
+    const byWords = judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
+    const unproven = /\bexecute\b/i.test(words) ? 'runs code, which may write or lock any table' : analysis.unproven
+    return unproven === undefined ? byWords : { ...byWords, unproven, needsLatest: true, changesSettings: true }
   }
 
   #keep(analysis: StatementAnalysis): void {

@@ -44,6 +44,8 @@ export interface StoredColumn {
   readonly name: string
   /** Set if equal values of the column are equal as values of this type. */
   readonly type: KeyType | null
+  /** The application has an = operator between this type and another, such as `uuid = text`. */
+  readonly hasMixedEquality?: boolean
   readonly notNull: boolean
   /** The column's default comes from a sequence, or is a new UUID. */
   readonly hasGeneratedId: boolean
@@ -90,16 +92,16 @@ export interface StoredCatalog {
   /** Operators, casts and domain checks. Any expression may run one, unless it has a `spelling` that the text lacks. */
   readonly everywhere: readonly (Hook & {
     readonly spelling: string | null
-    /** The name of the domain, or of the target of the cast, in lower case. */
-    readonly type?: string | null
+    /** The name of the operator, of the domain, or of the target of the cast, in lower case. */
+    readonly mention?: string | null
   })[]
 }
 
 /** Lower OIDs are those of PostgreSQL itself. */
 const FIRST_OID = 16_384
 /** Extensions in which no function runs SQL. */
-const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,intarray,isn,ltree,moddatetime,
-  pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,plpgsql,seg,unaccent,uuid-ossp,vector}'`
+const PLAIN_EXTENSIONS = `'{btree_gin,btree_gist,citext,cube,earthdistance,fuzzystrmatch,hstore,insert_username,intarray,isn,ltree,moddatetime,
+  pg_buffercache,pg_prewarm,pg_stat_statements,pg_trgm,pg_uuidv7,pgcrypto,pgstattuple,plpgsql,seg,sslinfo,unaccent,uuid-ossp,vector}'`
 const OF_APPLICATION = `nspname !~ '^pg_(temp|toast)' and nspname not in ('information_schema', 'meridian')`
 
 const list = (query: string): string => `(select coalesce(json_agg(each), '[]') from (${query}) each)`
@@ -119,9 +121,19 @@ const callsOf = (catalog: string, id: string): string =>
       join pg_namespace s on s.oid = pronamespace
     where classid = '${catalog}'::regclass and objid = ${id} and nspname <> 'meridian')`
 
+/** The operand types of the application's own = operators. */
+const OWN_EQUALITIES = `select array[oprleft, oprright] as operands from pg_operator o
+  where oprname = '=' and oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null`
+/** SQL for the types that count as the same key type as that of a column. */
+const KEY_FAMILY = `(atttypid || case when base in ('text'::regtype, 'varchar'::regtype) then '{text,varchar}'
+  when base = 'uuid'::regtype then '{uuid}' else '{int2,int4,int8}' end::regtype[]::oid[])`
 const COLUMNS = `
   select attname as name, attnotnull as "notNull",
-    case when base in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when base = 'uuid'::regtype then 'uuid'
+    exists (select from own_equality where operands && ${KEY_FAMILY}) as "hasMixedEquality",
+    -- An = of the application may replace the built-in one. Domains and varchar have none, so one fitting operand is enough.
+    case when exists (select from own_equality where operands <@ ${KEY_FAMILY}
+        or atttypid = any(operands) and (atttypid <> base or base = 'varchar'::regtype)) then null
+      when base in ('int2'::regtype, 'int4'::regtype, 'int8'::regtype) then 'bigint' when base = 'uuid'::regtype then 'uuid'
       when base in ('text'::regtype, 'varchar'::regtype) and (select collisdeterministic from pg_collation where oid = attcollation) then 'text' end as type,
     attidentity <> '' or exists (select from pg_attrdef where adrelid = attrelid and adnum = attnum
       and case when attgenerated = '' then pg_get_expr(adbin, 0) ~ '^nextval[(][^()]*[)]$|(random_uuid|uuid\\w*v[147]\\w*)[(][)]$' end) as "hasGeneratedId"
@@ -192,13 +204,12 @@ const BUILT_IN = `
 const typeName = (id: string): string => `(select lower(typname) from pg_type named where named.oid = ${id})`
 const EVERYWHERE = `
   select 'the operator ' || oprname as name,
-      -- An = operator on built-in types could replace the built-in equality, so its source counts as unknown.
-      case when oprname <> '=' or greatest(oprleft, oprright) >= ${FIRST_OID} then ${callsOf('pg_operator', 'o.oid')} end as source,
+      ${callsOf('pg_operator', 'o.oid')} as source,
       -- PostgreSQL runs some operators that the text does not name: for LIKE, BETWEEN, IN or sorting, and as negators
       -- or commutators.
       case when oprname not in ('=', '<>', '<', '>', '<=', '>=', '~~', '!~~', '~~*', '!~~*', '~', '!~') and oprnegate = 0
         and oprcom in (0, o.oid) and not exists (select from pg_amop where amopopr = o.oid) then oprname end as spelling,
-      null as type
+      oprname::text as mention
     from pg_operator o where oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null
   union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}, null, ${typeName('casttarget')}
     from pg_cast k where oid >= ${FIRST_OID} and ${extensionOf('pg_cast', 'k.oid')} is null
@@ -207,7 +218,8 @@ const EVERYWHERE = `
   union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')}, null, null from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
 
 const catalogSql = (listed: string): string =>
-  `select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
+  `with own_equality as materialized (${OWN_EQUALITIES})
+   select json_build_object('listed', ${listed}, 'relations', ${list(RELATIONS)}, 'routines', ${list(ROUTINES)},
      'builtIn', ${list(BUILT_IN)}, 'mutableFunctions', array(${MUTABLE_FUNCTIONS}), 'everywhere', ${list(EVERYWHERE)})::text`
 
 /** Returns one JSON text, for `parseCatalog`. Any role may run it in a database where Meridian is installed. */

@@ -11,7 +11,13 @@ import type { Shaped } from './shape.ts'
 export type Slot =
   | { readonly literal: number; readonly isArray: boolean }
   /** `isRepeated`: the parameter also occurs elsewhere, and PostgreSQL may have inferred its type from there. */
-  | { readonly parameter: number; readonly isArray: boolean; readonly isRepeated: boolean }
+  | {
+      readonly parameter: number
+      readonly isArray: boolean
+      readonly isRepeated: boolean
+      /** With another type than its column's, the parameter may be compared by an operator of the application. */
+      readonly needsOwnType?: boolean
+    }
 
 const CASTS = new Map<string | undefined, KeyType>([
   ['int2', 'bigint'],

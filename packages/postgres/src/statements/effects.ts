@@ -55,10 +55,13 @@ const PER_DATABASE: Partial<Record<FunctionClass, PerDatabase>> = {
   nextval: 'ids',
 }
 
-/** Matches one of these words as a command, and not as the name of a column. */
-const command = (words: string): RegExp => new RegExp(`(?:^| ;| begin| then| else| loop) (?:${words}) (?![:=])`)
+/** Matches one of these words as a command of a function or rule, and not as the name of a column. */
+const command = (words: string): RegExp =>
+  new RegExp(`(?:^| ;| begin| then| else| loop| (?:do|instead)(?: [(])?) (?:${words}) (?![:=])`)
 const [NOTIFIES, LOCKS_TABLE, SETS] = [command('notify|listen'), command('lock|refresh'), command('set|reset')]
 const LOCKS_ROWS = / for (?:no key |key )?(?:update|share) /
+/** Matches what follows a table's name in `orders%ROWTYPE` and `orders.id%TYPE`, which read no row. */
+const COPIES_TYPE = /^(?:% rowtype(?: |$)|\. \S+ % type$)/
 const WRITES = / (?:insert|delete|merge|truncate|copy|(?<! for | key )update) /
 
 const keywordsOf = (tokens: readonly string[]): string =>
@@ -186,7 +189,7 @@ export class Effects {
   /** Follows the application's operators, casts and domains whose names are in a text without literals. */
   operators(text: string): void {
     for (const hook of this.#catalog.everywhere) {
-      const isNamed = hook.spelling ? text.includes(hook.spelling) : hook.type && text.toLowerCase().includes(hook.type)
+      const isNamed = hook.mention && text.toLowerCase().includes(hook.mention)
       if (isNamed) this.follow(hook, `may run ${hook.name}`)
     }
   }
@@ -217,6 +220,7 @@ export class Effects {
     const writes = isWritten || WRITES.test(text)
     const systemColumn = names.find((name) => SYSTEM_COLUMNS.has(name))
     for (const [at, name] of names.entries()) {
+      if (COPIES_TYPE.test(names.slice(at + 1, at + 5).join(' '))) continue
       const schema = tokens[at - 1] === '.' ? names[at - 2] : undefined
       this.#call(undefined, name, cause)
       for (const table of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)) {

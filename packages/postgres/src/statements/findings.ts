@@ -52,6 +52,9 @@ export class Findings {
   readonly strayColumns = new Set<string>()
   /** The relations that the catalog lacks, and that may be temporary tables of the session. */
   readonly unknownTables = new Set<string>()
+  /** One of `unknownTables` whose rows the statement locks. It may be a temporary view of a tenant table. */
+  lockedUnknownTable: string | undefined
+  writesUnknownTable = false
   /** The number of views, functions and triggers that were analyzed as part of the statement. */
   inlined = 0
   setsTenant = false

@@ -115,12 +115,12 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
   if (statements.length > 0) {
     const analyzer = new Analyzer(parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables))
     for (const { query, calls } of statements) {
-      const { analysis } = analyzer.analyze(query)
+      const { verdict: analysis } = analyzer.analyze(query)
       if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query)) continue
       const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {
-            ...analyzer.analyze(`${analysis.shape}; execute ${prepared}`).analysis,
+            ...analyzer.analyze(`${analysis.shape}; execute ${prepared}`).verdict,
             shape: analysis.shape,
             perDatabase: analysis.perDatabase,
           }

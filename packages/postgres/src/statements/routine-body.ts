@@ -56,15 +56,24 @@ export function parseQuery(shaped: Shaped | undefined): Query | undefined {
   }
 }
 
-/** Returns the index of the token after the query that begins at `start`. */
-function endOfQuery(words: readonly string[], start: number): number {
+/** Returns the index of the token after the query that begins at `start`. @param closer a keyword that ends it too */
+function endOfQuery(words: readonly string[], start: number, closer: string | undefined): number {
   let depth = 0
   for (let at = start; at < words.length; at++) {
     if (words[at] === '(') depth++
     else if (words[at] === ')') depth--
-    if (depth < 0 || words[at] === ';' || (depth === 0 && words[at] === 'loop' && words[start - 1] === 'in')) return at
+    if (depth < 0 || words[at] === ';' || (depth === 0 && words[at] === closer)) return at
   }
   return words.length
+}
+
+/** If an expression with parentheses begins at `start`, after RETURN, IF or `:=`, returns the index of the token after it. */
+function endOfExpression(words: readonly string[], start: number): number | undefined {
+  const [before = ';', keyword = ''] = [words[start - 2], words[start - 1]]
+  const isCommand = /^(?:return|if|elsif)$/.test(keyword) && BEFORE_COMMAND.test(before)
+  if (!(isCommand || before + keyword === ':=') || /^(?:query|next)$/.test(words[start] ?? '')) return undefined
+  const end = endOfQuery(words, start, keyword.endsWith('if') ? 'then' : undefined)
+  return words.slice(start, end).includes('(') ? end : undefined
 }
 
 /** Returns the first token of PL/pgSQL's `INTO [STRICT] a, b.c` in a query, and the token after it. */
@@ -106,23 +115,35 @@ export function readBody(source: string, isPlpgsql: boolean): RoutineBody | unde
   const keep = (from: number, to: number): void => {
     for (const [token] of tokens.slice(from, to)) rest.push(token)
   }
+  /** Parses a text that stands for the tokens from `first` to `end`, and has their literals at the same distances from its end. */
+  const parse = (text: string, first: number, end: number): Query | undefined => {
+    const [from, to] = [offsetOf(first), offsetOf(end)]
+    const isInside = (_: unknown, number: number): boolean =>
+      (starts[number] ?? to) >= from && (starts[number] ?? to) < to
+    return parseQuery({
+      shape: text,
+      starts: starts.filter(isInside).map((start) => start - to + text.length),
+      literals: literals.filter(isInside),
+    })
+  }
   for (let at = 0, end = 1; at < words.length; at = end, end++) {
+    const after = endOfExpression(words, at)
+    const expression =
+      after === undefined ? undefined : parse(`select ${shape.slice(offsetOf(at), offsetOf(after))}`, at, after)
+    if (after !== undefined && expression !== undefined) {
+      queries.push(expression)
+      end = after
+      continue
+    }
     if (!BEGINS_QUERY.test(words[at] ?? '') || words[at + 1] === 'time' || words[at - 1] === '.') {
       keep(at, end)
       continue
     }
-    end = endOfQuery(words, at)
+    end = endOfQuery(words, at, words[at - 1] === 'in' ? 'loop' : undefined)
     const [into, afterInto] = isPlpgsql ? intoClause(words, at, end) : [end, end]
-    const [from, to] = [offsetOf(at), offsetOf(end)]
-    const isInside = (_: unknown, number: number): boolean =>
-      (starts[number] ?? to) >= from && (starts[number] ?? to) < to
-    // Both replacements keep the positions of the literals.
-    const head = shape.slice(from, offsetOf(into)).replace(/^perform/i, 'select ')
-    const query = parseQuery({
-      shape: head.padEnd(offsetOf(afterInto) - from) + shape.slice(offsetOf(afterInto), to),
-      starts: starts.filter(isInside).map((start) => start - from),
-      literals: literals.filter(isInside),
-    })
+    const head = shape.slice(offsetOf(at), offsetOf(into)).replace(/^perform/i, 'select ')
+    const tail = shape.slice(offsetOf(afterInto), offsetOf(end))
+    const query = parse(head.padEnd(offsetOf(afterInto) - offsetOf(at)) + tail, at, end)
     if (query === undefined) keep(at, end)
     else {
       queries.push(query)

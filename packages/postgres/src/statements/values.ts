@@ -3,6 +3,7 @@ import { keyOfTenant } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import type { AnalyzedText } from './analyzer.ts'
+import type { Slot } from './constants.ts'
 import type { Pin } from './pins.ts'
 
 // Reads the tenants of one execution of a statement, so that the proxy can route it. The cached analysis has only pins,
@@ -80,10 +81,15 @@ function textArray(text: Value): Value[] {
   })
 }
 
-function parameterValues(bound: Bound | undefined, type: KeyType, isArray: boolean, isRepeated: boolean): Value[] {
+function parameterValues(
+  bound: Bound | undefined,
+  type: KeyType,
+  { isArray, isRepeated, needsOwnType }: Extract<Slot, { parameter: number }>,
+): Value[] {
   if (bound === undefined) return [undefined]
   const { value, isBinary, type: oid } = bound
   if (value === null) return [null]
+  if (needsOwnType === true && (UNTYPED.has(oid) ? isRepeated : !OIDS[type].includes(oid))) return [undefined]
   const isText = OIDS.text.includes(oid)
   const fits =
     isText || UNTYPED.has(oid) || OIDS[type].includes(oid) || (oid === NUMERIC && type === 'bigint' && !isBinary)
@@ -122,7 +128,7 @@ export function settingQueries({ setting, slots }: Pin, literals: AnalyzedText['
  * @param settings the results of {@link settingQueries}, by query
  */
 export function namedBy(
-  { analysis, literals }: AnalyzedText,
+  { verdict: analysis, literals }: AnalyzedText,
   parameters: readonly Bound[] = [],
   settings?: ReadonlyMap<string, string | undefined>,
 ): Named | undefined {
@@ -147,7 +153,7 @@ export function namedBy(
       if (bytes > (slot.isArray ? LIMITS.arrayBytes : LIMITS.bytes)) return undefined
       const values =
         'parameter' in slot
-          ? parameterValues(parameters[slot.parameter - 1], type, slot.isArray, slot.isRepeated)
+          ? parameterValues(parameters[slot.parameter - 1], type, slot)
           : slot.isArray
             ? textArray(literal)
             : [literal]

@@ -400,8 +400,7 @@ export class Walk {
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
     // DO NOTHING skips a row that the copy still has, although its owner may have deleted it.
-    if (insert !== 'plain' && table.kind === 'tenant' && this.#effects.origin !== 'fenced')
-      this.#effects.searches.add('tenant')
+    if (insert !== 'plain' && this.#effects.origin !== 'fenced') this.#effects.searches.add(table.kind)
     this.#item(use, relation, 'written')
     this.#any(rest, this.#afterWrite(start, false))
     const scope = (select?.valuesLists ? undefined : this.#scopes.get(select)) ?? start
@@ -423,6 +422,7 @@ export class Walk {
     const isKnown = this.#catalog.tables.has(relname) || isBuiltIn(this.#catalog, undefined, relname)
     if (!isKnown && (schemaname ?? 'pg_temp') === 'pg_temp') {
       this.#effects.hasUnknownName = true
+      this.#found.writesUnknownTable ||= isWritten
       return void this.#found.unknownTables.add(relname)
     }
     return this.#effects.table(schemaname, relname, isWritten, isLocked)
@@ -464,6 +464,7 @@ export class Walk {
       const view = this.#view(node.RangeVar, locking(name))
       if (view !== undefined) return view
       const table = this.#table(node.RangeVar, false, locking(name))
+      if (locking(name) && this.#found.unknownTables.has(relname)) this.#found.lockedUnknownTable ??= relname
       return this.#item(table && { table }, node.RangeVar, locking(name) ? 'locked' : 'read')
     }
     if ('RangeTableSample' in node) {
@@ -539,13 +540,16 @@ export class Walk {
   }
 
   #equal(target: Column, source: Node | undefined, scope: Scope, isArray = false): void {
-    const type = target.use.table.columns.get(target.name)?.type
+    const { type, hasMixedEquality } = target.use.table.columns.get(target.name) ?? {}
     if (!type || source === undefined) return
     const value = this.#valueOf(source, scope, type, isArray)
     if (value === undefined) {
       if (!isArray && target.name === target.use.table.tenant) this.#equalSetting(target.use, source, type)
     } else if ('use' in value) this.#equalColumns(target, value)
-    else this.#found.equalities.push({ target, source: value, type })
+    else {
+      const slots = hasMixedEquality === true ? value.map((slot) => ({ ...slot, needsOwnType: true })) : value
+      this.#found.equalities.push({ target, source: slots, type })
+    }
   }
 
   /** Returns the values of the client, or the column, from which an expression takes all its values. */
@@ -553,6 +557,9 @@ export class Walk {
     const { constants, variables } = this.#source
     if (variables !== undefined && !isArray) {
       if ('ParamRef' in node) return variables.get(`$${node.ParamRef.number}`)?.(type)
+      // A trigger for several events writes `coalesce(new.tenant_id, old.tenant_id)`.
+      if ('CoalesceExpr' in node)
+        return sameColumn((node.CoalesceExpr.args ?? []).map((arg) => this.#valueOf(arg, scope, type)))
       // A column hides a variable of the same name.
       if ('ColumnRef' in node && meaningOf(node, scope) === undefined)
         return variables.get(namesOf(node.ColumnRef.fields).join('.'))?.(type)
@@ -586,6 +593,14 @@ export class Walk {
     const isPlain = subLinkType === 'ANY_SUBLINK' || subLinkType === 'EXPR_SUBLINK'
     return isPlain && scope !== undefined && more === undefined ? columnOf(only?.val, scope) : undefined
   }
+}
+
+/** Returns the column from which all these values come, if there is one. */
+function sameColumn([first, ...others]: readonly (Equality['source'] | undefined)[]): Column | undefined {
+  if (first === undefined || !('use' in first)) return undefined
+  return others.every((each) => each && 'use' in each && each.use === first.use && each.name === first.name)
+    ? first
+    : undefined
 }
 
 /** Returns the fields of a row constructor, or none if one of them is a `*`. */
