@@ -5,11 +5,16 @@ import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { systemClock, withTimeLimit } from '@meridian/loop'
-import type { Scan, ScanContext, ScanRequest } from './scan.ts'
+import type { Scan, ScanContext, ScanRequest, ScanResponse } from './scan.ts'
 
 const WORKERS_MAX = 3
-/** Texts above this size leave one worker to the smaller ones, bytes. */
-const LARGE_BYTES = 256 * 1024
+/**
+ * Texts above this size leave one worker to the smaller ones. Parsing takes several hundred bytes for each character, so if such
+ * a text is still as long after folding, it is parsed only while no other is.
+ */
+const LARGE_BYTES = 128 * 1024
+/** The parser's memory never shrinks, so a worker that has grown beyond this size ends after its scan. */
+const KEPT_BYTES_MAX = 192 * 2 ** 20
 const HEAP_MEGABYTES_MAX = 512
 const SCAN_MS_MAX = 60_000
 /** An idle worker ends after this time, which frees the memory of its parser. */
@@ -32,6 +37,13 @@ export class ScanPool {
   readonly #idle = new Set<Thread>()
   readonly #waiting = new Set<Job>()
   readonly #running = new Set<Job>()
+  /** Resolves when the large shapes that are queued so far have been parsed. */
+  #largeParses: Promise<unknown> = Promise.resolve()
+  readonly #keptBytesMax: number
+
+  constructor(keptBytesMax: number = KEPT_BYTES_MAX) {
+    this.#keptBytesMax = keptBytesMax
+  }
 
   /**
    * Scans a text. If parsing it exceeds a limit, the text is judged by its words.
@@ -48,8 +60,12 @@ export class ScanPool {
       await started.promise
       // The text has just been copied, and sending it copies it again. Other sessions get a whole turn of the event loop between.
       if (job.isLarge) await setImmediate().then(() => setImmediate())
-      const run = (mayParse: boolean): Promise<Scan> => this.#run({ ...context, sql, mayParse }, signal)
-      return await run(true).catch(() => run(false))
+      const run = (shapeCharsMax?: number): Promise<Scan> => this.#run({ ...context, sql, shapeCharsMax }, signal)
+      const scan = await run(job.isLarge ? LARGE_BYTES : undefined).catch(() => run(0))
+      if (!job.isLarge || scan.analyzed?.verdict.isUnparsed !== true) return scan
+      const parsed = this.#largeParses.then(() => run()).catch(() => scan)
+      this.#largeParses = parsed.then(() => undefined)
+      return await parsed
     } finally {
       signal.removeEventListener('abort', job.start)
       this.#waiting.delete(job)
@@ -86,10 +102,14 @@ export class ScanPool {
       )
       thread.catalogJson = catalogJson
       const answer = (limited: AbortSignal): Promise<unknown[]> => once(thread.worker, 'message', { signal: limited })
-      const [scan] = await withTimeLimit(systemClock, SCAN_MS_MAX, answer, signal)
-      thread.idleTimer = setTimeout(() => this.#end(thread), IDLE_MS).unref()
-      this.#idle.add(thread)
-      return scan as Scan
+      const [response] = await withTimeLimit(systemClock, SCAN_MS_MAX, answer, signal)
+      const { scan, memoryBytes } = response as ScanResponse
+      if (memoryBytes > this.#keptBytesMax) await thread.worker.terminate()
+      else {
+        thread.idleTimer = setTimeout(() => this.#end(thread), IDLE_MS).unref()
+        this.#idle.add(thread)
+      }
+      return scan
     } catch (error) {
       this.#end(thread)
       throw error

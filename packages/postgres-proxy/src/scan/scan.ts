@@ -49,6 +49,13 @@ export interface ScannedText extends Scan {
 export interface ScanRequest extends ScanContext {
   /** The SQL text, with one character for each byte. */
   readonly sql: string
-  /** False if the text is to be judged only by its words. */
-  readonly mayParse: boolean
+  /** A text whose folded shape is longer is judged only by its words. Undefined stands for the analyzer's own limit. */
+  readonly shapeCharsMax: number | undefined
+}
+
+/** The message from a worker. */
+export interface ScanResponse {
+  readonly scan: Scan
+  /** The size of the worker's heap and of its parser's memory. */
+  readonly memoryBytes: number
 }

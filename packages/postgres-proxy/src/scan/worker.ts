@@ -1,5 +1,5 @@
 // The program of a worker thread that reads long SQL texts for the proxy's routing, so that they do not stall other
-// sessions. It answers each `ScanRequest` with a `Scan`, using the same functions that read short texts.
+// sessions. It answers each `ScanRequest` with a `ScanResponse`, using the same functions that read short texts.
 
 import { parentPort } from 'node:worker_threads'
 import { Analyzer, parseCatalog, MAY_NEED_HOME } from '@meridian/postgres/statements'
@@ -12,7 +12,7 @@ import { shapeOf } from '../sql/shape.ts'
 import { MAKES_OBSTACLE } from '../sql/statement-watch.ts'
 import { UNKNOWN } from '../sql/statements.ts'
 import { decodeSql } from '../wire/decode-sql.ts'
-import type { Scan, ScanRequest } from './scan.ts'
+import type { Scan, ScanRequest, ScanResponse } from './scan.ts'
 
 let analyzer: Analyzer | undefined
 
@@ -31,8 +31,12 @@ function scan(request: ScanRequest): Scan {
     prepares: namesAfter('prepare', sql),
     executes: namesAfter('execute', sql),
     settingChanges: settingChangesIn(sql),
-    analyzed: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.mayParse ? undefined : 0),
+    analyzed: analyzer?.analyze(decodeSql(sql, request.encoding), hasStandardStrings, request.shapeCharsMax),
   }
 }
 
-parentPort?.on('message', (request: ScanRequest) => parentPort?.postMessage(scan(request), []))
+parentPort?.on('message', (request: ScanRequest) => {
+  const result = scan(request)
+  const { heapTotal, external } = process.memoryUsage()
+  parentPort?.postMessage({ scan: result, memoryBytes: heapTotal + external } satisfies ScanResponse, [])
+})
