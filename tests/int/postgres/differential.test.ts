@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { adviceStory } from '../../support/differential/advice.ts'
+import { adviceStory, conditionStory } from '../../support/differential/advice.ts'
 import { checkSeed, newTally } from '../../support/differential/check.ts'
 import { play } from '../../support/differential/play.ts'
 import { World } from '../../support/differential/world.ts'
@@ -26,3 +26,13 @@ it('random sessions get the answers of one PostgreSQL or a clear error, while te
   for (const seed of [1, 2, 3]) await checkSeed(world, seed, { works: 25, moves: 1, lagsMs: [200, 200] }, tally)
   expect(tally.answered).toBeGreaterThan(150)
 }, 400_000)
+
+it.each(['outage', 'restriction'] as const)(
+  'each hint leads to the answers of one PostgreSQL during the %s',
+  async (condition) => {
+    const tally = newTally()
+    await play(world, conditionStory(condition), tally)
+    expect(tally.answered).toBeGreaterThan(4)
+  },
+  400_000,
+)

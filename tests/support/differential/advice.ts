@@ -1,7 +1,7 @@
 // A hint once led a refused job into a session without checks, where it deleted a live user. So these stories provoke each refusal,
 // follow its hint, and compare what happens then with one PostgreSQL. Tenant 1 and the home are in `us`, and tenant 21 is in `eu`.
 
-import type { Form, Region, Story, Work } from './story.ts'
+import type { Condition, Form, ProxyName, Region, Step, Story } from './story.ts'
 
 /** The work of one session. */
 interface Script {
@@ -9,6 +9,7 @@ interface Script {
   readonly sql: string
   /** The tenant in the name of the database. */
   readonly login?: number
+  readonly proxy?: ProxyName
   readonly form?: Form
   /** The work must be refused with this hint. Without one, it must get the oracle's answers. */
   readonly hint?: RegExp
@@ -24,6 +25,8 @@ const NEW_PAYMENT = 'insert into payments (tenant, amount) values (21, 7)'
 const CLEAN_UP =
   'select pg_advisory_xact_lock(1); delete from users u where not exists (select from payments where amount = u.id)'
 const REPEATABLE = `begin isolation level repeatable read; select 1; ${TOTAL}; commit`
+const BALANCE = 'select sum(balance) from accounts where tenant = 21'
+const OWNED = `set meridian.rows = 'owned'; select count(*) from accounts where meridian.owns(tenant) and tenant < 21`
 
 /** Each refusal is followed by the remedies that its hint names. */
 const HINTS: Readonly<Record<Region, readonly Script[]>> = {
@@ -61,8 +64,57 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
 
     { sql: REPEATABLE, login: 21, hint: /use READ COMMITTED.* meridian.max_age = '1h'/ },
     { sql: `${pay(1)}; begin; select 1; ${TOTAL}; commit; set meridian.max_age = '1h'; ${REPEATABLE}`, login: 21 },
+
+    { sql: `begin; ${pay(1)}; set local meridian.key = 21; commit`, hint: /before the transaction's first write/ },
+    { sql: `select set_tenant(21); ${pay(21)}`, form: 'one query', hint: /as a query of its own, before/ },
+    { sql: `/* meridian.key: */ ${pay(21)}`, hint: /In a comment, write meridian.key='/ },
+    { sql: `${named(1, pay(1))}; begin; ${TOTAL}; select set_tenant(21); ${pay(21)}; commit` },
+    { sql: `begin; ${LOGIN}; set local meridian.key = 21; commit`, hint: /Use two transactions, or move the tenant/ },
+    { sql: `${LOGIN}; ${named(21, pay(21))}; begin; ${LOGIN}; set local meridian.key = 11; ${pay(11)}; commit` },
+
+    {
+      sql: `begin; savepoint s; set local meridian.key = 21; rollback to s;${pay(21)}; commit`,
+      hint: /Name the tenant before the savepoint/,
+    },
+    { sql: named(21, `savepoint s; ${pay(21)}; rollback to s;${pay(21)}; ${BALANCE}`) },
+
+    { sql: `set meridian.max_age = 'long'; ${TOTAL}`, hint: /as in: SET meridian.max_age = '1h'/ },
+    { sql: `set meridian.rows = 'mine'; ${pay(1)}`, hint: /Set it to 'owned' or 'all'/ },
+    { sql: `set meridian.max_age = '1h'; set meridian.rows = 'all'; ${pay(21)}; ${TOTAL}` },
+
+    { sql: 'update accounts set tenant = 21, id = 4 where tenant = 1 and id = 3', hint: /insert a new row and delete/ },
+    { sql: 'insert into accounts values (21, 4, 9); delete from accounts where tenant = 1 and id = 3' },
+    { sql: 'update accounts set tenant = 11, id = 4 where tenant = 1 and id = 2' },
+
+    { sql: 'truncate payments', hint: /Use DELETE/ },
+    { sql: 'delete from payments' },
+    { sql: 'begin; lock accounts; commit', hint: /Confine each tenant table/ },
+    { sql: 'select xmin from accounts', hint: /Confine each tenant table/ },
+    { sql: 'select meridian.owns(tenant), xmin is null from accounts where tenant = 21' },
+
+    { sql: 'create temp view mine as table accounts; select from mine for update', hint: /Name the tenant that it/ },
+    {
+      sql: 'create temp view mine as table accounts; select meridian.owns(tenant) from mine where tenant = 21 for update',
+      login: 21,
+    },
+    { sql: 'create temp table kept (n int); select from kept for update; delete from kept' },
   ],
   eu: [
+    { sql: 'update jobs set n = 1', hint: /meridian.regional = 'notify'/ },
+    { sql: `set meridian.regional = 'notify'; update jobs set n = 1` },
+    { sql: named(1, JOB), hint: /meridian.regional = 'tables'/ },
+    {
+      sql: `set meridian.regional = 'tables'; ${named(1, `${pay(1)}; ${JOB}`)}; ${named(1, 'delete from jobs returning n')}`,
+    },
+
+    { sql: `begin; select take(21); ${LOGIN}; commit`, login: 21, hint: /Use two transactions, or keep/ },
+    {
+      sql: `begin; select from accounts where tenant = 21 for update; ${LOGIN}; commit`,
+      login: 21,
+      hint: /in a transaction of their own/,
+    },
+    { sql: `select take(21); ${LOGIN}`, login: 21 },
+
     { sql: 'insert into payments (tenant, amount) values (21, 1), (21, 2)' },
     { sql: CLEAN_UP, hint: /names the lowest tenant.* meridian.regional = 'locks'/ },
     { sql: `${CLEAN_UP}; select id from users order by id`, login: 0 },
@@ -93,15 +145,76 @@ function recipes(tenant: number): Script[] {
     // The helper for Rails sends the first of these. Those for Django, Prisma and SQLAlchemy send the second.
     { sql: named(tenant, work) },
     { sql: `begin; select set_config('meridian.key', '${tenant}', true); ${work}; commit`, form: 'unnamed' },
+    // PgBouncer in transaction mode gives one session to clients of different tenants, and to clients without one.
+    {
+      sql: [named(tenant, work), named(11, 'select take(11)'), work, 'discard all', named(tenant, work)].join('; '),
+      form: 'named',
+    },
+    // Code that a statement runs must reach the owner too.
+    {
+      sql: `select take_checked(${tenant}); call pay(${tenant}); update balances set balance = 5 where tenant = ${tenant}; ${TOTAL}`,
+    },
+    {
+      sql: `begin; declare c cursor for select meridian.owns(tenant) from accounts where tenant = ${tenant} and id = 1 for update; fetch c; update accounts set balance = 6 where current of c; commit`,
+    },
+    { sql: `prepare p (bigint) as select take($1); execute p(${tenant})`, login: tenant },
   ]
 }
 
-/** Returns the story of all hints and recipes for the proxy of one region. */
-export function adviceStory(region: Region): Story {
-  const scripts = [...HINTS[region], ...recipes(region === 'us' ? 21 : 1)]
-  const steps = scripts.map(({ sql, form = 'simple', hint }, session): Work => {
-    const statements = sql.split('; ').map((each) => ({ sql: each }))
-    return { kind: 'work', session, form, statements, mayBeRefused: hint !== undefined, hint }
-  })
-  return { region, logins: scripts.map(({ login }) => login), steps }
+/** The manual's recipes for a global row to which tenants of two regions refer, and for a queue in a tenant table. */
+const CASCADES: readonly Script[] = [
+  {
+    sql: 'insert into teams values (1); insert into members values (21, 1, 1), (21, 2, 1)',
+  },
+  { sql: 'update teams set id = 2', hint: /Insert a new row, let the tenants refer to that/ },
+  {
+    sql: 'insert into teams values (2); insert into members values (1, 1, 2); update members set team = 2 where tenant = 21; delete from teams where id = 1',
+  },
+  {
+    sql: `set meridian.rows = 'owned'; delete from members where (tenant, id) = (select tenant, id from members
+      where meridian.owns(tenant) order by id desc limit 1 for update skip locked) returning *`,
+    proxy: 'eu',
+  },
+  { sql: 'begin; delete from members where team = 2; delete from teams; commit', hint: /delete only that/ },
+  { sql: 'begin; delete from teams; insert into teams values (2); commit', hint: /Use another key/ },
+  { sql: 'begin; delete from teams; insert into teams values (3); commit' },
+]
+
+/** The refusals that the proxy of `us` gives under each condition, and their remedies. */
+const CONDITIONS: Readonly<Record<Condition, readonly Script[]>> = {
+  outage: [
+    { sql: pay(21) },
+    { sql: TOTAL, proxy: 'impatient', hint: /See meridian status. Confine each .* meridian.max_age = '1h'/ },
+    { sql: `${BALANCE}; set meridian.max_age = '1h'; select count(*) from accounts` },
+  ],
+  restriction: [
+    { sql: pay(21) },
+    { sql: TOTAL, hint: /Confine each .* at the proxy of a region with a copy of every tenant/ },
+    { sql: TOTAL, login: 1, hint: /use a session without a tenant/ },
+    { sql: `${BALANCE}; select take_checked(21)` },
+    { sql: TOTAL, proxy: 'eu' },
+    { sql: `begin; ${pay(1)}; ${TOTAL}; commit`, proxy: 'eu', hint: /Confine each .* meridian.rows = 'owned'/ },
+    { sql: `begin; ${pay(1)}; ${TOTAL} where tenant = 1; commit`, proxy: 'eu' },
+    { sql: OWNED },
+    { sql: `begin; ${pay(1)}; ${BALANCE}; commit`, hint: /^Use two transactions/ },
+    { sql: `${pay(1)}; ${BALANCE}` },
+  ],
 }
+
+function storyOf(region: Region, scripts: readonly (Script | Step)[]): Story {
+  const steps = scripts.map((script, session): Step => {
+    if ('kind' in script) return script
+    const { sql, form = 'simple', hint, proxy } = script
+    const statements = sql.split('; ').map((each) => ({ sql: each }))
+    return { kind: 'work', session, proxy, form, statements, mayBeRefused: hint !== undefined, hint }
+  })
+  return { region, logins: scripts.map((script) => ('kind' in script ? undefined : script.login)), steps }
+}
+
+/** Returns the story of the hints and recipes for the proxy of one region, while every copy is complete. */
+export const adviceStory = (region: Region): Story =>
+  storyOf(region, [...HINTS[region], ...(region === 'us' ? [...recipes(21), ...CASCADES] : recipes(1))])
+
+/** Returns the story of the hints under a condition. Its first read gives the proxy a copy lease, which must not outlast the copy. */
+export const conditionStory = (condition: Condition): Story =>
+  storyOf('us', [{ sql: TOTAL }, { kind: 'begin', condition }, ...CONDITIONS[condition], { kind: 'end', condition }])

@@ -78,7 +78,9 @@ export class Driver {
 }
 
 function queryOf(statements: readonly Statement[]): Batch {
-  const texts = statements.map(({ sql, values = [] }) => sql.replaceAll(/\$(\d)/g, (_, n) => `'${values[n - 1]}'`))
+  const texts = statements.map(({ sql, values }) =>
+    values === undefined ? sql : sql.replaceAll(/\$(\d)/g, (_, n) => `'${values[n - 1]}'`),
+  )
   return {
     statements,
     pieces: [{ bytes: query(texts.join(';\n')) }],

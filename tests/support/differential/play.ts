@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { waitFor } from '@meridian/testkit'
 import { query } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
 import { Client } from './client.ts'
 import type { Answer } from './client.ts'
@@ -46,22 +47,25 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
   const pairs = new Map<number, Pair>()
   const attempt = async (work: Work): Promise<Answer | undefined> => {
     const known = pairs.get(work.session)
-    const pair = known?.isOpen === true ? known : await Pair.open(world, story, work.session, tally)
+    const pair = known?.isOpen === true ? known : await Pair.open(world, story, work, tally)
     pairs.set(work.session, pair)
     return pair.play(work)
   }
   const take = async (step: Step): Promise<void> => {
     if (step.kind === 'move') return void world.move(step.what)
     if (step.kind === 'lag') return world.lag(step.region, step.ms)
+    if (step.kind !== 'work') return step.kind === 'begin' ? world.begin(step.condition) : world.endCondition()
     let refusal = await attempt(step)
     for (let made = 1; refusal !== undefined; made++) {
-      if (step.mayBeRefused && refusal.text !== '40001') break
-      if (made === ATTEMPTS) throw new Fault(`a ${refusal.text} that no retry mends`, refusal.message ?? '')
+      const isHoldOver = step.proxy === 'impatient' && step.hint?.test(refusal.hint ?? '') === false
+      if (step.mayBeRefused && refusal.text !== '40001' && !isHoldOver) break
+      if (made === ATTEMPTS)
+        throw new Fault(`a ${refusal.text} that no retry mends`, `${refusal.message}\n  in: ${textOf(step)}`)
       await world.calm()
       refusal = await attempt({ ...step, move: undefined })
     }
     if (step.hint?.test(refusal?.hint ?? '') === false)
-      throw new Fault('another hint', `${JSON.stringify(refusal)} in place of ${step.hint}`)
+      throw new Fault('another hint', `${JSON.stringify(refusal)} in place of ${step.hint}\n  in: ${textOf(step)}`)
     // A session ends after its last work, so that a long story needs few connections.
     if (story.steps.findLast((each) => each.kind === 'work' && each.session === step.session) === step)
       pairs.get(step.session)?.close()
@@ -74,11 +78,13 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
     throw error
   } finally {
     for (const pair of pairs.values()) pair.close()
+    await world.endCondition()
   }
   const differences = await world.differences(story.region)
   if (differences.length > 0) throw new Fault('the final rows differ', differences.join('; '))
 }
 
+const textOf = ({ statements }: Work): string => statements.map(({ sql }) => sql).join('; ')
 const show = (answers: readonly Answer[]): string[] => answers.map(({ type, text }) => `${type} ${text}`)
 const isEnd = (answer: Answer | undefined): boolean => answer?.type === 'closed' || answer?.type === 'silent'
 
@@ -93,6 +99,8 @@ class Pair {
   #status = 'I'
   /** The first of the present work. */
   #refusal: Answer | undefined
+  /** The hint that the present work expects. An error with this hint is a refusal, whatever its SQLSTATE. */
+  #hint: RegExp | undefined
 
   private constructor(world: World, proxied: Client, oracle: Client, tally: Tally) {
     this.#world = world
@@ -101,20 +109,29 @@ class Pair {
     this.#tally = tally
   }
 
-  static async open(world: World, { region, logins }: Story, session: number, tally: Tally): Promise<Pair> {
+  static async open(
+    world: World,
+    { region, logins }: Story,
+    { session, proxy = region }: Work,
+    tally: Tally,
+  ): Promise<Pair> {
     const tenant = logins[session]
+    const logIn = (): Promise<Client> =>
+      Client.open(world.ports[proxy], { database: tenant === undefined ? 'shop' : `shop/${tenant}` })
     const [proxied, oracle] = await Promise.all([
-      Client.open(world.ports[region], { database: tenant === undefined ? 'shop' : `shop/${tenant}` }),
+      // The hold time also limits a login.
+      proxy === 'impatient' ? waitFor('a login', () => logIn().catch(() => undefined)) : logIn(),
       Client.open(world.ports.oracle, { database: ORACLE, ...(tenant && { 'meridian.key': String(tenant) }) }),
     ])
     return new Pair(world, proxied, oracle, tally)
   }
 
   /** @returns the first refusal */
-  async play({ statements, form, move }: Work): Promise<Answer | undefined> {
+  async play({ statements, form, move, hint }: Work): Promise<Answer | undefined> {
     const owns = this.#world.isMoving || move !== undefined ? 'true as owns' : 'meridian.owns(tenant)'
     const texts = statements.map((each) => ({ ...each, sql: each.sql.replace('OWNS(tenant)', owns) }))
     this.#refusal = undefined
+    this.#hint = hint
     for (const client of [this.#proxied, this.#oracle]) client.forgetIds()
     for (const round of Driver.rounds(texts, form)) {
       const moved = move && round.some((each) => each === texts[move.at]) ? this.#world.move(move.what) : undefined
@@ -182,7 +199,9 @@ class Pair {
     const error = got.find(({ type }) => type === 'E')
     const done = got.filter(({ type }) => type === 'C').length
     const isCanceled = error?.text === CANCELED && batch.statements[done]?.sql === SLEEP
-    const isRefused = error !== undefined && (isCanceled || REFUSALS.includes(error.text))
+    const isRefused =
+      error !== undefined &&
+      (isCanceled || REFUSALS.includes(error.text) || this.#hint?.test(error.hint ?? '') === true)
     const sleeps = batch.statements.findIndex(({ sql }) => sql === SLEEP)
     // The oracle never sleeps: if it gets that far, the proxy should have too.
     const failsAt = isRefused ? done : sleeps

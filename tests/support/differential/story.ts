@@ -29,10 +29,18 @@ export type Form = (typeof FORMS)[number]
 /** `home`: the first range, with tenant 1 and the global rows. `tenant`: tenant 11. Each goes to the region where it is not. */
 export type Mover = 'home' | 'tenant'
 
+/** `outage`: `us` applies nothing from `eu`. `restriction`: `us` keeps no copy of tenant 21. */
+export type Condition = 'outage' | 'restriction'
+
+/** The proxy of a region, or `impatient`: a second proxy of `us` with a short hold time. */
+export type ProxyName = Region | 'impatient'
+
 export interface Work {
   readonly kind: 'work'
   /** Of `Story.logins`. */
   readonly session: number
+  /** The proxy of the session, if it is not that of the story's region. */
+  readonly proxy?: ProxyName | undefined
   readonly form: Form
   readonly statements: readonly Statement[]
   /** The manual does not promise that it runs. */
@@ -49,6 +57,8 @@ export type Step =
   | { readonly kind: 'move'; readonly what: Mover }
   /** That region applies nothing of its stream meanwhile. */
   | { readonly kind: 'lag'; readonly region: Region; readonly ms: number }
+  /** Unlike a lag, a condition lasts until the story ends it, so no retry escapes it. */
+  | { readonly kind: 'begin' | 'end'; readonly condition: Condition }
 
 export interface Story {
   /** Of the proxy. */
@@ -66,6 +76,7 @@ export function tell({ region, logins, steps }: Story): string {
 function linesOf(step: Step): string[] {
   if (step.kind === 'move') return [`the ${step.what} begins to move`]
   if (step.kind === 'lag') return [`${step.region} lags for ${step.ms} ms`]
+  if (step.kind !== 'work') return [`the ${step.condition} ${step.kind}s`]
   const { move } = step
   const statements = step.statements.flatMap(({ sql, values = [] }, at) => [
     ...(move?.at === at ? [`(the ${move.what} ${move.isAwaited ? 'moves' : 'begins to move'})`] : []),

@@ -13,7 +13,7 @@ import { PostgresProxy, routesOf, Users } from '../../../packages/postgres-proxy
 import { MOVE_ABORTED, RANGE_CHANGING } from '../command-error.ts'
 import { startPostgresRegions } from '../postgres-regions.ts'
 import type { PostgresRegions, Site } from '../postgres-regions.ts'
-import type { Mover, Region } from './story.ts'
+import type { Condition, Mover, ProxyName, Region } from './story.ts'
 
 /** The first is at the home, the second begins there, and the third stays in `eu`. */
 export const TENANTS: readonly number[] = [1, 11, 21]
@@ -27,18 +27,29 @@ const TABLES = `
   create table payments (tenant bigint not null, id bigserial, amount int not null, primary key (tenant, id));
   create table users (id int primary key, name text, logins bigint not null);
   create table jobs (n int);
+  create table teams (id int primary key);
+  create table members (tenant bigint not null, id int, team int references teams on delete cascade, primary key (tenant, id));
+  create view balances as select tenant, id, balance from accounts;
+  create rule announce as on update to jobs do also notify news;
   create function set_tenant(id bigint) returns text language sql return set_config('meridian.key', id::text, true);
   create function sign_in(name text) returns text language sql return set_config('app.person', name, false);
   create function take(who bigint) returns boolean language plpgsql as $$ begin
     perform from accounts where tenant = who for update;
     if not found then insert into accounts values (who, 1, 0); end if;
     return meridian.owns(who); end $$;
+  create function take_checked(who bigint) returns boolean language plpgsql as $$ declare kept accounts%rowtype; begin
+    return take(who); end $$;
+  create procedure pay(who bigint) language sql as 'update accounts set balance = balance + 1 where tenant = who';
+  grant execute on routine take_checked, pay to app;
+  grant truncate on payments to app;
   create function run(query text) returns void language plpgsql as $$ begin execute query; end $$;
   create function report(query text, out answer text) stable language plpgsql as $$ begin execute query into answer; end $$;
   grant execute on function set_tenant, sign_in, take, run, report to app;`
 /** Ids are left out: each database has its own. */
 const ROWS = `select concat_ws(' ', 'account', tenant, id, balance, feeling) as line from accounts
   union all select concat_ws(' ', 'payment', tenant, amount) from payments
+  union all select concat_ws(' ', 'member', tenant, id, team) from members
+  union all select 'team ' || id from teams
   union all select concat_ws(' ', 'user', id, name, logins) from users`
 const JOBS = `select 'job ' || n as line from jobs`
 const AGREE_MS = 20_000
@@ -49,12 +60,13 @@ export class World implements AsyncDisposable {
   readonly #oracle: Client
   readonly #admins: Readonly<Record<Region, Client>>
   readonly #started: AsyncDisposableStack
-  readonly ports: Readonly<Record<Region | typeof ORACLE, number>>
+  readonly ports: Readonly<Record<ProxyName | typeof ORACLE, number>>
   readonly #places: Record<Mover, Region> = { home: 'us', tenant: 'us' }
   #moves: Promise<unknown> = Promise.resolve()
   #moving = 0
   /** Each ends one. */
   readonly #lags = new Set<() => void>()
+  #endCondition: (() => unknown) | undefined
 
   private constructor(
     regions: PostgresRegions,
@@ -77,7 +89,7 @@ export class World implements AsyncDisposable {
     const owns = `create schema meridian; grant usage on schema meridian to app;
       create function meridian.owns(bigint) returns boolean language sql return true;`
     const plain = await first.createDatabase(ORACLE, TABLES + owns)
-    const kinds = { tables: ['accounts', 'payments'], global: ['users'], local: ['jobs'] }
+    const kinds = { tables: ['accounts', 'payments', 'members'], global: ['users', 'teams'], local: ['jobs'] }
     const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', ...kinds })
     const fence = async (database: TestDatabase, at: number): Promise<void> => {
       await (
@@ -87,7 +99,15 @@ export class World implements AsyncDisposable {
     }
     const prepare = async (databases: readonly TestDatabase[]): Promise<void> =>
       void (await Promise.all(databases.map(fence)))
-    const regions = started.use(await startPostgresRegions({ servers, database: 'shop', schema: TABLES, prepare }))
+    const regions = started.use(
+      await startPostgresRegions({
+        servers,
+        database: 'shop',
+        schema: TABLES,
+        prepare,
+        agent: () => ({ limits: { deleteAfterMs: 1000 } }),
+      }),
+    )
     const admins = {
       us: await regions.us.database.session('postgres'),
       eu: await regions.eu.database.session('postgres'),
@@ -101,20 +121,25 @@ export class World implements AsyncDisposable {
       await regions.until('a split', () => regions.command(`shard split shop/${tenant}`), RANGE_CHANGING)
     await regions.until('the transfer', () => regions.command('range transfer shop/21 --to eu'), MOVE_ABORTED)
     await regions.settled()
-    const proxy = async (name: Region): Promise<number> => {
+    const proxy = async (name: Region, holdMs = 60_000): Promise<number> => {
       const region = regionId(name)
       const options = { servers: [regions.serverOf(name)], region, bus: regions.bus, name: 'proxy' }
       const routes = routesOf(started.use(new MeridianClient(options)).router, region)
       const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
       const keyspace = { name: keyspaceName('shop'), database: 'shop', keyType: 'bigint' } as const
-      const limits = { holdMs: 60_000, loginMs: 60_000, drainMs: 0 }
+      const limits = { holdMs, loginMs: 60_000, drainMs: 0 }
       const { server } = started.use(
         new PostgresProxy({ routes, keyspace, users: () => users, limits, log: silentLogger }),
       )
       await once(server.listen(0, '127.0.0.1'), 'listening')
       return (server.address() as AddressInfo).port
     }
-    const ports = { us: await proxy('us'), eu: await proxy('eu'), oracle: first.port }
+    const ports = {
+      us: await proxy('us'),
+      eu: await proxy('eu'),
+      impatient: await proxy('us', 2_000),
+      oracle: first.port,
+    }
     return new World(regions, await plain.session('meridian'), admins, ports, started.move())
   }
 
@@ -164,8 +189,41 @@ export class World implements AsyncDisposable {
     return this.#moves
   }
 
-  /** Stops the processes that apply the stream there. */
+  /** Begins a condition, which lasts until `endCondition`. */
+  async begin(condition: Condition): Promise<void> {
+    const { command, until, settled, us } = this.#regions
+    if (condition === 'outage') {
+      this.#endCondition = await this.#stopApplying('us')
+      return
+    }
+    const setStandbys = async (list: string): Promise<void> => {
+      await until('the standbys change', () => command(`replication set shop/21 --standbys ${list}`), RANGE_CHANGING)
+    }
+    this.#endCondition = () => setStandbys('us').then(() => settled())
+    await setStandbys('none')
+    const isAbsent = `select where meridian.watch_copy(false, 0)::text ~ 'absent'`
+    await until('the copy is given up', async () => (await us.sql(isAbsent)).length > 0)
+  }
+
+  async endCondition(): Promise<void> {
+    await this.#endCondition?.()
+    this.#endCondition = undefined
+  }
+
+  /** Delays the stream to a region. */
   async lag(region: Region, ms: number): Promise<void> {
+    const resume = await this.#stopApplying(region)
+    const end = (): void => {
+      clearTimeout(timer)
+      this.#lags.delete(end)
+      resume()
+    }
+    const timer = setTimeout(end, ms)
+    this.#lags.add(end)
+  }
+
+  /** Stops the processes that apply the stream in a region, and returns a function that continues them. */
+  async #stopApplying(region: Region): Promise<() => void> {
     const { rows } = await this.#admins[region].query<{ pid: number }>(
       'select pid from pg_stat_subscription where pid is not null',
     )
@@ -177,14 +235,8 @@ export class World implements AsyncDisposable {
           // It has ended by itself.
         }
     }
-    const end = (): void => {
-      clearTimeout(timer)
-      this.#lags.delete(end)
-      signal('SIGCONT')
-    }
-    const timer = setTimeout(end, ms)
-    this.#lags.add(end)
     signal('SIGSTOP')
+    return () => signal('SIGCONT')
   }
 
   /** Until nothing lags or moves. */
