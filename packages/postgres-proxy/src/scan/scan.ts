@@ -56,6 +56,6 @@ export interface ScanRequest extends ScanContext {
 /** The message from a worker. */
 export interface ScanResponse {
   readonly scan: Scan
-  /** The size of the worker's heap and of its parser's memory. */
+  /** The size of the worker's heap and buffers. Its parser's memory grows in proportion. */
   readonly memoryBytes: number
 }

@@ -1,6 +1,7 @@
 import type { Statement } from './statements.ts'
 import { sqlTokens } from './tokens.ts'
 
+const WORDS: readonly string[] = ['notify', 'listen', 'advisory_']
 const BEFORE_TABLE = new Set(['from', 'join', 'into', 'update', 'table', 'only', 'using', 'truncate', 'lock', 'copy'])
 const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returning', 'values', ';'])
 
@@ -13,6 +14,10 @@ const ENDS_FROM = new Set(['select', 'where', 'set', 'group', 'order', 'returnin
  */
 export function localUse({ sql, scanned }: Statement, localTables: ReadonlySet<string>): string | undefined {
   if (scanned !== undefined) return scanned.localUse
+  // Most texts have none of the words, and a search is far faster than reading the tokens of a bulk statement.
+  const lower = sql?.toLowerCase() ?? ''
+  if (![...WORDS, ...localTables].some((word) => lower.includes(word.toLowerCase().replaceAll('"', '""'))))
+    return undefined
   let [last, isInFrom] = [';', false]
   for (const { kind, text } of sqlTokens(sql ?? '', false)) {
     const word = kind === 'name' ? text.slice(text.lastIndexOf('.') + 1) : kind === 'sign' ? text : '?'
