@@ -1,7 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { holds, overlapping } from '../db/key-sets.ts'
 import type { ShardRow } from '../stored/fence/mirror.ts'
-import { ownMark, positionOf, stillKnows } from '../stored/state-queries.ts'
+import { ownMark, positionOf, hasInItsPast } from '../stored/state-queries.ts'
 import type { DatabaseState, Standing } from '../stored/state.ts'
 
 // Decides what `force-open` may open. That emergency command lets a database take writes while the control plane is down,
@@ -62,8 +62,8 @@ export function assertForcible(
  * Whether this database has lost its own writes up to a position. If no agent has recorded this start of the server,
  * the time of the database's last heartbeat row (mark) decides.
  */
-function hasLostWrites(local: DatabaseState, at: Parameters<typeof stillKnows>[1]): boolean {
-  const known = stillKnows(local, at)
+function hasLostWrites(local: DatabaseState, at: Parameters<typeof hasInItsPast>[1]): boolean {
+  const known = hasInItsPast(local, at)
   return known === undefined ? at.wallMs > (ownMark(local)?.wallMs ?? 0) : !known
 }
 

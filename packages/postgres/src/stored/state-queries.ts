@@ -105,7 +105,7 @@ export function positionOf(state: Overview, copy: FilledCopy): Position {
 }
 
 /** Whether a position is in the past of the database that wrote it. False after a restore. Undefined: this state cannot tell. */
-export function stillKnows(
+export function hasInItsPast(
   writer: Overview,
   { boot, wallMs, lsn = 0 }: Pick<Position, 'boot' | 'wallMs' | 'lsn'>,
 ): boolean | undefined {
@@ -118,7 +118,7 @@ export function stillKnows(
 
 /** Whether the owner stays closed after a restore, and this copy has writes that it has lost. */
 export const isAheadOf = (local: DatabaseState, copy: StreamCopy, owner: DatabaseState | string | undefined): boolean =>
-  typeof owner === 'object' && owner.standing === 'behind' && stillKnows(owner, positionOf(local, copy)) === false
+  typeof owner === 'object' && owner.standing === 'behind' && hasInItsPast(owner, positionOf(local, copy)) === false
 
 /** How many schema changes the source had run during a pause of writes (a freeze), as of the stream's last mark. */
 export const freezesOf = (state: Overview, stream: Stream): number =>

@@ -13,7 +13,7 @@ import type { Assignment } from './plan/step.ts'
 // fencing token.
 //
 // Example: to move a range, us-east announces a barrier (`frozen`), and its standbys stop applying that range. Then eu-west
-// announces that it continues `from` that barrier (`led`). Standbys at the same barrier follow eu-west, without copying the
+// announces that it continues `from` that barrier (`begunOrResumed`). Standbys at the same barrier follow eu-west, without copying the
 // rows again.
 
 export interface News {
@@ -56,7 +56,11 @@ const barrierOf = ({ position }: Ownership): Position | undefined =>
   position.barrier === undefined ? undefined : position
 
 /** Begins or resumes ownerships for an assigned shard, from the rows in `parts`. Keys without a part begin empty. */
-export function led(at: Moment, assignment: Assignment, parts: readonly (Ownership | StillCopy)[]): OwnershipChange[] {
+export function begunOrResumed(
+  at: Moment,
+  assignment: Assignment,
+  parts: readonly (Ownership | StillCopy)[],
+): OwnershipChange[] {
   const label = { state: 'leading', shard: assignment.shard, tables: at.tables } as const
   const since = positionAt(at, at.id, assignment)
   const begun = (keys: KeyRange, history: History, base?: Position): OwnershipChange => ({
@@ -76,7 +80,7 @@ export function led(at: Moment, assignment: Assignment, parts: readonly (Ownersh
 }
 
 /** Sets a barrier on an ownership whose writes have all ended. An existing barrier stays, as no row has changed since. */
-export function barred(
+export function withBarrier(
   at: Moment,
   ownership: Ownership,
   state: Ownership['state'],
@@ -93,7 +97,7 @@ export function frozen(
   assignment: Assignment,
   home: HomeProgress | undefined,
 ): OwnershipChange {
-  const change = barred(at, ownership, 'leading', assignment)
+  const change = withBarrier(at, ownership, 'leading', assignment)
   return home
     ? { ...change, ownership: { ...change.ownership, position: { ...change.ownership.position, home } } }
     : change

@@ -7,7 +7,7 @@ import { overlapping } from '../../db/key-sets.ts'
 import { homeTenant, keyOfTenant, keysOfSpan } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { KEPT_SINCE_MS, LOST_TENANTS } from '../../stored/sql/outage-sql.ts'
-import { stillKnows } from '../../stored/state-queries.ts'
+import { hasInItsPast } from '../../stored/state-queries.ts'
 import type { DatabaseState } from '../../stored/state.ts'
 import { ownOwnerships } from '../plan/copy-index.ts'
 import { UNLISTED } from './list-lost.ts'
@@ -48,7 +48,7 @@ export async function countLost(
     keys ? [{ ...keysOfSpan(keys), generation: Number(generation), boot, wallMs }] : [],
   )
   // Each takeover names the last heartbeat (mark) that the new owner had received. It must be in this database's past.
-  if (taken.some((mark) => stillKnows(local, mark) !== true))
+  if (taken.some((mark) => hasInItsPast(local, mark) !== true))
     return { ...none, unknown: 'its database may have been restored or replaced since' }
   // This database keeps its record of having owned a range until it has listed the range's lost transactions.
   const ownerships = ownOwnerships(local.copies)

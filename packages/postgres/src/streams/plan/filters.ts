@@ -6,7 +6,7 @@ import { ALL_ROWS, steadyPublication, temporaryPublication } from '../../stored/
 import { filterFor, isPublished, isOwnership } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, FilledCopy, Filter } from '../../stored/state.ts'
 import { activeKeys } from './copy-index.ts'
-import { MAKING_MS, peerState } from './step.ts'
+import { STREAM_CREATION_GRACE_MS, peerState } from './step.ts'
 import type { Assignment, Facts, Step } from './step.ts'
 
 // Plans the publications of this database: one for each subscriber (its reader), with a row filter of key ranges. The
@@ -155,7 +155,7 @@ export function planFilters(facts: Facts): Step[] {
   return [
     ...missing.map((name): Step => ({ kind: 'widen-filter', on: name, name, added: [] })),
     ...readers.flatMap((reader) => planFilter(facts, reader)),
-    ...unread.map((name): Step => ({ kind: 'drop-publication', on: name, name, afterMs: MAKING_MS })),
+    ...unread.map((name): Step => ({ kind: 'drop-publication', on: name, name, afterMs: STREAM_CREATION_GRACE_MS })),
   ]
 }
 

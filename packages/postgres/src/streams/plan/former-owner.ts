@@ -1,5 +1,5 @@
 import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
-import { slotReaching, stillKnows, usableSlot } from '../../stored/state-queries.ts'
+import { slotReaching, hasInItsPast, usableSlot } from '../../stored/state-queries.ts'
 import type { Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
 import { ownershipsIn, peerState, waitForPeers } from './step.ts'
@@ -42,7 +42,7 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     const part = clip(copy, successor)
     const list = { kind: 'list-lost', on: part, copy: part, successor } as const
     const taken = successor.history[facts.self]
-    if (taken === undefined || stillKnows(facts.local, taken) !== false)
+    if (taken === undefined || hasInItsPast(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }
     // The successor has writes of this database that are missing here, so this database was restored from a backup.
     // Unless it has taken writes since, the successor has all its rows. But what the takeover lost is unknown.

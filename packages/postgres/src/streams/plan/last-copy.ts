@@ -1,7 +1,7 @@
 import { EVERY_KEY } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { clip, holds, overlapping, within } from '../../db/key-sets.ts'
-import { isBefore, isOwnership, isSamePosition, positionOf, stillKnows } from '../../stored/state-queries.ts'
+import { isBefore, isOwnership, isSamePosition, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
 import type { Copy, Position, Ownership, Successor, VoidCopy } from '../../stored/state.ts'
 import { heldAssignments } from './restored.ts'
 import { peerState, ownershipsIn, reachable } from './step.ts'
@@ -40,7 +40,7 @@ export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undef
  */
 export function isKnownToWriter(facts: Facts, position: Position | Successor): boolean | undefined {
   const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
-  return writer && stillKnows(writer, position)
+  return writer && hasInItsPast(writer, position)
 }
 
 /** Whether the database `node` has given up its rows of these keys, relying on an owner that was restored since. */
@@ -133,7 +133,7 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   // This database once owned the range and lost it in a takeover, but was restored to a time before that. It cannot
   // list the transactions that the takeover lost, so the quarantine must say that they are unknown.
   const taken = ownership.history[facts.self]
-  if (taken && taken.generation > was.generation && isOpenEnded(taken) && stillKnows(facts.local, taken) === false)
+  if (taken && taken.generation > was.generation && isOpenEnded(taken) && hasInItsPast(facts.local, taken) === false)
     return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: false }]
   return []
 }

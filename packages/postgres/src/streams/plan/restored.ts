@@ -1,7 +1,7 @@
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { holds, minus, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
-import { isBefore, isDoubted, positionOf, stillKnows } from '../../stored/state-queries.ts'
+import { isBefore, isDoubted, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
 import type { Position } from '../../stored/state.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
@@ -43,7 +43,7 @@ export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
         copy.state === 'void' ? [] : [{ node: state.node, position: positionOf(state, copy), follows }],
       )
     })
-    .filter(({ position }) => position.node === facts.self && stillKnows(facts.local, position) === false)
+    .filter(({ position }) => position.node === facts.self && hasInItsPast(facts.local, position) === false)
     .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
 }
 

@@ -5,7 +5,7 @@ import { isReadBy, isStreamName, parseCopySlotName } from '../../stored/names.ts
 import { filterFor, hasAgent, markOf, steadyFrom, streamOf, usableSlot } from '../../stored/state-queries.ts'
 import type { Copy, Slot, Ownership } from '../../stored/state.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
-import { MAKING_MS, peerState, reachable } from './step.ts'
+import { STREAM_CREATION_GRACE_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
 
@@ -70,7 +70,7 @@ function planSlot(facts: Facts, slot: Slot): Step[] {
   // A subscriber creates the slot before it records the stream, so it gets time for that. The slot of a finished
   // initial copy needs no such delay.
   const isDone = theirs.marks.some(({ handover }) => handover?.stream === slot.name)
-  return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: MAKING_MS }) }]
+  return [{ ...drop(slot, UNREAD), ...(!isDone && { afterMs: STREAM_CREATION_GRACE_MS }) }]
 }
 
 /**

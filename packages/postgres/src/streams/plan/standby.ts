@@ -9,7 +9,7 @@ import {
   ledIn,
   markOf,
   steadyFrom,
-  stillKnows,
+  hasInItsPast,
   subscriptionOf,
 } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, Position, StreamCopy, Ownership, VoidCopy } from '../../stored/state.ts'
@@ -192,7 +192,7 @@ function planFollowing(facts: Facts, copy: StreamCopy, { position, history }: Ow
 function mayContinue({ local }: Facts, at: Position, { state, ownership: { position } }: Owner): boolean {
   if (at.doubted) return false
   if (at.node === position.node) {
-    if (at.barrier === undefined || stillKnows(state, at) === false) return false
+    if (at.barrier === undefined || hasInItsPast(state, at) === false) return false
     // The owner's writes are still stopped at this barrier, or the poll of the owner is older than the barrier.
     if (isSamePosition(at, position) || at.n >= position.n) return true
   }

@@ -83,7 +83,7 @@ export const AGENT_LIMITS: AgentLimits = {
  * How long a source leaves an unused publication or slot alone, ms. A subscriber creates both before it records their
  * stream.
  */
-export const MAKING_MS = 30_000
+export const STREAM_CREATION_GRACE_MS = 30_000
 
 /** What the global tier, the consensus store of all regions, has recorded about this database's synchronous standby. */
 export interface Recorded {

@@ -12,7 +12,7 @@ import {
   markOf,
   ownMark,
   steadyFrom,
-  stillKnows,
+  hasInItsPast,
   subscriptionOf,
   usableSlot,
 } from '../../stored/state-queries.ts'
@@ -163,7 +163,7 @@ function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): 
   const mark = markOf(local, stream.name)
   if (mark?.hasHole) return 'it has a hole'
   if (hasLostSlot(stream, source)) return 'its slot at the owner is gone'
-  if (mark !== undefined && stillKnows(source, mark) === false) return 'the owner was restored'
+  if (mark !== undefined && hasInItsPast(source, mark) === false) return 'the owner was restored'
   if (stream.timeline !== local.timeline) return 'this database was promoted, and may lack changes'
   return hasMissedFreeze(local, stream, source) ? 'it has missed a change of the schema' : undefined
 }

@@ -11,7 +11,7 @@ import { durably } from '../../stored/durably.ts'
 import { idOfStream, publicationOf } from '../../stored/names.ts'
 import { readOverview } from '../../stored/observe.ts'
 import type { Peer } from '../../stored/peers.ts'
-import { isAheadOf, isSound, markOf, stillKnows, subscriptionOf } from '../../stored/state-queries.ts'
+import { isAheadOf, isSound, markOf, hasInItsPast, subscriptionOf } from '../../stored/state-queries.ts'
 import { UNFENCED } from '../../stored/state.ts'
 import type { DatabaseState, Overview, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn } from '../plan/copy-index.ts'
@@ -104,7 +104,7 @@ export function fingerprintOf(
   // A restored owner lacks rows. That difference would bar the one copy that has them from taking over. The standing
   // `resumed` means that the owner has passed its check for a restore.
   const mark = markOf(local, stream.name)
-  if (mark && owner.standing !== 'resumed' && stillKnows(owner, mark) !== true) return undefined
+  if (mark && owner.standing !== 'resumed' && hasInItsPast(owner, mark) !== true) return undefined
   const publication = owner.publications.find(({ name, current }) => current && name === publicationOf(stream, node))
   if (publication === undefined || !isSound(local, stream.name) || !subscriptionOf(local, stream.name)?.running)
     return undefined

@@ -12,7 +12,7 @@ import { withHomeLsns } from '../home/applied-lsn.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
 import { passIds } from '../ids/pass-ids.ts'
 import { noteTaken } from '../lost/taken-keys.ts'
-import { barred, frozen, itemOf, led, merged } from '../news.ts'
+import { withBarrier, frozen, itemOf, begunOrResumed, merged } from '../news.ts'
 import type { Moment, OwnershipChange } from '../news.ts'
 import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
@@ -79,7 +79,7 @@ export async function lead(
   if (changing.length > 0 || resumes)
     await announce(
       context,
-      (at) => changing.flatMap(({ assignment, parts }) => led(at, assignment, parts)),
+      (at) => changing.flatMap(({ assignment, parts }) => begunOrResumed(at, assignment, parts)),
       resumes ? { barrier: null } : {},
     )
   // Also open a shard that lacked only the lease, the region's time-limited right to write, if that has arrived since the
@@ -146,7 +146,7 @@ export async function retire(context: StepContext, ownerships: readonly Ownershi
   const fenceRows = fenceRowsOver(context, ownerships)
   await drain(context, fenceRows)
   await removeShards(context.db, fenceRows)
-  await announce(context, (at) => ownerships.map((ownership) => barred(at, ownership, 'retired')))
+  await announce(context, (at) => ownerships.map((ownership) => withBarrier(at, ownership, 'retired')))
 }
 
 export const merge = (context: StepContext, steps: readonly ActionOf<'merge-ownerships'>[]): Promise<void> =>

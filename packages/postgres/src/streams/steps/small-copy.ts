@@ -11,7 +11,7 @@ import { temporaryPublication } from '../../stored/names.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
 import { NO_SCAN } from '../../db/own-rows.ts'
-import { MAKING_MS } from '../plan/step.ts'
+import { STREAM_CREATION_GRACE_MS } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
 
 // A fast path for the initial copy of a new subscription (stream). PostgreSQL's table synchronization takes a
@@ -21,8 +21,8 @@ import type { StepContext } from './context.ts'
 
 /** The limit for the rows in the agent's memory, and the overhead that is added to their text for each row and each value. */
 const BYTES = { most: 32 * 2 ** 20, row: 64, value: 24 }
-/** The time limit for reading, and again for inserting. The source drops a slot that has no subscription after `MAKING_MS`. */
-const TIME_MS_MAX = MAKING_MS / 4
+/** The time limit for reading, and again for inserting. The source drops a slot that has no subscription after `STREAM_CREATION_GRACE_MS`. */
+const TIME_MS_MAX = STREAM_CREATION_GRACE_MS / 4
 const LIMITS = `set local lock_timeout = '1s'; set local statement_timeout = ${TIME_MS_MAX}`
 const PARAMETERS_MAX = 10_000
 const AS_TEXT = { getTypeParser: () => String }

@@ -2,7 +2,7 @@ import type { KeyRange } from '@meridian/topology'
 import { byStart, holds, keysOf, overlapping } from '../../../src/db/key-sets.ts'
 import type { FenceRow } from '../../../src/stored/fence/fence.ts'
 import { homeProgressOf } from '../../../src/streams/home/home-progress.ts'
-import { barred, frozen, itemOf, led } from '../../../src/streams/news.ts'
+import { withBarrier, frozen, itemOf, begunOrResumed } from '../../../src/streams/news.ts'
 import type { Moment, OwnershipChange } from '../../../src/streams/news.ts'
 import { isRunningFor } from '../../../src/streams/plan/owner.ts'
 import type { ActionOf } from '../../../src/streams/plan/step.ts'
@@ -65,7 +65,7 @@ export function* lead(context: Context, steps: readonly ActionOf<'begin-ownershi
       ),
   )
   if (changing.length > 0)
-    announce(context, (at) => changing.flatMap(({ assignment, parts }) => led(at, assignment, parts)))
+    announce(context, (at) => changing.flatMap(({ assignment, parts }) => begunOrResumed(at, assignment, parts)))
   for (const { assignment } of changing) world.ledger.begun(db, assignment)
   if (changing.some(({ assignment }) => isIn(assignment, GLOBAL))) world.home.filled(db)
   yield
@@ -103,5 +103,5 @@ export function* retire(context: Context, steps: readonly ActionOf<'retire-owner
   const ownerships = steps.map(({ copy }) => copy)
   removeFenceRows(context.db, over(context.local.fenceRows, ownerships))
   yield
-  announce(context, (at) => ownerships.map((ownership) => barred(at, ownership, 'retired')))
+  announce(context, (at) => ownerships.map((ownership) => withBarrier(at, ownership, 'retired')))
 }
