@@ -164,9 +164,9 @@ function recipes(tenant: number): Script[] {
 /** The manual's recipes for a global row to which tenants of two regions refer, and for a queue in a tenant table. */
 const CASCADES: readonly Script[] = [
   {
-    sql: 'insert into teams values (1); insert into members values (21, 1, 1), (21, 2, 1)',
+    sql: 'insert into teams values (0), (1); insert into members values (21, 1, 1), (21, 2, 1)',
   },
-  { sql: 'update teams set id = 2', hint: /Insert a new row, let the tenants refer to that/ },
+  { sql: 'update teams set id = 2 where id = 0', hint: /Insert a new row, let the tenants refer to that/ },
   {
     sql: 'insert into teams values (2); insert into members values (1, 1, 2); update members set team = 2 where tenant = 21; delete from teams where id = 1',
   },
