@@ -52,7 +52,7 @@ export function commandsPage(program: Program): string {
   const paragraphs = [
     '# All commands',
     GENERATED,
-    'This page has the help of every command. [Commands](commands.md) describes what they share: contexts, exit codes and JSON.',
+    'This page has the help of every command, except those of [the launcher](launcher.md). [Commands](commands.md) describes what they share: contexts, exit codes and JSON.',
     groups.map(([heading, commands]) => `- ${heading}: ${commands.map(link).join(', ')}`).join('\n'),
     '## Options of every command',
     program

@@ -58,7 +58,7 @@ take_lock() {
       continue
     fi
     if [ -z "$said" ]; then
-      working_on "${lock##*/}" "$2: waiting for another launcher (process ${owner%%.*}), which is at it"
+      working_on "${lock##*/}" "$2: waiting for another launcher (process ${owner%%.*}), which is preparing it"
       said=yes
     fi
     if [ $(($(seconds_now) - began)) -gt "$LOCK_WAIT_SECONDS_MAX" ]; then

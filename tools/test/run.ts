@@ -30,7 +30,7 @@ const USAGE = `usage: meridian test [--full | --all | --only STAGE,...] [--resum
        meridian test [PATH...] [--changed[=COMMIT]] [--unit | --all] [--watch]
 
 The first form runs these stages. Without a flag it takes at most ten minutes; --all includes --full:
-${STAGES.map((stage) => `  ${titleOf(stage).padEnd(15)} ${(stage.needs ?? '').padEnd(7)} ${stage.purpose}`).join('\n')}
+${STAGES.map((stage) => `  ${titleOf(stage).replace(' ', '-').padEnd(15)} ${(stage.needs ?? '').padEnd(7)} ${stage.purpose}`).join('\n')}
 
   --only      these stages, such as lint,long-unit; int and long stand for all their parts
   --resume    skip the files that have passed on this source tree, and list those that have not passed at the end

@@ -53,6 +53,8 @@ export function barriersOf(facts: Facts, operation: OperationId, asked?: Readonl
   const { local } = facts
   return assignmentsAmong(facts, asked).flatMap((assignment) => {
     if (assignment.freeze !== operation) return []
+    // The standing is `resumed` once the check for a restore from a backup has passed, and `behind` if it found lost
+    // writes.
     if (local.standing !== 'resumed') {
       // This database may have been restored, and takes no writes. If it is behind, its last writes are at a standby.
       const last = local.standing === 'behind' && furthestAhead(facts, assignment)?.position
@@ -74,7 +76,7 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
   const positions = new Map<ShardId, ShardPosition>()
   const globalRows = globalRowsPosition(local)
   for (const assignment of assignmentsAmong(reported, asked)) {
-    const position = assigned(reported, assignment)
+    const position = assignedPosition(reported, assignment)
     positions.set(assignment.shard, {
       ...position,
       obstacle: position.obstacle ?? upgradeObstacle(reported, assignment),
@@ -86,20 +88,22 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
   for (const ownership of ownOwnerships(local.copies)) {
     if (isMissing(ownership.shard) && !holds(assignments, ownership))
       positions.set(ownership.shard, {
-        ...blank(reported, ownership.shard, ownership),
+        ...emptyPosition(reported, ownership.shard, ownership),
         ...reached(positionOf(local, ownership)),
       })
   }
-  for (const shard of lost.keys()) if (isMissing(shard)) positions.set(shard, blank(reported, shard))
+  for (const shard of lost.keys()) if (isMissing(shard)) positions.set(shard, emptyPosition(reported, shard))
   return [...positions.values()]
 }
 
+/** The fencing token. The generation rises with a range's owner or bounds, and the epoch with a shard's leader. */
 const tokenOf = (of: Pick<Assignment, 'generation' | 'epoch'>): { generation: bigint; epoch: bigint } => ({
   generation: BigInt(of.generation),
   epoch: BigInt(of.epoch),
 })
 
-function blank(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosition {
+/** A position without role or progress, which has only the shard's lost transactions and its obstacle. */
+function emptyPosition(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosition {
   const { local, lost, obstacles } = reported
   const none = tokenOf({ generation: 0, epoch: 0 })
   return {
@@ -116,6 +120,7 @@ function blank(reported: Reported, shardId: ShardId, keys?: KeyRange): ShardPosi
       keyspace: keys === undefined ? '' : local.keyspace,
       start: Buffer.from(keys === undefined ? [] : keyBytes(keys.start)),
       end: Buffer.from(keys === undefined ? [] : keyBytes(keys.end)),
+      // An ownership remains until its lost transactions are listed. `debt` says why the list may still change after that.
       compared: keys === undefined || !overlapping(local.copies, keys).some(isOwnership),
       unchecked: false,
       debt: debtOf(reported, shardId, keys),
@@ -131,7 +136,7 @@ const reached = (at: Position): Pick<ShardPosition, 'lastIndex' | 'lastToken' | 
 })
 
 /** The copy that determines a shard's position: one in doubt, or else the least advanced. Undefined if rows are missing. */
-function leastOf(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
+function limitingCopy(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
   const complete = overlapping(state.copies, keys).filter(
     (copy): copy is FilledCopy => copy.state !== 'void' && copy.state !== 'copying' && copy.state !== 'fetching',
   )
@@ -141,14 +146,15 @@ function leastOf(state: DatabaseState, keys: KeyRange): FilledCopy | undefined {
   return doubted ?? complete.reduce((a, b) => (isBefore(positionOf(state, b), positionOf(state, a)) ? b : a))
 }
 
-function assigned(reported: Reported, assignment: Assignment): ShardPosition {
+function assignedPosition(reported: Reported, assignment: Assignment): ShardPosition {
   const { local } = reported
+  // A leader is reported as `sealing` until it takes writes, or has stopped them on request. It is then `serving`.
   const role = assignment.role === 'standby' ? 'follower' : assignment.role === 'leader' ? 'sealing' : 'none'
-  const position = { ...blank(reported, assignment.shard, assignment), promised: tokenOf(assignment), role }
-  const copy = leastOf(local, assignment)
-  if (copy === undefined) return copying(reported, assignment, position)
+  const position = { ...emptyPosition(reported, assignment.shard, assignment), promised: tokenOf(assignment), role }
+  const copy = limitingCopy(local, assignment)
+  if (copy === undefined) return incompletePosition(reported, assignment, position)
   const at = positionOf(local, copy)
-  if (assignment.role === 'standby') return following(reported, assignment, copy, { ...position, ...reached(at) })
+  if (assignment.role === 'standby') return standbyPosition(reported, assignment, copy, { ...position, ...reached(at) })
   const ownerships = ownershipsOf(local, assignment)
   if (ownerships === undefined) return { ...position, ...reached(at) }
   const isPaused = local.schema.isPaused && typeof ownMark(local)?.barrier === 'string'
@@ -162,7 +168,12 @@ function assigned(reported: Reported, assignment: Assignment): ShardPosition {
   }
 }
 
-function copying({ local, copiedBytes }: Reported, assignment: Assignment, position: ShardPosition): ShardPosition {
+/** The position of a shard that lacks rows, with the progress of its initial copy if one runs. */
+function incompletePosition(
+  { local, copiedBytes }: Reported,
+  assignment: Assignment,
+  position: ShardPosition,
+): ShardPosition {
   const copy = overlapping(local.copies, assignment)
     .filter(hasStream)
     .find(({ state }) => state !== 'following')
@@ -182,7 +193,7 @@ function copying({ local, copiedBytes }: Reported, assignment: Assignment, posit
  *
  * @param other an obstacle that is known already
  */
-function otherColumns(
+function schemaMismatch(
   { columns }: DatabaseState,
   mark: Mark | undefined,
   other: string | undefined,
@@ -198,7 +209,8 @@ function otherColumns(
   return other === undefined ? text : `${text}. Also, ${other}`
 }
 
-function following(
+/** Adds a standby's lag and obstacle to the position of its complete copy. */
+function standbyPosition(
   reported: Reported,
   assignment: Assignment,
   copy: FilledCopy,
@@ -208,18 +220,22 @@ function following(
   const at = positionOf(local, copy)
   const behindMs = Math.max(0, local.nowMs - at.wallMs)
   if (isDoubted(local, copy)) {
-    // No comparison ends a doubt while the tables differ.
-    const cause = copy.unproven?.since !== undefined && !copy.unproven.lasts && hasStream(copy)
-    const first = cause ? otherColumns(local, markOf(local, copy.stream), position.obstacle) : undefined
-    return { ...position, installing: true, obstacle: first ?? copy.unproven?.difference ?? position.obstacle }
+    // After a manual change (`since`), a comparison of the rows can end the doubt, unless it `lasts`. But no comparison
+    // runs while the tables differ from the owner's, so report that first.
+    const awaitsComparison = copy.unproven?.since !== undefined && !copy.unproven.lasts && hasStream(copy)
+    const schemaObstacle = awaitsComparison
+      ? schemaMismatch(local, markOf(local, copy.stream), position.obstacle)
+      : undefined
+    return { ...position, installing: true, obstacle: schemaObstacle ?? copy.unproven?.difference ?? position.obstacle }
   }
   // The owner was restored and lacks writes of this copy. It reports that itself, and a transfer to here is the remedy.
   if (hasStream(copy) && isAheadOf(local, copy, peers.get(copy.source)))
     return { ...position, behindMs, obstacle: undefined }
+  // A copy that stopped at a barrier has no subscription. The permanent one from its last owner still brings marks.
   const stream = hasStream(copy) ? copy.stream : at.barrier && steadyFrom(local, at.node)?.name
   const mark = markOf(local, stream)
   if (stream === undefined || mark === undefined) return { ...position, behindMs }
-  const obstacle = otherColumns(local, mark, position.obstacle)
+  const obstacle = schemaMismatch(local, mark, position.obstacle)
   if (obstacle !== undefined) {
     // Report one less than the barrier, so that a transfer that has frozen writes already does not commit.
     const lastIndex = position.lastIndex - (at.barrier === undefined ? 0n : 1n)
@@ -248,7 +264,7 @@ const isSteady = (local: DatabaseState, { generation }: Assignment, copy: Copy):
 /** How far the standby `nodeId` lags behind this owner. */
 function syncOf(facts: Facts, nodeId: NodeId, assignment: Assignment, own: Position): ReplicaSync {
   const state = peerState(facts, nodeId)
-  const copy = state && leastOf(state, assignment)
+  const copy = state && limitingCopy(state, assignment)
   const theirs =
     state && copy?.position.node === facts.self && !isDoubted(state, copy) && !copy.refusal
       ? positionOf(state, copy)

@@ -14,7 +14,7 @@ export const regionList = (text: string): readonly RegionId[] =>
 export const standbysOption = (): Option =>
   new Option(
     '--standbys <region,...>',
-    'regions that copy a range and may take it over, the first choice first; "none" for no region',
+    'regions that copy a range and may take it over; the order decides between equal copies; "none" for no region',
   ).argParser(regionList)
 
 /** A hidden alias of `--standbys`, with one region each time. */

@@ -45,7 +45,13 @@ export async function uncopiedFindings(db: Database, copied: readonly Replicated
     for (const part of table.partitions.filter((each) => each.isReadable && !wasSetUp(each))) {
       // Rows that are older than the ATTACH PARTITION were written outside the published table, so they were never sent.
       if (await wasAttachedWithRows(db, part))
-        found.push(refused('uncopied', formatTable(part), `was attached, and has rows that may be older. ${ADVICE}`))
+        found.push(
+          refused(
+            'uncopied',
+            formatTable(part),
+            `was attached, and has rows that may be older than the ATTACH PARTITION. ${ADVICE}`,
+          ),
+        )
     }
   }
   return found

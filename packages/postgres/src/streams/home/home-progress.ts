@@ -10,12 +10,14 @@ import { atHome, lacksGlobalRows, whyNoStandbyOfHome } from './home-copy.ts'
 // Prevents a tenant from moving to a database that lacks global rows which the tenant refers to. Global rows, such as
 // users, belong to no tenant. One region, the home, writes them, and replicates them to all others.
 //
-// Example: the home us inserts a user, and a tenant in eu inserts an order of that user. If the tenant moved to ap
-// before the user arrived there, its foreign key would be broken. So the barrier, the position at which the old owner
-// stopped writes, records how far its global rows had come, and the transfer waits until the target has reached that
+// Example: the home us-east inserts a user, and a tenant in eu-west inserts an order of that user. If the tenant moved to
+// ap-south before the user arrived there, its foreign key would be broken. So the barrier, the position at which the old
+// owner stopped writes, records how far its global rows had come, and the transfer waits until the target has reached that
 // point.
 //
-// Progress is counted in LSNs and in marks: numbered heartbeat rows in the replication stream. All functions are pure.
+// Progress is counted in LSNs and in marks: numbered heartbeat rows in the replication stream. All functions are pure. A
+// copy is a database's record of its rows of a key range: written here (`leading`), replicated (`following`), unchanging
+// (`sealed`), or given up (`void`).
 
 /** If the target's global rows lag by more than this, the transfer does not freeze writes yet: the pause would be long. */
 const BEHIND_MS_MAX = 1_000
@@ -31,8 +33,11 @@ export function homeProgressOf(state: DatabaseState, n: number): HomeProgress | 
   const at = lastPositionOf(state, copy)
   if (copy === undefined || at === undefined) return undefined
   const { node, generation } = at
+  // The home had stopped writes at this mark, so no global row is later.
   if (at.barrier !== undefined) return { node, generation, n: at.n }
+  // This database is the home, so the mark being written follows all its global rows.
   if (isOwnership(copy)) return { node, generation, n }
+  // A subscriber may have rows from after its last mark. Both the next mark and the received LSN are upper bounds.
   const lsn = copy.state === 'following' ? subscriptionOf(state, copy.stream)?.receivedLsn : undefined
   return { node, generation, n: at.n + 1, lsn: lsn ?? undefined }
 }
@@ -83,8 +88,10 @@ export function heldForHome(facts: Facts, assignment: Assignment, position: Shar
   const { local } = facts
   if (!local.hasGlobalRows || assignment.role !== 'standby' || hasHome(local.keyType, assignment)) return undefined
   const refusal = whyNoStandbyOfHome(facts)
+  // The global rows will never arrive. `different` aborts the transfer.
   if (refusal !== undefined) return { ...position, comparison: 'different', obstacle: refusal }
   const home = atHome(local, local.copies)
+  // What the tenants' barriers demand. The list is empty until a barrier has arrived.
   const wanted = overlapping(local.copies, assignment).flatMap(
     (copy) => (copy.state === 'sealed' && copy.position.home) || [],
   )

@@ -29,7 +29,10 @@ export async function appliedLsn(db: Database, stream: string): Promise<number |
   )
 }
 
-/** The exact position of a copy whose stream stands at `lsn`. */
+/**
+ * The exact position of a copy whose stream has applied up to `lsn`. It is `doubted` if the rows may lack earlier commits,
+ * and `differs` if they were found to differ from the owner's.
+ */
 export const reachedBy = (state: Overview, copy: StreamCopy, lsn: number | undefined): Position => ({
   ...positionOf(state, copy),
   ...(lsn !== undefined && { lsn }),
@@ -42,8 +45,9 @@ export function sealed({ stream: _stream, source: _source, ...copy }: StreamCopy
 }
 
 /**
- * Gives up a copy that has a stream. Even unfinished rows may be the last copy, if their source is restored. The source of
- * an unfinished fetch may have taken writes again, so those rows are compared before they are deleted.
+ * Gives up a copy that has a stream, and records its position: even unfinished rows may be the last copy, if their source
+ * is restored. A `fetching` copy is a new owner's initial copy. Its source may have taken writes again, so `differs` has
+ * its rows compared before they are deleted.
  */
 export const givenUp = (copy: StreamCopy, at: Position): Copy =>
   voided(copy, copy.state === 'fetching' ? { ...copy.position, differs: true } : at)
@@ -95,6 +99,7 @@ export async function seal(db: Database, seen: DatabaseState, copies: readonly S
   await detach(db, seen, copies, sealedAsPlanned)
 }
 
+/** Gives copies up, with or without a stream, so that their rows may be deleted. */
 export async function abandon(db: Database, seen: DatabaseState, copies: readonly Copy[]): Promise<void> {
   await detach(db, seen, copies.filter(hasStream), givenUp)
   const still = copies.flatMap((copy) =>
@@ -103,7 +108,10 @@ export async function abandon(db: Database, seen: DatabaseState, copies: readonl
   if (still.length > 0) await durably(db, () => storeCopies(db, seen, still))
 }
 
-/** How much later than the recorded end of a boot its last received mark may be, in ms. The two times are from different clocks. */
+/**
+ * The allowance for clock skew between the source's last mark (heartbeat row) and the end of a boot, one run of this
+ * server.
+ */
 const BOOT_END_MARGIN_MS = 2_000
 
 /**
