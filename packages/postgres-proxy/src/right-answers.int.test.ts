@@ -24,6 +24,9 @@ const SCHEMA = `
   create function sign_in(name text) returns text language sql return set_config('app.person', name, false);
   create function put(k text, v text) returns text language sql return set_config(k, v, false);
   create function take_job() returns void language sql as 'delete from jobs';
+  create function open_notes(c refcursor) returns refcursor language plpgsql as $$ begin
+    open c for select count(*) from notes where tenant = current_setting('app.x')::bigint and id = -77; return c; end $$;
+  create function next_of(c refcursor) returns bigint language plpgsql as 'declare n bigint; begin fetch c into n; return n; end';
   create procedure once() language plpgsql as 'begin insert into scratch values (-7); commit; insert into people values (-7); end';
   grant usage on schema other to app;
   grant all on jobs, drafts, other.hidden to app;
@@ -552,6 +555,60 @@ describe('with the checks on', () => {
     ['shop/100', ['table jobs']],
   ])('no job goes to the local table of another region: %s, case %#', async (database, steps) => {
     expect([await session(database, ...steps), await takeJobs()]).toEqual(['E 0A000, Z I', [0, 0]])
+  })
+
+  describe('a cursor or portal whose tenant is in a setting', () => {
+    const COUNT = `select count(*) from notes where tenant = current_setting('app.x')::bigint and id = -77`
+    const [DECLARE, NEAR, FAR] = [`declare c cursor for ${COUNT}`, 'set app.x = 2', 'set app.x = 100']
+    const open = (portal: string, sql: string): Buffer[] => [
+      parseStatement('', sql),
+      message(CLIENT.bind, portal, '', int16(0), int16(0), int16(0)),
+    ]
+    const resume = (portal: string, rowsMax = 0): Buffer => message(CLIENT.execute, portal, rowsMax)
+    const REFUSED = 'E 0A000, Z E'
+    beforeAll(() => session('shop', 'insert into notes values (2, -77)', 'insert into notes values (100, -77)'))
+
+    it.each<[string, Step[], string]>([
+      ['a tenant of the same database', [DECLARE, NEAR, 'fetch c'], 'D 1, Z T'],
+      ['a tenant of another database', [DECLARE, FAR, 'fetch c'], REFUSED],
+      ['a change that is undone', [DECLARE, FAR, NEAR, batch('fetch c')], 'D 1, Z T'],
+      ['a change after the last FETCH', [DECLARE, 'fetch c', FAR, batch('select 7'), 'commit'], 'D 0, D 7, Z I'],
+      ['a change in the text of the FETCH', [DECLARE, `${FAR}; fetch c`], REFUSED],
+      ['ROLLBACK TO', [DECLARE, FAR, 'savepoint a', NEAR, 'move 0 c', 'rollback to a', 'fetch c'], REFUSED],
+      ['WITH HOLD', [`declare c cursor with hold for ${COUNT}`, FAR], REFUSED],
+      [
+        'WITH HOLD after its commit',
+        [NEAR, `declare c cursor with hold for ${COUNT}`, 'commit', FAR, 'fetch c'],
+        'D 1, Z I',
+      ],
+      ['a refcursor', [`select open_notes('c')`, FAR, 'fetch c'], `D c, ${REFUSED}`],
+      ['a FETCH in a function', [DECLARE, FAR, `select next_of('c')`], REFUSED],
+      ['an Execute of a cursor', [DECLARE, FAR, [resume('c'), SYNC]], REFUSED],
+      ['a portal for the same database', [[...open('p', COUNT), ...run(NEAR), resume('p'), SYNC]], 'D 1, Z T'],
+      ['a portal for another database', [[...open('p', COUNT), ...run(FAR), resume('p'), SYNC]], REFUSED],
+      [
+        'a suspended portal',
+        [[...open('p', `select 7 union all ${COUNT}`), resume('p', 1), SYNC], FAR, [resume('p'), SYNC]],
+        `D 7, ${REFUSED}`,
+      ],
+      [
+        'a SET that was bound earlier',
+        [[...open('s', FAR), ...open('', COUNT), resume('s'), resume(''), SYNC]],
+        REFUSED,
+      ],
+    ])('misses no row: %s', async (_, steps, wanted) =>
+      expect(await session('shop', 'set app.x = 1', 'begin', ...steps)).toBe(wanted),
+    )
+  })
+
+  it('a missing table gets the error of PostgreSQL, until a temporary view has its name', async () => {
+    const steps = [
+      'table nosuch',
+      'create temp view nosuch as table notes; table nosuch',
+      'create temp view nosuch as table notes',
+      'table nosuch',
+    ]
+    expect(await session('shop', ...steps)).toBe('E 42P01, E 0A000, E 0A000, Z I')
   })
 
   it('a job without a tenant, or of a tenant of this region, goes to the local queue', async () => {

@@ -15,8 +15,10 @@ import type { Key } from '@meridian/topology'
 import { statement as question } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
 import { cannotLeave, OBSTACLES_SQL, obstaclesOf } from '../sql/obstacles.ts'
-import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { SHORT_BYTES_MAX, STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
+import { NAME_BYTES } from '../sql/statements.ts'
 import type { Statement } from '../sql/statements.ts'
+import { portalName } from '../wire/bind.ts'
 import { asBytes, CLIENT, FAILED, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { HOME_IS_BEHIND, RUN } from './admission.ts'
@@ -28,6 +30,8 @@ import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide, needsLatest } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { firstStatement } from './first-statement.ts'
+import { OpenPortals, settingChanged } from './open-portals.ts'
+import type { Reliance } from './open-portals.ts'
 import { boundOf, lookUpList, namesOnly, ownerOf, tenantIn } from './owners.ts'
 import type { Found } from './owners.ts'
 import { decideUses } from './per-database.ts'
@@ -95,6 +99,7 @@ class CheckedTransaction {
   isSnapshotFinal = false
   /** The proxy has replayed the transaction at the home for a global write, before the fence could ask for that. */
   wasSentHome = false
+  portals: OpenPortals | undefined
 }
 
 /** The statement that is being judged. */
@@ -109,6 +114,10 @@ interface Pending {
   isOwn?: boolean
   analyzed?: AnalyzedText | undefined
   named?: Named | undefined
+  /** The analysis under the session's settings, if the statement may be read later, and may run here only because of them. */
+  narrowed?: AnalyzedText | undefined
+  /** The name of the portal, if the statement is a Bind. */
+  portal?: string | undefined
   /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
   perDatabase?: AnalyzedText | undefined
   /** What keeps the session in its database. */
@@ -163,7 +172,58 @@ export class ReadCheck {
     if (tenancy.current === undefined) destinations.unused.usedAll()
     const isPlaced = transaction.permit !== undefined || upstream.isSettled
     const admission = this.#judgeRows(statement, isPlaced)
-    return admission.kind === 'run' && isPlaced ? this.#judgeUses(statement) : admission
+    if (admission.kind !== 'run' || !isPlaced) return admission
+    const analysis = this.#pending?.analyzed?.verdict
+    const ofCursors = this.#recheck(analysis && this.#transaction.portals?.due(analysis))
+    return ofCursors.kind === 'run' ? this.#judgeUses(statement) : ofCursors
+  }
+
+  /** Decides whether the client's current Execute may run, although settings may have changed since its Bind. */
+  judgeExecute(): Admission {
+    const { portals } = this.#transaction
+    if (portals === undefined) return RUN
+    const portal = this.#portalName()
+    const actions = portals.actionsOf(portal)
+    const admission = this.#recheck(portals.due(actions, portal))
+    if (admission.kind === 'run' && actions.changesSettings === true) {
+      portals.changes++
+      this.#values.changed()
+    }
+    return admission
+  }
+
+  /** Returns the portal of the current Bind or Execute, whose beginning has arrived. */
+  #portalName(): string {
+    const { reader } = this.#session.client
+    const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
+    return start === undefined ? '' : portalName(start).slice(0, NAME_BYTES)
+  }
+
+  /** Checks that the settings of open cursors and portals still name tenants of this database. */
+  #recheck(due: Reliance[] | 'unknowable' | undefined): Admission {
+    if (due === undefined || due.length === 0) return RUN
+    const { destinations, server, exchange, hasFailed } = this.#session
+    // Earlier responses may end the transaction.
+    if (!exchange.isAnswered) return AGAIN
+    const view = destinations.copyAt(server.address)?.view
+    if (due === 'unknowable' || view === undefined) return { kind: 'refuse', error: settingChanged() }
+    for (const reliance of hasFailed ? [] : due) {
+      const analyzed = this.#values.apply(reliance.analyzed, undefined)
+      if (Array.isArray(analyzed)) return this.#askValues(view, analyzed)
+      const { owner } = ownerOf(namedBy(analyzed, [], this.#values.answers), NONE, server.address, destinations)
+      if (owner !== 'here' && owner !== 'frozen') return { kind: 'refuse', error: settingChanged() }
+      reliance.checkedAt = this.#transaction.portals?.changes ?? 0
+    }
+    return RUN
+  }
+
+  #notePortals({ shape }: Statement, { analyzed, narrowed, portal }: Partial<Pending> = {}): void {
+    const transaction = this.#transaction
+    if (analyzed !== undefined && (narrowed ?? portal) !== undefined) transaction.portals ??= new OpenPortals()
+    const { portals } = transaction
+    if (portals === undefined) return
+    if (shape.rewinds) portals.changes++
+    portals.sent(analyzed?.verdict ?? { changesSettings: true }, narrowed, portal)
   }
 
   /**
@@ -233,7 +293,9 @@ export class ReadCheck {
     this.#pending = undefined
     const analysis = pending?.analyzed?.verdict
     const hasTenant = session.tenancy.current !== undefined
+    if (analysis?.hasUnknownName === true) this.#values.forgetMissing()
     if (!isRefused) {
+      this.#notePortals(statement, pending)
       this.#settings.sent(statement, analysis?.changesSettings)
       this.#values.sent(statement, analysis)
       this.#prepared.sent(statement)
@@ -312,6 +374,7 @@ export class ReadCheck {
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
     this.#arrive(pending)
+    pending.portal = session.client.reader.type === CLIENT.bind ? this.#portalName() : undefined
     const { view } = copy
     const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
     const isOff = view !== undefined && !this.#isOn(view)
@@ -387,10 +450,10 @@ export class ReadCheck {
     if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) this.#noteSnapshot(view)
     const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
     const analyzed = maySettingsConfine ? this.#values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
-    if (Array.isArray(analyzed))
-      return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(analyzed)], (rows) => {
-        for (const [at, sql] of analyzed.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
-      })
+    if (Array.isArray(analyzed)) return this.#askValues(view, analyzed)
+    const isReadLater =
+      analyzed !== given && this.#isOn(view) && (pending.portal ?? given.verdict.opensCursor) !== undefined
+    pending.narrowed = isReadLater && !this.#runsForAnyTenant(given, facts) ? analyzed : undefined
     for (const analysis of partsOf(analyzed.verdict)) {
       const part = { ...analyzed, verdict: analysis }
       const own = analysis === given.verdict ? undefined : this.#runIfOwn(statement, part, pending, view)
@@ -535,6 +598,7 @@ export class ReadCheck {
     else if (tenancy.current === undefined || tenancy.isVisiting) transaction.hops++
     transaction.address = server.address
     transaction.hasLocked = false
+    transaction.portals = undefined
     transaction.snapshot = undefined
     pending.found = undefined
   }
@@ -625,6 +689,22 @@ export class ReadCheck {
       onRows(await session.step((signal) => server.peek(sql, values, signal)).catch(unanswered))
     }
     return { kind: 'wait', until }
+  }
+
+  /** Whether this database can serve the statement whichever tenant its settings name. */
+  #runsForAnyTenant(analyzed: AnalyzedText, facts: Facts): boolean {
+    const { verdict: analysis } = analyzed
+    return (
+      this.#settings.isKnown &&
+      !analysis.writes.has('tenant') &&
+      decide(analysis, this.#situation(analyzed, facts)).kind === 'run'
+    )
+  }
+
+  #askValues(view: CopyView, queries: readonly string[]): Admission {
+    return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(queries)], (rows) => {
+      for (const [at, sql] of queries.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
+    })
   }
 
   #askSettings(view: CopyView): Admission {

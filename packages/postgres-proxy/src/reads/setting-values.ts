@@ -1,4 +1,4 @@
-import { settingQueries } from '@meridian/postgres/statements'
+import { MISSING_RELATION, settingQueries } from '@meridian/postgres/statements'
 import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 
@@ -42,6 +42,17 @@ export class SettingValues {
       analysis === undefined || mayDefine || analysis.changesSettings === true || analysis.isUnparsed === true
     this.#hasChanged ||= mayChange
     if (mayChange || (this.#hasChanged && !shape.isAtomic) || this.answers.size > VALUES_MAX) this.#forget()
+  }
+
+  /** Forgets that relations were missing, because any session may create them. */
+  forgetMissing(): void {
+    for (const [sql, answer] of this.answers) if (answer === MISSING_RELATION) this.answers.delete(sql)
+  }
+
+  /** Notes an Execute that may change a setting. The database may have been asked for values since its Bind. */
+  changed(): void {
+    this.#hasChanged = true
+    this.#forget()
   }
 
   endTransaction(): void {

@@ -126,7 +126,9 @@ function whilePassing(session: SessionContext): boolean {
   const refusal =
     scopeOrFailure instanceof SqlError
       ? scopeOrFailure
-      : statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
+      : reader.type === CLIENT.execute
+        ? judge(session, undefined, meaning)
+        : statement && (judge(session, statement, meaning) ?? refusalAway(session, statement))
   if (refusal === 'incomplete') return false
   if (refusal === 'waits') return session.block()
   // In a replay, the client may already have a response to this statement, so the whole transaction fails.
@@ -209,7 +211,7 @@ const mayBeNext = ({ exchange, transaction: { boundaries, hasSent } }: SessionCo
 /** Carries the admission out. @returns undefined if the statement may run, or the error with which it fails */
 function judge(
   session: SessionContext,
-  statement: Statement,
+  statement: Statement | undefined,
   meaning: Meaning,
 ): SqlError | 'waits' | 'incomplete' | undefined {
   if (session.exchange.isSkipping) return undefined

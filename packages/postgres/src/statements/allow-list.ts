@@ -129,6 +129,8 @@ const FUNCTIONS: readonly (readonly [FunctionClass, string])[] = [
   ['nextval', 'nextval'],
   ['large-object', 'lo_* loread lowrite'],
 ]
+/** Matches the name of a built-in function that runs the SQL in one of its arguments. */
+export const RUNS_QUERY: RegExp = /\b(?:query_to_xml(?:_and_xmlschema)?|ts_stat|ts_rewrite)\b/i
 const FUNCTION_PATTERNS: readonly (readonly [FunctionClass, RegExp])[] = FUNCTIONS.map(([kind, names]) => [
   kind,
   new RegExp(`^(?:${[...setOf(names)].join('|').replaceAll('*', '.*')})$`),

@@ -65,6 +65,10 @@ export interface StatementAnalysis extends Confinement {
   readonly localNames?: readonly string[]
   /** The statement may change a setting or the role of its session. */
   readonly changesSettings?: boolean
+  /** The statement may leave a cursor open. A `held` cursor is one WITH HOLD. */
+  readonly opensCursor?: 'plain' | 'held' | undefined
+  /** The statement may fetch from a cursor that an earlier one has opened. */
+  readonly readsCursor?: boolean
 }
 
 const ONLY_DO = /^\s*do\s*''(?:\s*language\s+plpgsql)?[\s;]*$/i
@@ -112,6 +116,8 @@ export function factsOf(effects: Effects): Facts {
     unproven,
     hasUnknownName,
     changesSettings,
+    opensCursor: effects.opensCursor,
+    readsCursor: effects.readsCursor,
     perDatabase: perDatabaseOf(effects),
     localNames: [...effects.localNames],
     ownerOnly: ownerOnly.get('tenant') ?? (onlyReads ? effects.transactionCall : undefined),
@@ -139,6 +145,8 @@ export function withCode(
     bySettings: usesNoTenant ? { reach: 'none', pins: [], why: undefined } : undefined,
     perDatabase,
     locks: analysis.locks.union(code.locks),
+    changesSettings: analysis.changesSettings === true || effects.changesSettings,
+    readsCursor: analysis.readsCursor === true || effects.readsCursor,
     localNames: [...(analysis.localNames ?? []), ...effects.localNames],
     ownerOnly: analysis.ownerOnly ?? code.ownerOnly,
     homeOnly: analysis.homeOnly ?? code.homeOnly,
@@ -162,6 +170,25 @@ const isTemporaryTableSql = (name: string): string =>
   `select relname from pg_catalog.pg_class where oid = pg_catalog.to_regclass(${quoteText(quoteName(name))})
    and relpersistence = 't' and relkind = 'r' and not (relhastriggers or relhasrules or relrowsecurity)`
 
+/** The result of a condition for a relation that does not exist. It holds for one statement only. */
+export const MISSING_RELATION: string = '(missing relation)'
+
+/** Like {@link isTemporaryTableSql}, but also gives a row if the name means nothing, so that the database reports that. */
+const isTemporaryOrMissingSql = (name: string): string =>
+  `${isTemporaryTableSql(name)}
+   union all select '${MISSING_RELATION}' where pg_catalog.to_regclass(${quoteText(quoteName(name))}) is null`
+
+/** Whether the statement's settings have the values of its session wherever it reads them. */
+function hasSessionSettings(
+  { changesSettings, overriddenSettings }: Effects,
+  found: Findings,
+  catalog: Catalog,
+): boolean {
+  // A function of the application may hide the built-in one, depending on the search path.
+  if (changesSettings || (found.settingPins.size > 0 && catalog.routines.has('current_setting'))) return false
+  return !found.settingPins.values().some(({ setting }) => overriddenSettings.has(setting?.name?.toLowerCase() ?? ''))
+}
+
 /** Analyzes the statements of one shape. @param standing the result of {@link doubtOf} for this catalog */
 export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): StatementAnalysis {
   const { shape } = shaped
@@ -183,11 +210,13 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   const codeDoubt = effects.doubt ?? (found.hasExpressions ? standing : undefined)
   const [unknownTable] = found.unknownTables
   const doubt = codeDoubt ?? (unknownTable && `names ${unknownTable}, which is temporary, new or missing`)
-  const conditions = [...found.unknownTables].map(isTemporaryTableSql)
+  // An earlier statement of the same text may create a relation that is missing now.
+  const conditions = [...found.unknownTables].map(/;\s*\S/.test(shape) ? isTemporaryTableSql : isTemporaryOrMissingSql)
   const confinement = found.confinement(doubt)
   const isLoose = confinement.reach === 'open' || confinement.pins.some(({ key }) => key)
   // The proxy asks for the settings before the statement runs, so a statement that changes them cannot rely on them.
-  const maySettingsConfine = isLoose && found.settingPins.size + conditions.length > 0 && !effects.changesSettings
+  const maySettingsConfine =
+    isLoose && found.settingPins.size + conditions.length > 0 && hasSessionSettings(effects, found, catalog)
   const facts = factsOf(effects)
   const { unproven, needsLatest = false } = facts
   const { lockedUnknownTable: locked } = found

@@ -101,6 +101,14 @@ const CODE = `
   create function current_tenant() returns int stable language sql return nullif(current_setting('app.tenant', true), '')::int;
   create role auditor; alter table secured enable row level security;
   create policy mine on secured using (t = (select current_tenant()) and x > 0); create policy audit on secured to auditor using (true);
+  create function named() returns int stable language sql set application_name = 8 return current_setting('application_name')::int;
+  create function of_named() returns bigint language sql set application_name = 8
+    return (select count(*) from a where t = current_setting('Application_Name')::int);
+  create function of_eight() returns bigint language sql set app.tenant = 8 return (select count(*) from secured);
+  create function as_auditor() returns bigint language sql set role = auditor return (select count(*) from secured);
+  create function tuned() returns bigint language sql set search_path = public set work_mem = 999 return (select count(*) from secured);
+  create function renames() returns void language sql as $$ update pg_settings set setting = '8' where name = 'application_name' $$;
+  create function lock_by_xml() returns xml language sql return query_to_xml('select pg_advisory_lock(1)', false, true, '');
   create view as_owner as table secured; create view as_reader with (security_invoker) as table secured;
   create function as_definer() returns bigint security definer language sql as 'select count(*) from secured'`
 const EXTENSIONS =
@@ -379,6 +387,9 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['do $$ begin notify news; end $$', 'complete-copy, at-home'],
     [`do $$ begin execute 'select 1'; perform pg_advisory_lock(1); end $$`, 'one-owner, at-home'],
     ['do $$ begin update g set notify = 1; end $$', 'complete-copy'],
+    [`select query_to_xml('select 1', false, true, '')`, 'complete-copy'],
+    [`select query_to_xml('select pg_try_advisory_lock(1)', false, true, '')`, 'complete-copy, at-home'],
+    ['select lock_by_xml()', 'uses an advisory lock, complete-copy, at-home'],
     ['prepare p as select pg_advisory_xact_lock(1)', 'at-home'],
     [`select nextval('a_id_seq')`, 'one-owner'],
     [`insert into a values (nextval('a_id_seq'), 1)`, 'writes tenant'],
@@ -488,6 +499,14 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['weak', 'select as_definer()', undefined],
     ['weak', 'lock secured', undefined],
     ['weak', 'set app.tenant = 8; table secured', undefined],
+    ['weak', `select set_config('app.tenant', '8', true) from secured`, undefined],
+    ['weak', 'select from a where t = named()', undefined],
+    ['weak', 'select of_named()', undefined],
+    ['weak', 'select of_eight()', undefined],
+    ['weak', 'select as_auditor()', undefined],
+    ['weak', 'select tuned()', '7'],
+    ['weak', `select from a where t = current_setting('application_name')::int`, '7'],
+    ['weak', `select renames() from a where t = current_setting('application_name')::int`, undefined],
     ['auditor', 'table secured', undefined],
     ['postgres', 'table secured', undefined],
     ['postgres', `select from a where t = current_setting('app.tenant')::int`, '7'],
@@ -496,7 +515,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     const { verdict: analysis, literals } = analyzer.analyze(sql)
     const narrowed = { ...analysis, ...analysis.bySettings }
     const settings = new Map<string, string | undefined>()
-    await owner.query(`begin; set local role ${role}; set local app.tenant = 7`)
+    await owner.query(`begin; set local role ${role}; set local app.tenant = 7; set local application_name = 7`)
     for (const query of narrowed.pins.flatMap((pin) => settingQueries(pin, literals)))
       settings.set(query, await value<string>(owner, query))
     await owner.query('rollback')

@@ -1,3 +1,4 @@
+import { RUNS_QUERY } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { fold, unfold } from './fold.ts'
 import { isTooDeep, keywordsUsedAsNames, withQuotedNames } from './grammar.ts'
@@ -82,8 +83,9 @@ export class Analyzer {
       // The cache gets a copy, because a part of a string keeps all of it alive.
       analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
       if (HAS_PREPARE.test(shape) && analysis.isUnparsed !== true) analysis = withCode(analysis, [shape], this.#catalog)
-      // The code of DO is a literal, so its analysis holds for no other statement of the shape.
-      if (HAS_DO.test(shape)) analysis = this.#withCodeOfDo(analysis, sql, hasStandardStrings, shapeCharsMax)
+      // The code of DO or `query_to_xml` is a literal, so its analysis holds for no other statement of the shape.
+      if (HAS_DO.test(shape) || RUNS_QUERY.test(shape))
+        analysis = this.#withCodeInLiterals(analysis, sql, hasStandardStrings, shapeCharsMax)
       else if (shape.length <= shapeCharsMax) this.#keep(analysis)
     }
     if (folded === undefined) return { verdict: analysis, literals }
@@ -109,7 +111,7 @@ export class Analyzer {
     return byWords('has a syntax error, or is nested too deeply')
   }
 
-  #withCodeOfDo(
+  #withCodeInLiterals(
     analysis: StatementAnalysis,
     sql: string,
     hasStandardStrings: boolean,

@@ -31,8 +31,8 @@ export interface StoredRoutine extends QualifiedName {
   readonly isVolatile: boolean
   readonly isTrigger: boolean
   readonly isSecurityDefiner: boolean
-  /** The routine has a SET clause for a custom setting or the role. */
-  readonly hasOwnSettings: boolean
+  /** The names in the routine's SET clauses, in lower case. */
+  readonly ownSettings?: readonly string[]
   readonly parameters?: readonly {
     readonly name: string | null
     readonly type: KeyType | null
@@ -190,7 +190,7 @@ const RELATIONS = `
 const ROUTINES = `
   select nspname as schema, proname as name, lanname as language, provolatile = 'v' as "isVolatile", prosecdef as "isSecurityDefiner",
     prorettype = 'trigger'::regtype as "isTrigger", ${list(PARAMETERS)} as parameters,
-    exists (select from unnest(proconfig) setting where setting ~ '^(role=|session_authorization=|[^=]*[.])') as "hasOwnSettings", case
+    array(select lower(split_part(setting, '=', 1)) from unnest(proconfig) setting) as "ownSettings", case
       when extension = any(${PLAIN_EXTENSIONS}) or provolatile = 'i' and prokind <> 'a' and (extension is not null or lanname in ('c', 'internal')) then ''
       when prokind = 'a' then ${callsOf('pg_proc', 'p.oid')}
       when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n;', pg_get_expr(proargdefaults, 0), prosrc, pg_get_function_sqlbody(p.oid)) end as source

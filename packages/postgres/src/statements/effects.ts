@@ -1,10 +1,11 @@
-import { classOfFunction, SYSTEM_COLUMNS } from './allow-list.ts'
+import { classOfFunction, RUNS_QUERY, SYSTEM_COLUMNS } from './allow-list.ts'
 import type { FunctionClass } from './allow-list.ts'
 import type { Access, Hook } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
 import { nameOf, TOKEN } from './routine-body.ts'
 import { shapeOf } from './shape.ts'
+import type { Shaped } from './shape.ts'
 
 // Collects what a statement reads, writes and locks, so that the proxy does not run it in the wrong region. For
 // example, `select f()` looks like a read that a replica (copy) could serve, but `f` may lock a row, which protects
@@ -59,6 +60,10 @@ const PER_DATABASE: Partial<Record<FunctionClass, PerDatabase>> = {
 const command = (words: string): RegExp =>
   new RegExp(`(?:^| ;| begin| then| else| loop| (?:do|instead)(?: [(])?) (?:${words}) (?![:=])`)
 const [NOTIFIES, LOCKS_TABLE, SETS] = [command('notify|listen'), command('lock|refresh'), command('set|reset')]
+const [OPENS, FETCHES] = [command('open'), command('fetch|move')]
+const DECLARES = / cursor (?:with hold |without hold )?for /
+/** Matches a custom setting, or one that changes the role. */
+const NAMES_IDENTITY = /^(?:role|session_authorization)$|\./
 const LOCKS_ROWS = / for (?:no key |key )?(?:update|share) /
 /** Matches what follows a table's name in `orders%ROWTYPE` and `orders.id%TYPE`, which read no row. */
 const COPIES_TYPE = /^(?:% rowtype(?: |$)|\. \S+ % type$)/
@@ -91,6 +96,10 @@ export class Effects {
   hasHiddenTarget = false
   hasUnknownName = false
   changesSettings = false
+  /** The settings that have another value inside some function of the statement, because of its SET clause. */
+  readonly overriddenSettings = new Set<string>()
+  opensCursor: 'plain' | 'held' | undefined
+  readsCursor = false
   #origin: Origin = 'called'
   readonly #catalog: Catalog
   readonly #visits = new Map<object, Set<string>>()
@@ -112,6 +121,7 @@ export class Effects {
   table(schema: string | undefined, name: string, isWritten: boolean, isLocked: boolean): Table | undefined {
     const tables = meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)
     const [table, other] = tables
+    this.changesSettings ||= isWritten && name === 'pg_settings'
     if (table === undefined) this.#expectBuiltIn(schema, name)
     else if (other !== undefined) {
       // The session's search path decides, so the statement has the effects of each replicated table of this name.
@@ -175,15 +185,23 @@ export class Effects {
       this.#followStatement(tokens.slice(start, end), cause, isWritten, isLocked)
     }
     // The strings of dynamic SQL show most of its locks and notifications.
-    for (const literal of isDynamic ? (shaped?.literals ?? []) : []) {
+    const hasSqlInStrings = isDynamic || RUNS_QUERY.test(shaped.shape)
+    for (const literal of hasSqlInStrings ? (shaped?.literals ?? []) : []) {
       const words: string[] = literal?.match(TOKEN) ?? []
       const text = keywordsOf(words)
+      this.changesSettings ||= SETS.test(text) || text.includes(' set_config ')
       for (const name of words.map(nameOf))
         if (this.#catalog.tables.get(name)?.some(({ kind }) => kind === 'local'))
           this.localNames.add(name.toLowerCase())
       if (/^ (?:notify|listen|lock table|refresh) | pg_\w+ \(/.test(text) || LOCKS_ROWS.test(text))
         this.#followStatement(words, cause, false, false)
     }
+  }
+
+  /** Analyzes each string of a query as SQL, which a function such as `query_to_xml` may run. */
+  followStrings(shaped: Shaped, cause: string): void {
+    if (!this.#isFirstVisit(shaped)) return
+    for (const source of shaped.literals) this.follow({ source: source ?? null, isVolatile: false }, cause)
   }
 
   /** Follows the application's operators, casts and domains whose names are in a text without literals. */
@@ -199,7 +217,7 @@ export class Effects {
     this.doubt ??= `${cause}, which may use any table`
     if (this.#origin !== 'called') return
     this.unproven ??= `${cause}, which may write or lock any table`
-    this.changesSettings = true
+    this.changesSettings = this.readsCursor = true
     this.searches.add('tenant')
   }
 
@@ -215,7 +233,10 @@ export class Effects {
       this.perDatabase.add('notify')
       this.regional ??= 'uses NOTIFY'
     }
-    this.changesSettings ||= SETS.test(text)
+    this.changesSettings ||= SETS.test(text) || (WRITES.test(text) && names.includes('pg_settings'))
+    this.readsCursor ||= FETCHES.test(text)
+    if (text.includes(' cursor with hold ')) this.opensCursor = 'held'
+    else if (OPENS.test(text) || DECLARES.test(text)) this.opensCursor ??= 'plain'
     const locks = isLocked || LOCKS_ROWS.test(text) || LOCKS_TABLE.test(text)
     const writes = isWritten || WRITES.test(text)
     const systemColumn = names.find((name) => SYSTEM_COLUMNS.has(name))
@@ -282,7 +303,10 @@ export class Effects {
     if ((schema ?? 'pg_catalog') === 'pg_catalog' && this.#catalog.mutableFunctions.has(name))
       this.#callBuiltIn(name, cause)
     for (const routine of meanings(this.#catalog.routines.get(name), schema, (each) => each)) {
-      this.changesSettings ||= routine.hasOwnSettings
+      for (const setting of routine.ownSettings ?? []) {
+        this.overriddenSettings.add(setting)
+        this.changesSettings ||= NAMES_IDENTITY.test(setting)
+      }
       if (walk === undefined) this.follow(routine, cause)
       else walk(routine, cause)
     }
@@ -297,6 +321,7 @@ export class Effects {
     if (kind === undefined) return
     if (kind === 'reads-tables') this.doubt ??= `${cause}, which may use any table`
     this.changesSettings ||= name === 'set_config'
+    this.readsCursor ||= name === 'cursor_to_xml'
     this.regional ??= REGIONAL[kind]
     const use = PER_DATABASE[kind]
     if (use !== undefined) this.perDatabase.add(use)

@@ -28,6 +28,8 @@ export type { Bound, Named } from './values.ts'
 /** @internal */
 export type { StatementAnalysis } from './analysis.ts'
 /** @internal */
+export { MISSING_RELATION } from './analysis.ts'
+/** @internal */
 export { partsOf } from './parts.ts'
 /** @internal */
 export { forecast } from './forecast.ts'

@@ -65,10 +65,11 @@ export function settingOfCall(expression: Node | undefined, type: KeyType, catal
   if (node === undefined || !('FuncCall' in node) || node.FuncCall.args !== undefined) return undefined
   const [name = '', schema] = namesOf(node.FuncCall.funcname).toReversed()
   const [routine, other] = meanings(catalog.routines.get(name), schema, (each) => each)
-  if (routine === undefined || other !== undefined || routine.hasOwnSettings) return undefined
+  if (routine === undefined || other !== undefined) return undefined
   const body = ONE_EXPRESSION.exec(routine.source ?? '')?.[1]
   const query = body === undefined ? undefined : queryOf(routine, `select ${body}`)
-  return query && settingIn(query, onlyExpression(query.tree), type)
+  const setting = query && settingIn(query, onlyExpression(query.tree), type)
+  return routine.ownSettings?.includes(setting?.toLowerCase() ?? '') === true ? undefined : setting
 }
 
 /** Returns the name of the setting that a policy requires the tenant column to equal. */

@@ -63,6 +63,8 @@ export function judgeByWords(sql: string, shape: string, why: string, catalog: C
     }
   }
   effects.operators(text)
+  effects.readsCursor ||= /\b(?:fetch|move)\b/.test(text)
+  effects.changesSettings ||= /\b(?:set|reset|discard)\b/.test(text)
   if (/\b(?:notify|listen)\b/.test(text)) {
     effects.perDatabase.add('notify')
     effects.regional ??= 'may use LISTEN or NOTIFY'

@@ -16,7 +16,7 @@ import type {
   WithClause,
 } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'
-import { STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
+import { RUNS_QUERY, STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
 import type { Access } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table } from './catalog.ts'
@@ -46,6 +46,8 @@ import type { Value, Variables } from './variables.ts'
 const INLINED_MAX = 200
 /** The lock mode that every SELECT takes. */
 const ACCESS_SHARE = 1
+/** The bit of WITH HOLD in the options of DECLARE. */
+const CURSOR_OPT_HOLD = 0x20
 const TOP: Scope = { items: [], ctes: new Map(), outer: undefined }
 
 /** Whether `FOR UPDATE` or the like takes the rows of an item with this name. */
@@ -102,6 +104,9 @@ export class Walk {
     const [effects, [type = '']] = [this.#effects, Object.keys(node)]
     const kind = STATEMENT_CLASSES.get(type)
     this.#found.hasExpressions ||= kind !== 'session'
+    effects.readsCursor ||= 'FetchStmt' in node
+    if ('DeclareCursorStmt' in node && effects.opensCursor !== 'held')
+      effects.opensCursor = ((node.DeclareCursorStmt.options ?? 0) & CURSOR_OPT_HOLD) === 0 ? 'plain' : 'held'
     switch (kind) {
       case 'session': {
         if ('PrepareStmt' in node) this.#prepared.push(node.PrepareStmt)
@@ -231,6 +236,8 @@ export class Walk {
     const { row, query: outer, cause: outerCause } = this.#source
     // `xmin(orders)` is another way to write `orders.xmin`.
     if (SYSTEM_COLUMNS.has(name) && !this.#catalog.routines.has(name)) this.#found.strayColumns.add(name)
+    if (outer !== undefined && RUNS_QUERY.test(name))
+      this.#effects.followStrings(outer.shaped, outerCause ?? `calls ${name}()`)
     this.#effects.call(schema, name, outer === undefined, (routine, cause) => {
       const body = bodyOf(routine)
       if (body !== undefined && body.queries.length > 0 && this.#mayInline(routine)) {
@@ -418,7 +425,8 @@ export class Walk {
 
   #table({ schemaname, relname = '' }: RangeVar, isWritten: boolean, isLocked: boolean): Table | undefined {
     // Stored code is no newer than the catalog, so a name that the catalog lacks is a temporary or transition table.
-    if (this.#source.query !== undefined && !this.#catalog.tables.has(relname)) return undefined
+    if (this.#source.query !== undefined && !this.#catalog.tables.has(relname) && relname !== 'pg_settings')
+      return undefined
     const isKnown = this.#catalog.tables.has(relname) || isBuiltIn(this.#catalog, undefined, relname)
     if (!isKnown && (schemaname ?? 'pg_temp') === 'pg_temp') {
       this.#effects.hasUnknownName = true
