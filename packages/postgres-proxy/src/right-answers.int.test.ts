@@ -611,6 +611,14 @@ describe('with the checks on', () => {
     expect(await session('shop', ...steps)).toBe('E 42P01, E 0A000, E 0A000, Z I')
   })
 
+  it('a short statement whose analysis needs a worker thread is routed and checked', async () => {
+    const costly = (column: string, tenant: number): string =>
+      `select ${column}, count(array[${'id,'.repeat(4_000)}id]) from notes where tenant = ${tenant}`
+    const steps = [costly('here()', 100), costly('here()', 1), batch(costly('upper(here())', 100))]
+    expect(await session('shop', ...steps)).toBe('D west, D east, D WEST, Z I')
+    expect(await session('shop/100', costly('pg_try_advisory_lock(1)', 100))).toBe('E 0A000, Z I')
+  })
+
   it('a job without a tenant, or of a tenant of this region, goes to the local queue', async () => {
     const steps = ['insert into notes values (100) /* meridian.key=100 */', JOB, 'set meridian.key = 1', JOB]
     expect([await session('shop', ...steps), await takeJobs()]).toEqual(['Z I', [2, 0]])

@@ -15,6 +15,7 @@ import type { Destinations } from '../destinations.ts'
 import { ownLogin } from '../fence-watch.ts'
 import { ScanPool } from '../scan/scan-pool.ts'
 import { INLINE_BYTES_MAX } from '../scan/scan.ts'
+import type { Scan, ScanContext } from '../scan/scan.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
 import { SessionCatalog } from '../sql/session-catalog.ts'
@@ -58,6 +59,9 @@ export class SharedCatalog {
   #fingerprint: CatalogFingerprint | undefined
   /** The cached analyses of prepared statements. */
   #known = new WeakMap<Statement, AnalyzedText>()
+  /** The last text that was too much work for the main thread. */
+  #costlySql: string | undefined
+  #isSampleInWorker = false
   #nextLoadMs = -Infinity
   #second = 0
   #samples = 0
@@ -96,7 +100,7 @@ export class SharedCatalog {
   }
 
   /**
-   * Analyzes a statement. Returns undefined until a catalog is loaded.
+   * Analyzes a statement. Returns undefined until a catalog is loaded, and for a statement that {@link needsWorker}.
    *
    * @param server the connection whose settings tell how to read the text
    */
@@ -107,10 +111,35 @@ export class SharedCatalog {
     let analyzed = isPrepared ? this.#known.get(prepared) : undefined
     if (analyzed !== undefined) return analyzed
     const { sql = UNREADABLE } = prepared
+    if (sql === this.#costlySql) return undefined
     const text = decodeSql(sql, parameters.get('client_encoding'))
-    analyzed = this.#analyzer?.analyze(text, parameters.get('standard_conforming_strings') !== 'off')
+    analyzed = this.#analyzer?.analyzeBriefly(text, parameters.get('standard_conforming_strings') !== 'off')
     if (analyzed !== undefined && isPrepared) this.#known.set(prepared, analyzed)
+    if (analyzed === undefined && this.#analyzer !== undefined) this.#costlySql = sql
     return analyzed
+  }
+
+  /** Whether `analyze` has just given up on this statement, which a worker thread has to scan instead. */
+  needsWorker({ sql }: Statement): boolean {
+    return sql !== undefined && sql === this.#costlySql
+  }
+
+  /** Scans a text in a worker thread. The analysis of a short text then serves all statements of its shape. */
+  async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
+    const scan = await this.scanPool.scan(sql, context, signal)
+    if (sql.length <= INLINE_BYTES_MAX && scan.analyzed !== undefined && context.catalogJson === this.json)
+      this.#analyzer?.adopt(scan.analyzed.verdict)
+    if (sql === this.#costlySql) this.#costlySql = undefined
+    return scan
+  }
+
+  /** Analyzes a text for statistics in a worker thread. Returns undefined if that fails, or another such text is there. */
+  async sampleInWorker(sql: string, context: ScanContext): Promise<AnalyzedText | undefined> {
+    if (this.#isSampleInWorker) return undefined
+    this.#isSampleInWorker = true
+    const scan = await this.scan(sql, context, this.#closed.signal).catch(() => undefined)
+    this.#isSampleInWorker = false
+    return scan?.analyzed
   }
 
   /** False if the statement surely uses no advisory lock, row lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
@@ -133,7 +162,8 @@ export class SharedCatalog {
     if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return
     const analyzed = this.analyze(prepared, server)
     if (analyzed !== undefined) this.seen.note(analyzed.verdict)
-    else if ((this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
+    else if (this.#analyzer === undefined && (this.#waitingChars += sql.length + 1) <= WAITING_MAX)
+      this.#waiting.push(sql)
   }
 
   close(): void {
@@ -161,7 +191,10 @@ export class SharedCatalog {
         if (json !== this.json) this.json = json
         this.#fingerprint = { text, atMs }
         this.#known = new WeakMap()
-        for (const sql of this.#waiting.splice(0)) this.seen.note(analyzer.analyze(decoded(sql)).verdict)
+        for (const sql of this.#waiting.splice(0)) {
+          const analyzed = analyzer.analyzeBriefly(decoded(sql))
+          if (analyzed !== undefined) this.seen.note(analyzed.verdict)
+        }
       } finally {
         server.close()
       }

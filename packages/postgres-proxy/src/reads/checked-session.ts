@@ -1,5 +1,6 @@
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
+import type { ScanContext } from '../scan/scan.ts'
 import type { Row, ServerConnection, ServerLogin } from '../server-connection.ts'
 import type { StatementWatch } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
@@ -13,8 +14,8 @@ export interface CheckedSession {
   readonly server: ServerConnection
   readonly client: { readonly reader: MessageReader }
   readonly watch: StatementWatch
-  /** A long statement is ready when a worker thread has scanned its text. */
-  readonly longTexts: { isStatementReady(statement: Statement): boolean }
+  /** A long or costly statement is ready when a worker thread has scanned its text. */
+  readonly longTexts: { isStatementReady(statement: Statement, isCostly?: boolean): boolean; context(): ScanContext }
   readonly meter: { writesGlobalRows(): void } | undefined
   readonly ended: { readonly signal: AbortSignal }
   /** Messages pass in both directions, and the proxy is doing nothing else. */

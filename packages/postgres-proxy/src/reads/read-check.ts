@@ -240,6 +240,7 @@ export class ReadCheck {
       tenancy.current !== undefined && localTables.size > 0 && server.address !== destinations.reading.address
     if (analyzed === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
     analyzed ??= catalog.analyze(statement, server)
+    if (analyzed === undefined && catalog.needsWorker(statement)) return this.#awaitWorker(statement)
     let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.verdict, tenancy.current !== undefined)
     if (hasOtherTables && analyzed?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
       uses = [...(uses ?? []), 'tables']
@@ -361,10 +362,23 @@ export class ReadCheck {
     if (!destinations.catalog.takesSample(systemClock.nowMs())) return
     if (hasTenant) {
       const analysis = destinations.catalog.analyze(statement, server)?.verdict
-      return analysis && destinations.catalog.seen.note(analysis, true, this.#settings.regional)
+      if (analysis !== undefined) return destinations.catalog.seen.note(analysis, true, this.#settings.regional)
+    } else {
+      isCatalogFresh(this.#session)
+      destinations.catalog.count(statement, server)
     }
-    isCatalogFresh(this.#session)
-    destinations.catalog.count(statement, server)
+    if (destinations.catalog.needsWorker(statement)) void this.#sampleInWorker(statement, hasTenant)
+  }
+
+  async #sampleInWorker({ sql = '' }: Statement, hasTenant: boolean): Promise<void> {
+    const { destinations, longTexts } = this.#session
+    const analyzed = await destinations.catalog.sampleInWorker(sql, longTexts.context())
+    if (analyzed !== undefined) destinations.catalog.seen.note(analyzed.verdict, hasTenant, this.#settings.regional)
+  }
+
+  /** Holds the statement until a worker thread has analyzed it. */
+  #awaitWorker(statement: Statement): Admission {
+    return this.#session.longTexts.isStatementReady(statement, true) ? AGAIN : { kind: 'incomplete' }
   }
 
   /** Waits until the copy has been polled and a catalog is loaded, and then checks the statement. */
@@ -377,6 +391,7 @@ export class ReadCheck {
     pending.portal = session.client.reader.type === CLIENT.bind ? this.#portalName() : undefined
     const { view } = copy
     const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
+    if (analyzed === undefined && destinations.catalog.needsWorker(statement)) return this.#awaitWorker(statement)
     const isOff = view !== undefined && !this.#isOn(view)
     if (isOff && analyzed === undefined && session.tenancy.current !== undefined) return RUN
     const hasUnknownName = analyzed?.verdict.hasUnknownName === true

@@ -1,5 +1,6 @@
 // All sessions share one thread, so the time that one statement takes there delays all others. Reading an INSERT of a million rows
 // takes seconds. Therefore a long text is scanned in a worker thread first, and only its own session waits for the result.
+// The same goes for a short text whose analysis is too much work, such as a join of hundreds of views.
 
 import { reject } from '../scan/rejection.ts'
 import { INLINE_BYTES_MAX } from '../scan/scan.ts'
@@ -29,9 +30,9 @@ export class LongTexts {
     this.#session = session
   }
 
-  /** Returns the scan of a text of the current transaction, if the text is long. */
+  /** Returns the scan of a text of the current transaction, if a worker thread has scanned it. */
   find(sql: string): ScannedText | undefined {
-    return sql.length > INLINE_BYTES_MAX ? this.#recent.find((each) => each.sql === sql) : undefined
+    return this.#recent.find((each) => each.sql === sql)
   }
 
   /** Returns whether the current message of the client can be read now. It replaces a message that is too long. */
@@ -53,9 +54,9 @@ export class LongTexts {
   }
 
   /** Returns whether a statement can be judged now. A long one is scanned again if the catalog has changed since its Parse. */
-  isStatementReady(statement: Statement): boolean {
+  isStatementReady(statement: Statement, isCostly = false): boolean {
     const { sql = '', scanned } = statement
-    if (sql.length <= INLINE_BYTES_MAX) return true
+    if (sql.length <= INLINE_BYTES_MAX && scanned === undefined && !isCostly) return true
     if (scanned?.sql === sql && this.#isCurrent(scanned)) return true
     const current = this.#scan(sql)
     if (current !== undefined) statement.scanned = current
@@ -85,7 +86,7 @@ export class LongTexts {
     const known = this.find(sql)
     if (known !== undefined && this.#isCurrent(known)) return known
     this.#scans++
-    void this.#run(sql, this.#context())
+    void this.#run(sql, this.context())
     return undefined
   }
 
@@ -93,7 +94,7 @@ export class LongTexts {
     const { destinations, ended, events } = this.#session
     this.#isScanning = true
     try {
-      const scan = await destinations.catalog.scanPool.scan(sql, context, ended.signal)
+      const scan = await destinations.catalog.scan(sql, context, ended.signal)
       // The previous text stays in any case, because an EXECUTE needs both its own text and its expansion.
       let bytes = 0
       const older = this.#recent.filter((each, at) => at === 0 || (bytes += each.sql.length) <= RECORDING_BYTES_MAX)
@@ -106,7 +107,7 @@ export class LongTexts {
   }
 
   #isCurrent({ context: then }: ScannedText): boolean {
-    const now = this.#context()
+    const now = this.context()
     return (
       (then.catalogJson === now.catalogJson || (then.catalogJson !== undefined && this.#scans >= SCANS_MAX)) &&
       then.keyNames.all.join() === now.keyNames.all.join() &&
@@ -115,7 +116,8 @@ export class LongTexts {
     )
   }
 
-  #context(): ScanContext {
+  /** Returns what a scan for this session depends on. */
+  context(): ScanContext {
     const { catalog, keyNames } = this.#session.destinations
     const { parameters } = this.#session.server
     return {

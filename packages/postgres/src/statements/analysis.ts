@@ -9,6 +9,7 @@ import type { Confinement } from './findings.ts'
 import type { Pin } from './pins.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
+import { spend } from './work-limit.ts'
 
 // Parses a statement and assembles its analysis, by which the proxy chooses a database or refuses it.
 // `Analyzer` calls `judge` once for each shape: an SQL text with placeholders for its literals.
@@ -199,6 +200,8 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
     for (const [at, { stmt }] of statements.entries())
       if (stmt !== undefined) walk.statement(stmt, at === statements.length - 1)
   } catch {
+    // An exceeded limit of steps is no syntax error, so this throws it again.
+    spend(0)
     return unreadable(shape, 'has a syntax error, or is nested too deeply')
   }
   if (found.hasExpressions) effects.operators(shape)

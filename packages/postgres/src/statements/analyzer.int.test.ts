@@ -298,6 +298,8 @@ const CASES = String.raw`
   .split('\n')
   .map((line) => line.trim().split(' => ') as [string, string])
 
+const repeat = (length: number, item: (n: number) => string, separator: string): string =>
+  Array.from({ length }, (_, n) => item(n)).join(separator)
 const text = (content: string, type = 0): Bound => ({ value: Buffer.from(content), isBinary: false, type })
 const binary = (hex: string, type = 0): Bound => ({ value: Buffer.from(hex, 'hex'), isBinary: true, type })
 
@@ -333,6 +335,25 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
 
   it('reports which tenants a statement can reach', () => {
     expect(CASES.map(([sql]) => `${sql} => ${outcome(sql)}`)).toEqual(CASES.map((each) => each.join(' => ')))
+  })
+
+  it.each([
+    ['calls', `select ${repeat(1_500, () => 'take(5)', ',')}`],
+    ['joins', `select from a ${repeat(600, (n) => `join a a${n} using (id)`, ' ')} where a599.t = 5`],
+    [
+      'views',
+      `select from ${repeat(500, (n) => `v a${n}`, ',')} where ${repeat(499, (n) => `a${n}.t=a${n + 1}.t`, ' and ')}`,
+    ],
+    ['EXECUTEs', `prepare p as select ${repeat(100, () => 'x', ',')} from a;${'execute p;'.repeat(50)}`],
+  ])('leaves a short text with many %s to another thread, and adopts the result', (_, sql) => {
+    const brief = new Analyzer(catalog)
+    expect(brief.analyzeBriefly(sql)).toBeUndefined()
+    expect(brief.analyzeBriefly(`select ${repeat(1_000, () => 'a.x', ',')} from a where t = 1`)?.verdict.reach).toBe(
+      'pinned',
+    )
+    const whole = analyzer.analyze(sql)
+    brief.adopt(structuredClone(whole.verdict))
+    expect(brief.analyzeBriefly(sql)).toEqual(whole)
   })
 
   it('takes as open what it cannot read for sure', () => {

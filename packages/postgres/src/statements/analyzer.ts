@@ -7,6 +7,7 @@ import type { Shaped } from './shape.ts'
 import { judgeByWords, ROW_LOCK } from './unparsed.ts'
 import { doubtOf, judge, withCode } from './analysis.ts'
 import type { StatementAnalysis } from './analysis.ts'
+import { withinSteps } from './work-limit.ts'
 
 // The entry point of the statement analyzer. Tenants live in different regions, so the proxy must know whose rows a
 // statement can reach before it picks a database: `select * from orders where tenant_id = 42` reaches only tenant 42.
@@ -29,6 +30,8 @@ const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
 /** The estimated memory of a cached analysis without its text, of each pin, and of each slot. */
 const [ANALYSIS_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
+/** The limit of `analyzeBriefly`, in the steps of `work-limit.ts`. A SELECT of 1,000 qualified columns fits. */
+const BRIEF_STEPS_MAX = 12_000
 const SHOWN_CHARS = 200
 const HAS_DO = /(?:^|;)\s*do\b/i
 const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
@@ -37,6 +40,8 @@ const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
  * itself, so such a statement may have to run in one agreed region, the home.
  */
 export const MAY_NEED_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u&"|${ROW_LOCK.source}`, 'i')
+
+const hasCodeInLiterals = (shape: string): boolean => HAS_DO.test(shape) || RUNS_QUERY.test(shape)
 
 const bytesOf = ({ shape, pins }: StatementAnalysis): number =>
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, ANALYSIS_BYTES + 2 * shape.length)
@@ -84,13 +89,24 @@ export class Analyzer {
       analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
       if (HAS_PREPARE.test(shape) && analysis.isUnparsed !== true) analysis = withCode(analysis, [shape], this.#catalog)
       // The code of DO or `query_to_xml` is a literal, so its analysis holds for no other statement of the shape.
-      if (HAS_DO.test(shape) || RUNS_QUERY.test(shape))
+      if (hasCodeInLiterals(shape))
         analysis = this.#withCodeInLiterals(analysis, sql, hasStandardStrings, shapeCharsMax)
       else if (shape.length <= shapeCharsMax) this.#keep(analysis)
     }
     if (folded === undefined) return { verdict: analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
     return unfold(analysis, folded, sql, hasStandardStrings)
+  }
+
+  /** Like {@link analyze} for a short text, but returns undefined instead of doing more work than a main thread can afford. */
+  analyzeBriefly(sql: string, hasStandardStrings = true): AnalyzedText | undefined {
+    return withinSteps(BRIEF_STEPS_MAX, () => this.analyze(sql, hasStandardStrings))
+  }
+
+  /** Caches what another analyzer of the same catalog has found for a text of at most 16 KiB. */
+  adopt(analysis: StatementAnalysis): void {
+    const { shape, isUnparsed } = analysis
+    if (isUnparsed !== true && !hasCodeInLiterals(shape) && !this.#verdicts.has(shape)) this.#keep(analysis)
   }
 
   #withoutShape(sql: string, why: string): AnalyzedText {

@@ -2,6 +2,7 @@ import type { Node, TypeCast } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'
 import { namesOf } from './scope.ts'
 import type { Shaped } from './shape.ts'
+import { SMALL_STEP, spend } from './work-limit.ts'
 
 // The statement analyzer parses a shape, the SQL text with placeholders for its literals, and reuses the result for
 // every execution. So for `tenant_id = 42` it records not the value, but where to find it: "the first literal". This
@@ -50,6 +51,7 @@ export class Constants {
     const open = [tree]
     for (const each of open) {
       if (typeof each !== 'object' || each === null) continue
+      spend(SMALL_STEP)
       const node = each as Node
       const [inner, type] = 'TypeCast' in node ? [node.TypeCast.arg, typeOf(node.TypeCast)] : [node]
       if (inner !== undefined && 'ParamRef' in inner) {

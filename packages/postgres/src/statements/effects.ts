@@ -6,6 +6,7 @@ import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
 import { nameOf, TOKEN } from './routine-body.ts'
 import { shapeOf } from './shape.ts'
 import type { Shaped } from './shape.ts'
+import { spend } from './work-limit.ts'
 
 // Collects what a statement reads, writes and locks, so that the proxy does not run it in the wrong region. For
 // example, `select f()` looks like a read that a replica (copy) could serve, but `f` may lock a row, which protects
@@ -176,6 +177,7 @@ export class Effects {
     if (code.source === '' || !this.#isFirstVisit(code, isWritten, isLocked)) return
     const shaped = code.source === null ? undefined : shapeOf(code.source)
     const tokens: string[] = shaped?.shape.match(TOKEN) ?? []
+    spend(tokens.length)
     const isDynamic = shaped === undefined || / (?:execute|do '|do language) /.test(keywordsOf(tokens))
     if (isDynamic && code.isVolatile !== false) this.runsUnknownCode(cause)
     else if (isDynamic) this.doubt ??= `${cause}, which may use any table`
@@ -328,6 +330,7 @@ export class Effects {
   }
 
   #isFirstVisit(object: object, ...how: unknown[]): boolean {
+    spend(1)
     const [visit, visits] = [JSON.stringify([this.#origin, how]), this.#visits.get(object) ?? new Set<string>()]
     if (visits.has(visit)) return false
     this.#visits.set(object, visits.add(visit))

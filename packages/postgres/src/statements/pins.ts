@@ -4,6 +4,7 @@ import { quoteName, quoteTable } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Slot } from './constants.ts'
 import type { Column, Use } from './scope.ts'
+import { SMALL_STEP, spend } from './work-limit.ts'
 
 // Infers from a statement's equality conditions which tenants each use (mention) of a table can reach, so that the
 // proxy can route it. In `from orders o join lines l on l.order_id = o.id where o.tenant_id = $1`, `$1` "pins"
@@ -76,6 +77,7 @@ export function pinsOf(equalities: readonly Equality[], given: ReadonlyMap<Use, 
   const known = new Map<Use, Map<string, readonly Slot[]>>()
   /** Propagates known values and pins across one equality, and returns whether that has added any. */
   const propagate = (equality: Equality, mayLookUp: boolean): boolean => {
+    spend(SMALL_STEP)
     const { target, source } = equality
     const { use, name } = target
     const slots = 'use' in source ? known.get(source.use)?.get(source.name) : source

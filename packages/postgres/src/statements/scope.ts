@@ -1,6 +1,7 @@
 import type { Node } from 'libpg-query'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Table } from './catalog.ts'
+import { SMALL_STEP, spend } from './work-limit.ts'
 
 // Resolves column references to tables by PostgreSQL's scoping rules, for the analyzer that finds which tenants a
 // statement can reach. It must never guess: if `tenant_id = 1` were credited to the wrong table, a read of all tenants
@@ -76,6 +77,7 @@ export function tableItem(use: Use, alias: string | undefined): Item {
  * Picks among a name's meanings at one query level. A known one wins: PostgreSQL would refuse an ambiguous reference.
  */
 function single(found: readonly Meaning[]): Meaning {
+  spend(found.length * SMALL_STEP)
   const known = found.filter((each) => typeof each === 'object')
   if (known.length === 1) return known[0]
   return found.some((each) => each !== undefined) ? UNCLEAR : undefined
@@ -86,6 +88,7 @@ export function joinItem(left: Item, right: Item, type: string, merged: readonly
   return {
     uses: [...left.uses, ...right.uses],
     column(name) {
+      spend(SMALL_STEP)
       const sides = [left.column(name), right.column(name)]
       if (merged === undefined) return sides.includes(undefined) ? single(sides) : UNCLEAR
       if (!merged.includes(name)) return single(sides)

@@ -15,6 +15,7 @@ import type { Pin } from './pins.ts'
 import { queryOf } from './routine-body.ts'
 import type { Query } from './routine-body.ts'
 import { namesOf } from './scope.ts'
+import { spend } from './work-limit.ts'
 
 const CASTS: Readonly<Record<KeyType, RegExp>> = {
   bigint: /^(?:pg_catalog\.)?(?:text|varchar|int[248])$/,
@@ -94,6 +95,7 @@ export function policyPin({ stored, tenant = '', columns }: Table, catalog: Cata
   const { policies = [] } = stored
   const type = columns.get(tenant)?.type
   if (!type) return undefined
+  spend(policies.length)
   const settings = policies.map((policy) => settingOfPolicy(policy, tenant, type, catalog))
   const name = settings.find(Boolean)
   if (name === undefined) return undefined

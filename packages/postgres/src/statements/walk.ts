@@ -32,6 +32,7 @@ import { policyPin, settingArgument, settingIn, settingOfCall } from './setting-
 import { harmlessReferences } from './system-columns.ts'
 import { bindArguments, bindTriggerRow } from './variables.ts'
 import type { Value, Variables } from './variables.ts'
+import { SMALL_STEP, spend } from './work-limit.ts'
 
 // Walks a parse tree to find which tenants a statement can reach, so that the proxy can route it. A mistake would run
 // it in a database that lacks some of its rows. So only certain conditions count: `where tenant_id = 1 and paid`
@@ -136,6 +137,7 @@ export class Walk {
 
   #any(tree: unknown, scope: Scope): void {
     if (typeof tree !== 'object' || tree === null) return
+    spend(1)
     const node = tree as Node
     if ('SelectStmt' in node) return this.#select(node.SelectStmt, scope)
     if ('InsertStmt' in node) return this.#insert(node.InsertStmt, scope)
@@ -301,6 +303,7 @@ export class Walk {
 
   /** The scope of a statement, before its FROM. */
   #with(clause: WithClause | undefined, outer: Scope): Scope {
+    spend(outer.ctes.size * SMALL_STEP)
     const ctes = new Map(outer.ctes)
     const scope = { items: [], ctes, outer }
     const all = (clause?.ctes ?? []).flatMap((node) => ('CommonTableExpr' in node ? [node.CommonTableExpr] : []))
@@ -413,6 +416,7 @@ export class Walk {
     const scope = (select?.valuesLists ? undefined : this.#scopes.get(select)) ?? start
     // NOT NULL columns go first, because the first column that names a tenant counts, and NULL names none.
     for (const { name } of table.stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull))) {
+      spend(rows.length * SMALL_STEP)
       const items = valuesOf(name)
       if (!items.every((each) => each !== undefined)) continue
       this.#equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
@@ -463,6 +467,7 @@ export class Walk {
 
   /** Walks one entry of FROM. @param scope has the entries to its left */
   #from(node: Node, scope: Scope, locking: Locking): Item {
+    spend(1 + scope.items.length * SMALL_STEP)
     if ('JoinExpr' in node) return this.#join(node.JoinExpr, scope, locking)
     if ('RangeVar' in node) {
       const { schemaname, relname = '', alias } = node.RangeVar
@@ -562,6 +567,7 @@ export class Walk {
 
   /** Returns the values of the client, or the column, from which an expression takes all its values. */
   #valueOf(node: Node, scope: Scope, type: KeyType, isArray = false): Equality['source'] | undefined {
+    spend(SMALL_STEP)
     const { constants, variables } = this.#source
     if (variables !== undefined && !isArray) {
       if ('ParamRef' in node) return variables.get(`$${node.ParamRef.number}`)?.(type)
