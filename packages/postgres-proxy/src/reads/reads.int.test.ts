@@ -175,6 +175,11 @@ describe('without a complete copy, a session with a tenant', () => {
       expect(await one(app, lock)).toBe(body)
       await app.query('commit')
     }
+    // A cursor applies the policy when it is fetched, so it would find no row of the new tenant in its database.
+    for (const sql of ['begin', 'set local app.tenant_id = 1', 'declare c cursor for table notes']) await app.query(sql)
+    const outcomes = [await failure(app, 'set local app.tenant_id = 100'), await failure(app, 'fetch c')]
+    expect(outcomes.find((each) => each !== 'none')).toMatch(/^(?:0A000|25001) /)
+    await app.query('rollback')
     expect(await failure(await secured.connect({ user: 'meridian' }), 'table public.notes')).toMatch(/^0A000 /)
   })
 })

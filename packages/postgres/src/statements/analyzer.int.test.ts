@@ -107,7 +107,8 @@ const CODE = `
   create function of_eight() returns bigint language sql set app.tenant = 8 return (select count(*) from secured);
   create function as_auditor() returns bigint language sql set role = auditor return (select count(*) from secured);
   create function tuned() returns bigint language sql set search_path = public set work_mem = 999 return (select count(*) from secured);
-  create function renames() returns void language sql as $$ update pg_settings set setting = '8' where name = 'application_name' $$;
+  create function renames() returns void language plpgsql as $$ begin
+    update pg_settings set setting = '8' where name = 'application_name'; end $$;
   create function lock_by_xml() returns xml language sql return query_to_xml('select pg_advisory_lock(1)', false, true, '');
   create view as_owner as table secured; create view as_reader with (security_invoker) as table secured;
   create function as_definer() returns bigint security definer language sql as 'select count(*) from secured'`
