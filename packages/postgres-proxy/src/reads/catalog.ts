@@ -80,6 +80,8 @@ export class SharedCatalog {
    * @param login the credentials of any session
    */
   isFresh(fingerprint: CatalogFingerprint | undefined, address: string, login: ServerLogin): boolean {
+    // A load is needed only without a catalog, or if a different fingerprint was read after it. An unknown one proves
+    // nothing.
     const own = this.#fingerprint
     if (
       own !== undefined &&
@@ -95,6 +97,7 @@ export class SharedCatalog {
     if (systemClock.nowMs() >= this.#nextLoadMs) void this.#load(address, login)
   }
 
+  /** Notes that a session has changed a function, so that later logins wait for a newer fingerprint. */
   doubt(): void {
     this.doubtedAtMs = systemClock.nowMs()
   }
@@ -142,7 +145,11 @@ export class SharedCatalog {
     return scan?.analyzed
   }
 
-  /** False if the statement surely uses no advisory lock, row lock, LISTEN or NOTIFY. It is far cheaper than `analyze`. */
+  /**
+   * Whether a statement may use an advisory lock, a row lock, LISTEN or NOTIFY. Databases do not share these, so the
+   * statement may have to run in one agreed database, the home. This is far cheaper than `analyze`: it only searches for such
+   * words, in the text (`hasWordOfHome`) and in all stored code (`hasCodeOfHome`).
+   */
   mayNeedHome({ sql = '', scanned }: Statement): boolean {
     return (
       this.#analyzer?.hasCodeOfHome === true || (scanned?.sql === sql ? scanned.hasWordOfHome : MAY_NEED_HOME.test(sql))
@@ -229,8 +236,12 @@ export async function awaitCatalog(
   const sinceMs = Math.max(startMs - LOGIN.ageMs, catalog.doubtedAtMs)
   const { address: reading = address } = destinations.reading
   for (let nowMs = startMs; ; nowMs = systemClock.nowMs()) {
+    // `watch` is the proxy's monitoring connection to a database. Its `copy` polls the state of replication, and the
+    // fingerprint.
     const { copy, failure } = destinations.watch(reading, login)
     const hasAnswered = (copy.view?.polledAtMs ?? -Infinity) > startMs - LOGIN.waitMs
+    // The first catalog is required, and comes from the login's database if the reading database is silent. A later one is
+    // awaited only briefly, and not at all after a failure.
     if (!catalog.forSessions.isRead) {
       if (nowMs - startMs > holdMs)
         throw new Error(`the proxy cannot read the catalog: ${catalog.failure ?? 'it has no answer yet'}`)
@@ -242,6 +253,7 @@ export async function awaitCatalog(
       nowMs - startMs > LOGIN.waitMs
     )
       return
+    // Ask for a poll, and sleep until its result arrives or the interval has passed.
     await copy.next('reader', startMs, COPY_EVERY_MS, signal)
     signal.throwIfAborted()
   }

@@ -89,7 +89,8 @@ const refuse = (code: string, message: string, hint: string): Decision => ({
   kind: 'refuse',
   error: new SqlError(code, `meridian: ${message}`, hint),
 })
-const never = (message: string, hint: string): Decision => refuse(SQLSTATE.notSupported, message, hint)
+/** Refuses a statement with an error that does not ask for a retry. */
+const refuseForGood = (message: string, hint: string): Decision => refuse(SQLSTATE.notSupported, message, hint)
 
 function causeOf({ why }: Judged, { owner }: Situation): string {
   if (owner === 'missing') return 'names a row that this database lacks'
@@ -120,31 +121,35 @@ export function decide(statement: Judged, at: Situation): Decision {
   const { reach, writes, locks, homeOnly } = statement
   const forHome = at.isAtHome ? undefined : decideHome(statement, at)
   if (forHome !== undefined) return forHome
+  // A statement that is tied to its region, as by NOTIFY or a local table, must go back to the session's own database.
   if (statement.regional !== undefined && at.isAway)
-    return at.mayLeave ? { kind: 'go-back' } : staysBehind(statement.regional)
+    return at.mayLeave ? { kind: 'go-back' } : refuseRegional(statement.regional)
   const reason = reasonForOwner(statement, at)
   if (reach === 'none')
     return reason === undefined || at.keepsToOwned ? RUN : atOwner(statement, { ...at, owner: 'unknown' }, reason)
-  // The database generates the tenant of a sign-up, and its fence then leads the way.
+  // This INSERT creates a tenant whose id the database generates. If another database owns that id, the fence refuses the
+  // row, and the proxy replays the transaction there.
   if (reach === 'insert' && statement.pins.length === 0) return RUN
   if (at.keepsToOwned && reach !== 'insert' && !writes.has('global')) return RUN
   if (at.owner === 'here') return RUN
   // The fence refuses each new row of a tenant that is not here.
   if (at.hasTenant && !at.isAway && statement.onlyInserts === true && at.owner === 'unknown') return RUN
   if (reason !== undefined) return atOwner(statement, at, reason)
-  const staysHome = locks.has('global') || homeOnly !== undefined
-  const mayGo = at.mayLeave && at.regional === undefined && !staysHome
+  // From here on, a copy may serve the statement. A write goes to its owner if it can. A read uses a current copy, else goes
+  // to its owner, and else waits or fails. Going to the owner of a `frozen` tenant means waiting for the fence to open.
+  const needsHome = locks.has('global') || homeOnly !== undefined
+  const mayGo = at.mayLeave && at.regional === undefined && !needsHome
   if (at.owner === 'unasked' && (writes.has('tenant') || needsLatest(statement, at))) return { kind: 'look-up' }
   if (writes.has('tenant') && at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (writes.has('tenant') && at.owner === 'elsewhere') {
-    if (at.regional !== undefined) return staysBehind(at.regional)
+    if (at.regional !== undefined) return refuseRegional(at.regional)
     if (mayGo) return { kind: 'go-to-owner' }
-    // A complete copy may hold the rows, so the fence can tell whether there are any.
-    if (at.copy === 'absent' || staysHome) return twoOwners('writes rows')
+    // The transaction cannot leave. With a copy, the write may still run here: it matches no row, or the fence refuses it.
+    if (at.copy === 'absent' || needsHome) return refuseTwoOwners('writes rows')
   }
   if (at.copy === 'current' && !at.hasOldSnapshot) return onCopy(statement, at)
   if (at.owner === 'unasked') return { kind: 'look-up' }
-  // To leave costs a replay, and the lease may only need its renewal.
+  // Leaving costs a replay of the transaction. A copy that seems `late` is polled first, because it may be current after all.
   if ((at.owner === 'elsewhere' || at.owner === 'frozen') && mayGo && (at.hasPolled || at.copy !== 'late'))
     return { kind: 'go-to-owner' }
   return withoutCopy(statement, at)
@@ -156,13 +161,17 @@ function decideHome({ locks, homeOnly, searchesGlobal, reach }: Judged, at: Situ
   if (homeOnly !== undefined)
     return mayGo
       ? GO_HOME
-      : never(`this statement ${homeOnly}, which needs the home, and its transaction cannot go there`, SPLIT)
-  // In a session with a tenant, `decideUses` decides about these locks.
+      : refuseForGood(`this statement ${homeOnly}, which needs the home, and its transaction cannot go there`, SPLIT)
+  // A session with a tenant is not sent to the home for a lock. A separate check, `decideUses`, allows or refuses its locks.
   if (locks.has('global') && !at.hasTenant)
     return at.mayLeave
       ? GO_HOME
-      : never('this transaction locks global rows, and writes or locks rows in another region than the home', SPLIT)
-  // The fence leads a write to the home only if the write finds a row here.
+      : refuseForGood(
+          'this transaction locks global rows, and writes or locks rows in another region than the home',
+          SPLIT,
+        )
+  // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
+  // so the statement would silently change nothing.
   return searchesGlobal === true && reach === 'none' && at.mayLackGlobalRows && mayGo ? GO_HOME : undefined
 }
 
@@ -177,24 +186,26 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   if (at.owner === 'unasked') return { kind: 'look-up' }
   if (at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (at.owner === 'elsewhere') {
-    if (at.regional !== undefined) return staysBehind(at.regional)
-    const staysHome = statement.locks.has('global') || statement.homeOnly !== undefined
-    return at.mayLeave && !staysHome ? { kind: 'go-to-owner' } : twoOwners(reason)
+    if (at.regional !== undefined) return refuseRegional(at.regional)
+    const needsHome = statement.locks.has('global') || statement.homeOnly !== undefined
+    return at.mayLeave && !needsHome ? { kind: 'go-to-owner' } : refuseTwoOwners(reason)
   }
   // The statement's key has no row, so there is nothing to lock.
   if (at.owner === 'missing') return onCopy(statement, at)
+  // The tenants are unknown, so only a database that owns them all will do. Wait while this one may turn out to be that.
   if (!at.isOverdue && (!at.hasPolled || at.mayOwnAll)) return WAIT
   if (reason === RUNS_UNPROVEN)
-    return never(
+    return refuseForGood(
       `this statement is not known to be safe on a copy: it ${statement.unproven}`,
       `Name the tenant that it works for, by SET LOCAL meridian.key. Declare a function that only reads as STABLE. ${IN_EACH}`,
     )
-  return never(
+  return refuseForGood(
     `this statement ${reason} that several regions may own: it ${causeOf(statement, at)}`,
     `${NAME_IT}. ${IN_EACH}`,
   )
 }
 
+/** Waits or refuses for a statement that needs a copy, when that is absent or late, or the transaction's snapshot is too old. */
 function withoutCopy(statement: Judged, at: Situation): Decision {
   const cause = `it ${causeOf(statement, at)}`
   // A statement whose tenant is known is confined already. Its transaction keeps it from the owner.
@@ -202,18 +213,18 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
   if (at.copy === 'current') {
     const message = `the snapshot of this transaction may lack rows of other regions, which this statement needs: ${cause}`
     if (at.hasTenant && !at.isAway && !at.isReading)
-      return never(message, `${remedy}, or use READ COMMITTED. ${ALLOW_OLD}`)
+      return refuseForGood(message, `${remedy}, or use READ COMMITTED. ${ALLOW_OLD}`)
     return at.isAway
-      ? never(message, `${remedy}, or use READ COMMITTED.`)
+      ? refuseForGood(message, `${remedy}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
   }
   if (at.copy === 'absent' && at.hasPolled && at.isAway)
-    return never(
+    return refuseForGood(
       `the database that owns what this transaction writes or locks keeps no copy of some tenants, and this statement needs all: ${cause}`,
       `${remedy}. ${IN_EACH}`,
     )
   if (at.copy === 'absent' && at.hasPolled)
-    return never(
+    return refuseForGood(
       `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
       `${remedy}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
     )
@@ -225,14 +236,14 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
   )
 }
 
-const staysBehind = (regional: string): Decision =>
-  never(
+const refuseRegional = (regional: string): Decision =>
+  refuseForGood(
     `this transaction ${regional}, and needs a tenant in another region, where that would be lost`,
     'Use two transactions, or the proxy of the region of the tenant.',
   )
 
-const twoOwners = (reason: string): Decision =>
-  never(
+const refuseTwoOwners = (reason: string): Decision =>
+  refuseForGood(
     `this statement ${reason} of a tenant in another region, but its transaction has written or locked rows here`,
     SPLIT,
   )

@@ -42,6 +42,7 @@ import { SqlPrepared } from './sql-prepared.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
+/** Makes the session judge the statement again as soon as all earlier messages are answered. */
 const AGAIN: Admission = { kind: 'wait', until: () => Promise.resolve() }
 const NONE: Found = new Map()
 /** How many look-ups a transaction remembers. */
@@ -170,6 +171,7 @@ export class ReadCheck {
     if (!this.#session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
     const { upstream, transaction, tenancy, destinations } = this.#session
     if (tenancy.current === undefined) destinations.unused.usedAll()
+    // A session that has yet to reach its database gets `run`, moves, and is judged again there.
     const isPlaced = transaction.permit !== undefined || upstream.isSettled
     const admission = this.#judgeRows(statement, isPlaced)
     if (admission.kind !== 'run' || !isPlaced) return admission
@@ -276,6 +278,7 @@ export class ReadCheck {
     return RUN
   }
 
+  /** Checks that this database can serve the rows that the statement uses. One that owns all tenants always can. */
   #judgeRows(statement: Statement, isPlaced: boolean): Admission {
     const { tenancy, destinations, upstream, server, exchange } = this.#session
     if (tenancy.current !== undefined && (!isPlaced || server.address !== destinations.reading.address))
@@ -448,9 +451,9 @@ export class ReadCheck {
     if (tenancy.isVisiting) {
       // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
       const { writes, ownerOnly, unproven } = analyzed.verdict
-      const wasLed = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
+      const wasRerouted = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
       const isWriting = isReplaying || this.#session.transaction.globalWrite.table !== undefined
-      if (!wasLed || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
+      if (!wasRerouted || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
     }
     const named = this.#namedBy(statement, analyzed)
     if (named === 'incomplete') return { kind: 'incomplete' }
@@ -478,6 +481,7 @@ export class ReadCheck {
     return RUN
   }
 
+  /** Decides for one part of a statement. It gathers costly facts only when needed: settings, then owners, then obstacles. */
   #check(analyzed: AnalyzedText, facts: Facts): Admission {
     const session = this.#session
     const { destinations, server, exchange } = session
@@ -512,9 +516,10 @@ export class ReadCheck {
     }
     const decision = decide(analysis, situation)
     if (!isOn) {
-      // The fence leads such a write to its owner without the checks too.
-      const isLed = decision.kind === 'go-to-owner' || (decision.kind === 'look-up' && hasCopyLease(view))
-      pending.isUnchecked ||= decision.kind !== 'run' && !(isLed && analysis.writes.has('tenant'))
+      // With the checks off, the statement runs, and is counted if they would have intervened. A write that the fence would
+      // refuse and have rerouted to its owner does not count.
+      const isReroutedAnyway = decision.kind === 'go-to-owner' || (decision.kind === 'look-up' && hasCopyLease(view))
+      pending.isUnchecked ||= decision.kind !== 'run' && !(isReroutedAnyway && analysis.writes.has('tenant'))
       return RUN
     }
     if (decision.kind === 'run') {
@@ -527,6 +532,7 @@ export class ReadCheck {
     const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
     if (!leaves || !session.watch.mayHaveObstacle || session.hasFailed)
       return this.#carryOut(decision, facts, key, hasLease)
+    // Obstacles are session state that cannot move to another database, such as temporary tables.
     const { obstacles } = pending
     if (obstacles === undefined)
       return this.#ask(view, OBSTACLES_SQL, [], (rows) => void (pending.obstacles = obstaclesOf(rows, session.watch)))
@@ -559,7 +565,7 @@ export class ReadCheck {
     if (pending.analyzed?.verdict.searchesGlobal !== true) return route
     session.meter?.writesGlobalRows()
     this.#transaction.wasSentHome = !session.exchange.isIdle
-    // A replay waits by itself.
+    // A running transaction is replayed, and the replay has its own wait for the home.
     if (!session.exchange.isIdle || pending.isHomeCurrent === true) return { ...route, reason: 'global' }
     const until = async (): Promise<void> => {
       pending.isHomeCurrent = await session.isHomeCurrent(route.key)
@@ -627,8 +633,8 @@ export class ReadCheck {
     const { destinations, server, tenancy, recorder, isReplaying, upstream } = this.#session
     const [transaction, settings, nowMs] = [this.#transaction, this.#settings, systemClock.nowMs()]
     const { snapshot } = transaction
-    const wasLed = recorder.reroutes > 0 && tenancy.isDiverted
-    const isHeld =
+    const wasRerouted = recorder.reroutes > 0 && tenancy.isDiverted
+    const hasWrittenOrLocked =
       transaction.hasLocked ||
       (this.#session.transaction.hasSent && recorder.hasWritten) ||
       this.#session.transaction.globalWrite.table !== undefined
@@ -646,7 +652,8 @@ export class ReadCheck {
       isOverdue: nowMs - sinceMs > upstream.options.holdMs,
       isAtHome: usesHome && this.#isAtHome,
       isAway: tenancy.isVisiting,
-      mayLeave: !isHeld && !wasLed && !(isReplaying && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
+      mayLeave:
+        !hasWrittenOrLocked && !wasRerouted && !(isReplaying && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
       regional: transaction.regional ?? analysis.regional,
       isSerializable,
       hasOldSnapshot:
@@ -665,11 +672,11 @@ export class ReadCheck {
     const { destinations, server, tenancy } = this.#session
     const { reading } = destinations
     const { maxAgeMs, allowsOld } = this.#settings
-    const isContent = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
+    const acceptsOldRows = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
     const floorMs =
       server.address === reading.address
         ? Math.max(this.#write.floorMs, reading.sinceMs)
-        : isContent
+        : acceptsOldRows
           ? this.#write.lastCommitOutside(server.address)
           : this.#transaction.sinceMs
     return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })

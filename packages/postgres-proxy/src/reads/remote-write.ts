@@ -101,12 +101,15 @@ export class RemoteWrite {
 async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<boolean> {
   const { destinations, upstream } = session
   const atMs = systemClock.nowMs()
+  // After this time, a copy without the commit is too old for ordinary readers anyway.
   const endMs = atMs + COPY_LEASE.ageMs / SAFE_SHARE
   let receipt: Row | undefined
   for (;;) {
     const { copy } = destinations.watch(destinations.reading.address ?? session.server.address, upstream.options.login)
     const { view } = copy
     if (view !== undefined && view.polledAtMs >= atMs) {
+      // `isOn`: the proxy's checks of reads are enabled. `isUnread`: no proxy relies on this copy now, and any that starts to
+      // will see this commit.
       if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
       if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
     }

@@ -25,15 +25,15 @@ export class SqlPrepared {
   /** For each name that the session is deallocating, how many of its texts that concerns. It may fail. */
   readonly #dropping = new Map<string, number>()
   /** A text that had no room, and may lock or notify. It stands for every name whose text is not known. */
-  #surplus: string | undefined
-  #isDroppingSurplus = false
+  #overflowText: string | undefined
+  #isDroppingOverflow = false
   /** The last result of `expand`, which keeps the scan of a long expansion. */
   #expanded: Statement | undefined
 
   /** Notes the PREPARE and DEALLOCATE commands in a statement that goes to the database. */
   sent({ sql = '', scanned, shape: { isAtomic, deallocates } }: Statement): void {
     if (isAtomic) return
-    this.#isDroppingSurplus ||= deallocates === true
+    this.#isDroppingOverflow ||= deallocates === true
     for (const name of deallocates === true ? this.#texts.keys() : deallocates === undefined ? [] : [deallocates])
       if (this.#texts.has(name)) this.#dropping.set(name, this.#texts.get(name)?.length ?? 0)
     const names = scanned?.prepares ?? namesAfter('prepare', sql)
@@ -43,17 +43,17 @@ export class SqlPrepared {
 
   /** Notes a response, and forgets deallocated texts once all has succeeded. @param isAnswered no other response is due */
   heard(type: number, isAnswered: boolean): void {
-    if (this.#dropping.size === 0 && !this.#isDroppingSurplus) return
+    if (this.#dropping.size === 0 && !this.#isDroppingOverflow) return
     if (type === SERVER.ready && isAnswered) {
       for (const [name, count] of this.#dropping) {
         const texts = this.#texts.get(name) ?? []
         texts.splice(0, count)
         if (texts.length === 0) this.#texts.delete(name)
       }
-      if (this.#isDroppingSurplus) this.#surplus = undefined
+      if (this.#isDroppingOverflow) this.#overflowText = undefined
     } else if (type !== SERVER.error) return
     this.#dropping.clear()
-    this.#isDroppingSurplus = false
+    this.#isDroppingOverflow = false
   }
 
   /**
@@ -67,7 +67,7 @@ export class SqlPrepared {
     if (shape.isAtomic || sql === undefined) return statement
     const textsOf = (name: string): string[] | string => {
       const known = this.#texts.get(name)
-      return known?.every((text) => text !== undefined) ? known : (this.#surplus ?? [])
+      return known?.every((text) => text !== undefined) ? known : (this.#overflowText ?? [])
     }
     const names = scanned?.executes ?? namesAfter('execute', sql)
     // A list that was cut off may lack any name.
@@ -90,14 +90,14 @@ export class SqlPrepared {
 
   #add(name: string, sql: string, mayNeedHome: boolean): void {
     const texts = this.#texts.get(name) ?? []
-    const kept = texts.slice(this.#dropping.get(name))
-    if (kept.includes(sql)) return
+    const remaining = texts.slice(this.#dropping.get(name))
+    if (remaining.includes(sql)) return
     if (this.#texts.size < NAMES_MAX) this.#texts.set(name, texts)
     const hasRoom = this.#texts.has(name) && texts.join('').length + sql.length <= CHARS_MAX
-    if (hasRoom || !kept.includes(undefined)) texts.push(hasRoom ? sql : undefined)
+    if (hasRoom || !remaining.includes(undefined)) texts.push(hasRoom ? sql : undefined)
     if (hasRoom || !mayNeedHome) return
-    this.#surplus = sql
-    this.#isDroppingSurplus = false
+    this.#overflowText = sql
+    this.#isDroppingOverflow = false
   }
 }
 

@@ -190,8 +190,8 @@ function hasSessionSettings(
   return !found.settingPins.values().some(({ setting }) => overriddenSettings.has(setting?.name?.toLowerCase() ?? ''))
 }
 
-/** Analyzes the statements of one shape. @param standing the result of {@link doubtOf} for this catalog */
-export function judge(shaped: Shaped, catalog: Catalog, standing: string | undefined): StatementAnalysis {
+/** Analyzes the statements of one shape. @param schemaDoubt the result of {@link doubtOf} for this catalog */
+export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | undefined): StatementAnalysis {
   const { shape } = shaped
   const [effects, found] = [new Effects(catalog), new Findings()]
   try {
@@ -206,11 +206,15 @@ export function judge(shaped: Shaped, catalog: Catalog, standing: string | undef
   }
   if (found.hasExpressions) effects.operators(shape)
   for (const name of found.strayColumns) for (const kind of effects.touches) effects.systemColumn(kind, name)
+  // This drops the table uses in triggers that the fence checks anyway. It returns true if a trigger may lock other tenants'
+  // rows.
   if (found.removeFenced()) effects.locks.add('tenant')
+  // Targets are the table uses that must run at their owner. If some are unknown, the known ones cannot choose the database.
   if (effects.unproven !== undefined && found.targets.size === 0)
     for (const use of found.uses.keys()) found.targets.add(use)
   if (effects.hasHiddenTarget || found.strayColumns.size > 0) found.targets.clear()
-  const codeDoubt = effects.doubt ?? (found.hasExpressions ? standing : undefined)
+  // A doubt is a reason why the statement may reach tenants that its conditions do not show. Any doubt makes it open.
+  const codeDoubt = effects.doubt ?? (found.hasExpressions ? schemaDoubt : undefined)
   const [unknownTable] = found.unknownTables
   const doubt = codeDoubt ?? (unknownTable && `names ${unknownTable}, which is temporary, new or missing`)
   // An earlier statement of the same text may create a relation that is missing now.

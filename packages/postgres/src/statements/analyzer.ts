@@ -51,15 +51,16 @@ export class Analyzer {
   /** Some function, view or policy matches {@link MAY_NEED_HOME}. */
   readonly hasCodeOfHome: boolean
   readonly #catalog: Catalog
-  readonly #standingDoubt: string | undefined
+  /** Why any expression in this schema may reach any tenant, if so, as when a cast reads a tenant table. */
+  readonly #schemaDoubt: string | undefined
   readonly #keywordNames: readonly string[]
   readonly #cacheBytes: number
-  readonly #verdicts = new Map<string, StatementAnalysis>()
+  readonly #cache = new Map<string, StatementAnalysis>()
   #bytes = 0
 
   constructor(catalog: Catalog, cacheBytes = CACHE_BYTES) {
     this.#catalog = catalog
-    this.#standingDoubt = doubtOf(catalog)
+    this.#schemaDoubt = doubtOf(catalog)
     this.#keywordNames = keywordsUsedAsNames(catalog)
     this.#cacheBytes = cacheBytes
     const tables = [...catalog.tables.values()].flat()
@@ -83,7 +84,7 @@ export class Analyzer {
     const shaped = isLong ? folded : shapeOf(sql, hasStandardStrings)
     if (shaped === undefined) return this.#withoutShape(sql, 'has a quote or comment that cannot be read')
     const { shape, literals } = shaped
-    let analysis = this.#verdicts.get(shape)
+    let analysis = this.#cache.get(shape)
     if (analysis === undefined) {
       // The cache gets a copy, because a part of a string keeps all of it alive.
       analysis = this.#judge({ ...shaped, shape: structuredClone(shape) }, shapeCharsMax)
@@ -91,7 +92,7 @@ export class Analyzer {
       // The code of DO or `query_to_xml` is a literal, so its analysis holds for no other statement of the shape.
       if (hasCodeInLiterals(shape))
         analysis = this.#withCodeInLiterals(analysis, sql, hasStandardStrings, shapeCharsMax)
-      else if (shape.length <= shapeCharsMax) this.#keep(analysis)
+      else if (shape.length <= shapeCharsMax) this.#addToCache(analysis)
     }
     if (folded === undefined) return { verdict: analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
@@ -106,7 +107,7 @@ export class Analyzer {
   /** Caches what another analyzer of the same catalog has found for a text of at most 16 KiB. */
   adopt(analysis: StatementAnalysis): void {
     const { shape, isUnparsed } = analysis
-    if (isUnparsed !== true && !hasCodeInLiterals(shape) && !this.#verdicts.has(shape)) this.#keep(analysis)
+    if (isUnparsed !== true && !hasCodeInLiterals(shape) && !this.#cache.has(shape)) this.#addToCache(analysis)
   }
 
   #withoutShape(sql: string, why: string): AnalyzedText {
@@ -121,7 +122,7 @@ export class Analyzer {
     if (!shape.isWellFormed()) return byWords('has a name that is not in UTF-8')
     if (isTooDeep(shape)) return byWords('is nested too deeply')
     for (const candidate of [withQuotedNames(shaped, this.#keywordNames), shaped]) {
-      const analysis = candidate && judge(candidate, this.#catalog, this.#standingDoubt)
+      const analysis = candidate && judge(candidate, this.#catalog, this.#schemaDoubt)
       if (analysis !== undefined && analysis.isUnparsed !== true) return { ...analysis, shape }
     }
     return byWords('has a syntax error, or is nested too deeply')
@@ -143,12 +144,12 @@ export class Analyzer {
     return unproven === undefined ? byWords : { ...byWords, unproven, needsLatest: true, changesSettings: true }
   }
 
-  #keep(analysis: StatementAnalysis): void {
-    this.#verdicts.set(analysis.shape, analysis)
+  #addToCache(analysis: StatementAnalysis): void {
+    this.#cache.set(analysis.shape, analysis)
     this.#bytes += bytesOf(analysis)
-    for (const [shape, oldest] of this.#verdicts) {
+    for (const [shape, oldest] of this.#cache) {
       if (this.#bytes <= this.#cacheBytes) return
-      this.#verdicts.delete(shape)
+      this.#cache.delete(shape)
       this.#bytes -= bytesOf(oldest)
     }
   }

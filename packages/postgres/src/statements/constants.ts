@@ -81,8 +81,9 @@ export class Constants {
     }
     if ('A_Const' in node) {
       const literal = this.#literals.get(node.A_Const.location)
-      const fits = node.A_Const.sval !== undefined || type === 'bigint'
-      return literal !== undefined && fits ? [{ literal, isArray }] : undefined
+      // A string literal can have any type, but a number can only be an integer id.
+      const hasMatchingType = node.A_Const.sval !== undefined || type === 'bigint'
+      return literal !== undefined && hasMatchingType ? [{ literal, isArray }] : undefined
     }
     const items =
       'List' in node ? node.List.items : isArray && 'A_ArrayExpr' in node ? node.A_ArrayExpr.elements : undefined

@@ -329,6 +329,7 @@ export class Effects {
     if (use !== undefined) this.perDatabase.add(use)
   }
 
+  /** Whether an object is analyzed for the first time in this way. That ends the recursion of code that calls itself. */
   #isFirstVisit(object: object, ...how: unknown[]): boolean {
     spend(1)
     const [visit, visits] = [JSON.stringify([this.#origin, how]), this.#visits.get(object) ?? new Set<string>()]

@@ -88,6 +88,7 @@ export class Findings {
       return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins)] : undefined
     }
     const uses = [...this.uses.keys()]
+    // Find a use without a pin. A statement that only inserts new tenants (sign-ups) needs no pins.
     const loose = uses.every(({ isSignUp }) => isSignUp) ? undefined : uses.find((use) => !byUse.has(use))
     const why = doubt ?? (loose && [this.uses.get(loose), whyLoose(loose)].filter(Boolean).join(', which '))
     if (why !== undefined) return { reach: 'open', pins: [], why, targetPins: pinsFor([...this.targets]) }
@@ -101,6 +102,7 @@ export class Findings {
 export const reachOf = (pins: readonly Pin[]): Reach => (pins.some(({ key }) => key) ? 'keyed' : 'pinned')
 
 function whyLoose({ table: { label, tenant, columns }, insert }: Use): string {
+  // A `blind` INSERT has an ON CONFLICT whose unique index may span tenants.
   if (insert === 'blind') return `may conflict with a row of any tenant in ${label}`
   const column = columns.has(tenant ?? '') ? tenant : 'its parent'
   if (insert !== undefined) return `adds rows to ${label} without a plain value for ${column}`

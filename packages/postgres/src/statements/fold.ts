@@ -62,6 +62,7 @@ function findRepetitions(shape: string, starts: readonly number[], origins: Int3
       return
     }
     for (let each = item.literal; each < literal; each++) origins[each] = first + each - item.literal
+    // The removed item replaces the ranges that were removed inside it, and merges with an adjacent range.
     while ((removed.at(-1)?.[0] ?? -1) >= item.at) removed.pop()
     const previous = removed.at(-1)
     if (previous?.[1] === item.at) previous[1] = end
@@ -139,6 +140,7 @@ export function unfold(
     found?.add(found.size <= VALUES_MAX ? value : undefined)
   })
 
+  // Literal 0 is an unreadable value. A pin with too many values points to it, so that the statement may reach any tenant.
   const literals: (string | undefined)[] = [undefined]
   const slotsOf = (folded: readonly Slot[]): Slot[] => {
     const slots: Slot[] = []

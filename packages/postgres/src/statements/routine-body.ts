@@ -112,7 +112,7 @@ export function readBody(source: string, isPlpgsql: boolean): RoutineBody | unde
   const offsetOf = (at: number): number => tokens[at]?.index ?? shape.length
   const queries: Query[] = []
   const rest: string[] = []
-  const keep = (from: number, to: number): void => {
+  const addToRest = (from: number, to: number): void => {
     for (const [token] of tokens.slice(from, to)) rest.push(token)
   }
   /** Parses a text that stands for the tokens from `first` to `end`, and has their literals at the same distances from its end. */
@@ -135,8 +135,9 @@ export function readBody(source: string, isPlpgsql: boolean): RoutineBody | unde
       end = after
       continue
     }
+    // Neither `with time zone` nor a field such as `r.update` begins a query.
     if (!BEGINS_QUERY.test(words[at] ?? '') || words[at + 1] === 'time' || words[at - 1] === '.') {
-      keep(at, end)
+      addToRest(at, end)
       continue
     }
     end = endOfQuery(words, at, words[at - 1] === 'in' ? 'loop' : undefined)
@@ -144,10 +145,10 @@ export function readBody(source: string, isPlpgsql: boolean): RoutineBody | unde
     const head = shape.slice(offsetOf(at), offsetOf(into)).replace(/^perform/i, 'select ')
     const tail = shape.slice(offsetOf(afterInto), offsetOf(end))
     const query = parse(head.padEnd(offsetOf(afterInto) - offsetOf(at)) + tail, at, end)
-    if (query === undefined) keep(at, end)
+    if (query === undefined) addToRest(at, end)
     else {
       queries.push(query)
-      keep(into, afterInto)
+      addToRest(into, afterInto)
     }
   }
   return { queries, rest: { source: rest.join(' ') }, assigned: assignedBy(rest) }

@@ -91,9 +91,9 @@ function parameterValues(
   if (value === null) return [null]
   if (needsOwnType === true && (UNTYPED.has(oid) ? isRepeated : !OIDS[type].includes(oid))) return [undefined]
   const isText = OIDS.text.includes(oid)
-  const fits =
+  const hasMatchingType =
     isText || UNTYPED.has(oid) || OIDS[type].includes(oid) || (oid === NUMERIC && type === 'bigint' && !isBinary)
-  if (!fits) return [undefined]
+  if (!hasMatchingType) return [undefined]
   if (!isBinary) return isArray ? textArray(textOf(value)) : [textOf(value)]
   if (isArray) return binaryArray(value, type)
   return [isText ? textOf(value) : binary(value, type, isRepeated && UNTYPED.has(oid))]

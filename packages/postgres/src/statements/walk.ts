@@ -130,11 +130,13 @@ export class Walk {
     }
   }
 
+  /** Treats a tree as unknown code if it has syntax that is not on the allow-list. */
   #allow(tree: Node): void {
     const unlisted = unlistedNodeIn(tree)
     if (unlisted !== undefined) this.#effects.runsUnknownCode(`has syntax of the type ${unlisted}`)
   }
 
+  /** Walks any node: by its own method if it has one, and otherwise through its children. */
   #any(tree: unknown, scope: Scope): void {
     if (typeof tree !== 'object' || tree === null) return
     spend(1)
@@ -240,6 +242,7 @@ export class Walk {
     if (SYSTEM_COLUMNS.has(name) && !this.#catalog.routines.has(name)) this.#found.strayColumns.add(name)
     if (outer !== undefined && RUNS_QUERY.test(name))
       this.#effects.followStrings(outer.shaped, outerCause ?? `calls ${name}()`)
+    // The third argument reports a function that the catalog lacks, but only in the client's own text, not in stored code.
     this.#effects.call(schema, name, outer === undefined, (routine, cause) => {
       const body = bodyOf(routine)
       if (body !== undefined && body.queries.length > 0 && this.#mayInline(routine)) {
@@ -405,6 +408,7 @@ export class Walk {
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
     const insert = conflictsOf(statement, table, isLeftOut)
     const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
+    // A sign-up leaves the tenant column to its default, which is a new id or NULL.
     const isSignUp = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
     const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
     this.#access(table, 'insert')
@@ -445,6 +449,7 @@ export class Walk {
     this.#found.setsTenant ||= columns.includes(table.tenant ?? '')
   }
 
+  /** Records a use of a table, and returns its entry for resolving column names. */
   #item(use: Use | undefined, range: RangeVar | undefined, how: 'read' | 'locked' | 'written'): Item {
     const [alias, found] = [range?.alias?.aliasname, this.#found]
     if (use !== undefined) this.#access(use.table, 'read')
