@@ -36,7 +36,7 @@ export { overlapping } from './db/key-sets.ts'
 /** @internal */
 export type { FenceMirror, ShardRow } from './stored/fence/mirror.ts'
 /** @internal */
-export { notValidWarnings } from './setup/row-constraints.ts'
+export { rowConstraintWarnings } from './setup/row-constraints.ts'
 export { agentGrants } from './setup/install/agent-role.ts'
 export { install, installSteps } from './setup/install/install.ts'
 /** @internal */

@@ -12,11 +12,28 @@ import { HAS_TENANT } from '../stored/sql/child-sql.ts'
 export interface RowConstraint {
   readonly name: string
   readonly isValidated: boolean
+  /** The result for an unchanged row can change, as with `CHECK (expires > now())`. */
+  readonly isMutable: boolean
   /** An SQL condition for the rows that violate the constraint. It also works in another database with the same table. */
   readonly violation: string
 }
 
 const IS_CHECKED = `conname <> '${HAS_TENANT}' and to_jsonb(k) ->> 'conenforced' is distinct from 'false'`
+
+/**
+ * A condition on `pg_constraint`: the expression uses a function or operator that is not immutable, a keyword such as
+ * `CURRENT_DATE`, or a cast from text to a date or time, as in `'now'::text::date`. It searches the stored expression tree,
+ * because `pg_depend` omits built-in functions.
+ */
+export const IS_MUTABLE = `(contype = 'c' and (
+  conbin::text ~ '[{]SQLVALUEFUNCTION |:resulttype (1082|1083|1114|1184|1266) :resultcollid 0 :coerceformat'
+  or exists (select from regexp_matches(conbin::text, ':(?:op)?funcid ([0-9]+)', 'g') called
+             where (select provolatile <> 'i' from pg_proc where oid = called[1]::oid))))`
+
+/** What a constraint that is not immutable can cause, and the remedy. It follows the constraint's name. */
+export const MUTABLE_RISK =
+  'is not immutable. If a stored row can violate it later, as with CHECK (expires > now()), no standby can copy that row. ' +
+  'In that case, replace the constraint with a trigger'
 
 /**
  * SQL for the common table expressions `part` and `contained`: the partitions of some tables, and the user-defined types that
@@ -38,7 +55,7 @@ with recursive part (oid) as (
 )`
 
 const CONSTRAINTS_SQL = `${withContents('select $1::regclass::oid')}
-select conname as name, convalidated as "isValidated", concat(
+select conname as name, convalidated as "isValidated", ${IS_MUTABLE} as "isMutable", concat(
     case contype when 'c' then format('not (%s)', pg_get_expr(conbin, conrelid))
       else (select format('num_nulls(%I) > 0', attname) from pg_attribute where attrelid = conrelid and attnum = conkey[1]) end,
     case when conrelid <> $1::regclass then format(' and tableoid in (select relid from pg_partition_tree(to_regclass(%L)))', conrelid::regclass) end
@@ -46,28 +63,42 @@ select conname as name, convalidated as "isValidated", concat(
 from part join pg_constraint k on conrelid = part.oid
 where (contype = 'c' or contype = 'n' and not convalidated) and coninhcount = 0 and ${IS_CHECKED}
 union all
-select conname, convalidated, format('exists (select from (%s) v where not (%s))', query, pg_get_expr(conbin, 0))
+select conname, convalidated, ${IS_MUTABLE}, format('exists (select from (%s) v where not (%s))', query, pg_get_expr(conbin, 0))
 from contained join pg_constraint on contypid = type where contype = 'c' order by 1`
 
 /** Reads the constraints that stored rows may violate. A validated CHECK is one of them, because it may call a function such as `now()`. */
 export const readRowConstraints = (db: Database, table: QualifiedName): Promise<RowConstraint[]> =>
   rows<RowConstraint>(db, CONSTRAINTS_SQL, [quoteTable(table)])
 
-const NOT_VALID_SQL = `${withContents('select relation::oid from meridian.listed_table where tenant_column is not null')}
+type ListedConstraint = Record<'name' | 'kind' | 'subject', string>
+
+/** A query for the constraints that apply to replicated rows and meet a condition on `pg_constraint`. */
+const listedConstraintsSql = (
+  condition: string,
+): string => `${withContents('select relation::oid from meridian.listed_table where tenant_column is not null')}
 select quote_ident(conname) as name, case contypid when 0 then 'TABLE' else 'DOMAIN' end as kind,
   case contypid when 0 then conrelid::regclass::text else contypid::regtype::text end as subject
-from pg_constraint k where not convalidated and contype in ('c', 'n') and coninhcount = 0 and ${IS_CHECKED}
+from pg_constraint k where ${condition} and contype in ('c', 'n') and coninhcount = 0 and ${IS_CHECKED}
   and (conrelid in (table part) or contypid in (select type from contained)) order by 3, 1`
 
 /** Describes each NOT VALID constraint that applies to replicated rows, with the remedy. It reads only the catalog. */
 export async function notValidWarnings(db: Database): Promise<string[]> {
-  const found = await db.query<Record<'name' | 'kind' | 'subject', string>>({
+  const found = await db.query<ListedConstraint>({
     name: 'meridian not valid',
-    text: NOT_VALID_SQL,
+    text: listedConstraintsSql('not convalidated'),
   })
   return found.rows.map(
     ({ name, kind, subject }) =>
       `the constraint ${name} of ${subject} is NOT VALID, and no standby can copy a row that violates it. ` +
       `Correct such rows (\`meridian postgres check\` finds them), and run in every region: ALTER ${kind} ${subject} VALIDATE CONSTRAINT ${name}`,
   )
+}
+
+/** Describes the NOT VALID constraints, and those that are not immutable. `status` omits the latter, because many are harmless. */
+export async function rowConstraintWarnings(db: Database): Promise<string[]> {
+  const mutable = await rows<ListedConstraint>(db, listedConstraintsSql(IS_MUTABLE))
+  return [
+    ...(await notValidWarnings(db)),
+    ...mutable.map(({ name, subject }) => `the constraint ${name} of ${subject} ${MUTABLE_RISK}`),
+  ]
 }

@@ -11,6 +11,8 @@ const HARMFUL = [
   'replica-trigger',
   'large-object',
   'unique-across-tenants',
+  'mutable-check',
+  'sequence-unlogged',
   'sequence-local',
   'sequence-blocks',
   'foreign-key',

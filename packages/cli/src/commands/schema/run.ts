@@ -1,5 +1,5 @@
 import { basename } from 'node:path'
-import { formatTable, notValidWarnings, withDatabase } from '@meridian/postgres'
+import { formatTable, rowConstraintWarnings, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress, QualifiedName } from '@meridian/postgres'
 import { MigrationListener } from '@meridian/postgres-proxy/migration'
 import { MigrationLogin } from '@meridian/postgres/migrations'
@@ -149,10 +149,10 @@ export async function runMigrationTool(
   context.exitWith(exitCode === 0 && trouble !== undefined ? EXIT_CODES.findings : exitCode)
 }
 
-/** Reports NOT VALID constraints. The migration has run in every database, so one of them answers for all. */
+/** Reports constraints that stored rows can violate. The migration has run in every database, so one of them answers for all. */
 async function constraintWarnings([address]: readonly DatabaseAddress[]): Promise<string[]> {
   if (address === undefined) return []
-  return withDatabase(address, notValidWarnings, { statementTimeoutMs: CONNECT_STATEMENT_MS }).catch(
+  return withDatabase(address, rowConstraintWarnings, { statementTimeoutMs: CONNECT_STATEMENT_MS }).catch(
     (error: unknown) => [`the constraints could not be checked: ${messageOf(error)}. See meridian status`],
   )
 }

@@ -18,6 +18,7 @@ import type { Finding, OnProgress } from './finding.ts'
 import { foreignKeyFindings } from './foreign-key-findings.ts'
 import { ddlGuardFindings, installedFindings } from './installed-findings.ts'
 import { addJoiningFindings } from './joining-findings.ts'
+import { mutableFindings } from './mutable-findings.ts'
 import { addDefinitionFindings, objectFindings } from './object-findings.ts'
 import { failsWithoutPath, pathFindings } from './path-findings.ts'
 import { replicationFindings } from './replication-findings.ts'
@@ -161,6 +162,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   findings.push(
     ...(await extensionFindings(db, file.keyspace, copied)),
     ...(await replicationFindings(db, copied)),
+    ...(await mutableFindings(db, copied)),
     ...(await dumpFindings(db, copied)),
     ...(await foreignKeyFindings(db, relations, file, sharded, onProgress)),
     ...(await exposureFindings(

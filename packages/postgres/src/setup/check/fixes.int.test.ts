@@ -14,6 +14,7 @@ import { verify } from '../../streams/verify/verify.ts'
 import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../../testing/index.ts'
 import { install } from '../install/install.ts'
+import { rowConstraintWarnings, notValidWarnings } from '../row-constraints.ts'
 import { check } from './check.ts'
 import type { Finding } from './finding.ts'
 
@@ -228,6 +229,35 @@ describe.each(findPostgres())('the advice of check on PostgreSQL $major', (progr
     expect(await followAdvice([database], tables)).toEqual({ ran: ['function-path', 'replica-identity'], left: [] })
     await db.query(asStream)
     expect(await value(db, 'select g from public.a')).toBe('rare')
+  })
+
+  it('reports constraints that are not immutable, and unlogged sequences', async () => {
+    const database = await server.createDatabase(
+      'mutable',
+      `create domain past as date constraint keyword check (value <= current_date); set app.t = 1;
+       create table a (t int primary key constraint plain check (abs(t)::text <> ''), born past, seen past[],
+         made timestamptz default now() constraint harmless check (made <= now()), ends timestamptz constraint open check (ends >= now()),
+         constraint operator check (made > born), constraint parsed check (born < 'now'::text::date),
+         constraint setting check (t = current_setting('app.t')::int));
+       insert into a (t, ends) values (1, now()); create unlogged sequence tickets`,
+    )
+    const [db, tables] = [await database.connect(), file(['a'])]
+    expect(said(await findingsOf(db, tables), 'mutable-check')).toEqual(
+      [
+        /^warning a: harmless is not immutable.* trigger.$/,
+        /^warning a: keyword is not immutable.* trigger.$/,
+        /^refused a: the row \(t\)=\(1\) breaks open/,
+        /^warning a: operator is not/,
+        /^warning a: parsed is not/,
+        /^warning a: setting is not .* could not be checked.*"app.t"/,
+      ].map((pattern): unknown => expect.stringMatching(pattern)),
+    )
+    await db.query('alter table public.a drop constraint open')
+    expect(await followAdvice([database], tables)).toEqual({ ran: ['sequence', 'sequence-unlogged'], left: [] })
+    await install(db, tables, { keyType: 'bigint', adopt: true })
+    const names = (await rowConstraintWarnings(db)).map((text) => text.split(' ')[2])
+    expect(names.join(' ')).toBe('harmless operator parsed setting keyword')
+    expect(await notValidWarnings(db)).toEqual([])
   })
 
   it('names an event trigger that would stop our DDL, and says how it goes on working', async () => {

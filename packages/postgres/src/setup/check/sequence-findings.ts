@@ -94,6 +94,9 @@ export async function addSequenceFindings(
       if (change !== undefined)
         report(own, changeFinding(own, change, file), !REFUSED_IN_UPGRADES.includes(change.fault))
       own.findings.push(...limitFindings(own, change?.wanted?.step ?? own.state.step, instances))
+      // The sequence of an unlogged table follows that table, which has a finding of its own if it is replicated.
+      if (own.sequence.isUnlogged && !(own.uses.length > 0 && own.uses.every(({ table }) => table.unlogged)))
+        own.findings.push(unloggedFinding(own.sequence))
       if (databases.length > 1) continue
       const message = 'needs another offset in each region. Check all databases in one command.'
       own.findings.push(warning('sequence-alone', formatTable(own.sequence), message))
@@ -156,6 +159,18 @@ async function rightsFinding({ db, sequence }: Candidate): Promise<Finding> {
     ...(sequence.maySelect ? [] : [`grant select, usage on sequence ${quoteTable(sequence)} to ${role}`]),
   ]
   return needing(refused('rights', formatTable(sequence), 'cannot be read.', ...grants), 'superuser')
+}
+
+function unloggedFinding(sequence: CatalogSequence): Finding {
+  const message =
+    'is unlogged. A crash resets it, and it can then generate the values of another region until the agent has corrected it.'
+  const found = warning(
+    'sequence-unlogged',
+    formatTable(sequence),
+    message,
+    `alter sequence ${quoteTable(sequence)} set logged`,
+  )
+  return sequence.isOwned ? found : needing(found, 'superuser')
 }
 
 function changeFinding(own: Instance, { fault, wanted, floor }: SequenceChange, file: Tables): Finding {

@@ -25,6 +25,7 @@ export interface CatalogSequence extends QualifiedName {
   readonly caller: string | null
   /** The connected role has the rights of the sequence's owner. */
   readonly isOwned: boolean
+  readonly isUnlogged: boolean
   readonly mayUseSchema: boolean
   readonly maySelect: boolean
 }
@@ -47,6 +48,7 @@ with calls as materialized (
   where p.oid > 16383 and not exists (select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e'))
 select nspname as schema, relname as name, is_local as "isLocal", pg_has_role(relowner, 'usage') as "isOwned",
   (select min(proname::text) from calls where is_local and lower(name) = lower(relname)) as caller,
+  relpersistence = 'u' as "isUnlogged",
   has_schema_privilege(n.oid, 'usage') as "mayUseSchema", has_sequence_privilege(seqrelid, 'select') as "maySelect"
 from pg_sequence join pg_class c on c.oid = seqrelid join pg_namespace n on n.oid = relnamespace,
   lateral (select seqrelid not in (${nonLocalSequencesSql(oidsOf('$1::text[]'))}) as is_local) kind

@@ -7,6 +7,7 @@ import { homeTenant, NO_TENANT } from '../../db/keys.ts'
 import { formatTable, quoteName, quoteTable } from '../../db/quoting.ts'
 import { formatRow, namingColumns, readUniqueRules, textsSql } from '../../setup/check/unique-rules.ts'
 import type { UniqueRule } from '../../setup/check/unique-rules.ts'
+import { IS_MUTABLE } from '../../setup/row-constraints.ts'
 import { hasStream } from '../../stored/state-queries.ts'
 import type { DatabaseState, Refusal } from '../../stored/state.ts'
 import { valueOf } from './trial.ts'
@@ -65,10 +66,15 @@ export async function explain(sides: Sides, local: DatabaseState, bad: BadRow): 
       cause: 'the standby has no partition for it',
       remedy: 'Create that as at the owner, and run `meridian postgres install`',
     }
-  if (await isNotValid(sides.owner, bad))
+  if (await hasConstraint(sides.owner, bad, 'not convalidated'))
     return {
       cause: `${message}, which is NOT VALID`,
       remedy: 'Correct the row at the owner, or drop the constraint in every region',
+    }
+  if (code === CHECK_VIOLATION && (await hasConstraint(sides.owner, bad, IS_MUTABLE)))
+    return {
+      cause: `${message}, which is not immutable`,
+      remedy: 'Correct the row at the owner, or replace the constraint with a trigger in every region',
     }
   if (code === NO_RIGHT) return { cause: message, remedy: '`meridian postgres check` prints the fix' }
   if (where?.includes('PL/pgSQL') === true)
@@ -91,10 +97,10 @@ export async function explain(sides: Sides, local: DatabaseState, bad: BadRow): 
   }
 }
 
-/** Whether the owner has the violated constraint too, and has not validated it. The error for NOT NULL names only the column. */
-async function isNotValid(owner: Database, { error }: BadRow): Promise<boolean> {
+/** Whether the owner has the violated constraint too, and it meets `condition`. The error for NOT NULL names only the column. */
+async function hasConstraint(owner: Database, { error }: BadRow, condition: string): Promise<boolean> {
   const sql = `select true from pg_constraint join pg_namespace n on n.oid = connamespace left join pg_class c on c.oid = conrelid
-    where not convalidated and nspname = $1 and relname is not distinct from $2
+    where ${condition} and nspname = $1 and relname is not distinct from $2
       and (conname = $3 or contype = 'n' and conkey[1] = (select attnum from pg_attribute where attrelid = c.oid and attname = $4))`
   return (await value(owner, sql, [error.schema, error.table, error.constraint, error.column])) === true
 }

@@ -195,6 +195,8 @@ it('keeps the old rows of each tenant that a new copy would refuse', async () =>
   await db.query('create unique index only_here on public.rest (n) where tenant = 8')
   await owner.query('insert into public.notes values (8, 2), (8, 3)')
   expect(await refusals()).toEqual([...violating, '8'])
+  const mutable = (await observe(db)).copies.filter(({ refusal }) => refusal?.text.includes('is not immutable'))
+  expect(mutable.map(({ refusal }) => refusal?.tenant)).toEqual(['3'])
   // Of a large copy, only the rows that violate a constraint are tried.
   await owner.query(
     `delete from public.rest where tenant = 8; insert into public.notes values (7, 3, repeat('x', 34000000))`,
