@@ -306,8 +306,15 @@ describe('the home', () => {
     expect(await told(regions, eu, 'the row (id)=(2000) of users')).toContain(
       'tenant 0, which has the global rows, is set aside',
     )
+    const followsHome = (): boolean => eu.positions().some(({ globalRows }) => globalRows?.following === true)
+    expect(followsHome()).toBe(false)
     await us.sql(`update users set mail = 'kind' where id = 2000`)
     await expectHealed(regions)
+
+    await eu.sql(`alter table tags add constraint polite check (name <> 'rude')`)
+    await regions.until('a write', () => us.sql(`insert into tags values (2, 5, 'rude')`))
+    await told(regions, eu, 'tenant 5 is set aside')
+    await regions.until('the global rows follow without that tenant', followsHome)
     expect(await watcher.stop()).toEqual([])
   })
 })

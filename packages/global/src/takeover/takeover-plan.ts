@@ -24,6 +24,8 @@ import { chooseStandby } from './choose-standby.ts'
 interface CopyTrouble {
   readonly state: 'stopped' | 'unknown'
   readonly why: string
+  /** The node still receives the global rows, as when only one tenant is set aside. */
+  readonly followsHome?: true
 }
 
 /** As a sentence about the copy of a region. */

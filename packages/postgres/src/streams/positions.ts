@@ -16,7 +16,7 @@ import {
 import { UNFENCED } from '../stored/state.ts'
 import type { Copy, DatabaseState, FilledCopy, Mark, Position } from '../stored/state.ts'
 import { assignmentsByShard } from './assignments.ts'
-import { globalRowsPosition } from './home/home-progress.ts'
+import { followsHome, globalRowsPosition } from './home/home-progress.ts'
 import { obstacleFinder, troubleOf } from './obstacles.ts'
 import type { Obstacle } from './obstacles.ts'
 import { copiesOn, ownOwnerships } from './plan/copy-index.ts'
@@ -75,6 +75,7 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
   const { local, assignments, lost } = reported
   const positions = new Map<ShardId, ShardPosition>()
   const globalRows = globalRowsPosition(local)
+  if (globalRows !== undefined) globalRows.following = followsHome(local, reported.obstacles)
   for (const assignment of assignmentsAmong(reported, asked)) {
     const position = assignedPosition(reported, assignment)
     positions.set(assignment.shard, {

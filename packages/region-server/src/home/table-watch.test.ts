@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { findingsOf } from './table-watch.ts'
+import { conditionsOf } from '../nodes/copy-troubles.ts'
+import { findingsOf, globalRowsState } from './table-watch.ts'
 
 test.each([
   ['following', ['eu', 'ap'], ['users'], []],
@@ -26,4 +27,16 @@ test('names each breach once, with the regions that have it', () => {
     { kind: 'table-changed', text: 'shop in us, eu: the table a is unlogged' },
     { kind: 'table-changed', text: 'shop in us: the table b is unlogged' },
   ])
+})
+
+test.each([
+  ['tenant 5 is set aside', true, 'following'],
+  ['process 77 holds a lock', false, 'stopped: process 77 holds a lock'],
+  ['tenant 5 is set aside', undefined, 'stopped: tenant 5 is set aside'],
+])('the state of the global rows if %s, and the agent reports following: %s', (obstacle, following, wanted) => {
+  const places = { shards: [{ shardId: '1.0', standbys: new Map([['eu', ['agent']]]) }] }
+  const heard = new Map([['agent', new Map([['1.0', { obstacle, globalRows: { following } }]])]])
+  const trouble = conditionsOf('us' as never, places as never, heard as never).get('eu' as never)
+  const server = { copies: { standbyFacts: () => ({ trouble }) } }
+  expect(globalRowsState(server as never, {} as never, 'eu' as never)).toBe(wanted)
 })

@@ -17,8 +17,15 @@ const LOCKED_OUT =
   'End sessions of the application, and reserve connections as `meridian postgres check` advises'
 
 type Told = ReadonlyMap<RegionId, DatabaseTables>
-/** Of a region's copy of the home. */
+/** Returns the state of a region's copy of the global rows, followed by its cause if one is known. */
 type StateOf = (first: RangeDescriptor, region: RegionId) => string
+
+/** The global rows share their range with tenants, so they may be current although the copy of that range is stopped. */
+export function globalRowsState(server: ServerParts, first: RangeDescriptor, region: RegionId): string {
+  if (server.copies.standbyFacts(first.rangeId, region).trouble?.followsHome) return 'following'
+  const { state, reason } = standbyOf(server, first, region)
+  return reason === '' ? state : `${state}: ${reason}`
+}
 
 const isGlobal = (told: Told | undefined): boolean =>
   told?.values().some(({ tables }) => hasGlobalRows(tables)) === true
@@ -49,7 +56,7 @@ export class TableWatch {
       this.#told = new Map(await Promise.all(asked))
       const withGlobalRows = pooled.filter(({ keyspace }) => isGlobal(this.#told.get(keyspace)))
       if (withGlobalRows.length > 0) await copies.refresh?.(withGlobalRows, signal)
-      const stateOf: StateOf = (first, region) => standbyOf(this.#server, first, region).state
+      const stateOf: StateOf = (first, region) => globalRowsState(this.#server, first, region)
       const ofTables = [...this.#told].flatMap(([keyspace, told]) => [
         ...forcedFindings(
           keyspace,

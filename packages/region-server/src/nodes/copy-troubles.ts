@@ -19,7 +19,12 @@ export function conditionsOf(owner: RegionId, { shards }: RangePlaces, heard: He
   const conditions = new Map<RegionId, Condition>()
   const note = (region: RegionId, shard: ShardId, address: string | undefined): void => {
     const told = address === undefined ? undefined : heard.get(address)?.get(shard)
-    if (told?.obstacle) conditions.set(region, { state: 'stopped', why: shownText(told.obstacle, CHARS_MAX) })
+    if (told?.obstacle)
+      conditions.set(region, {
+        state: 'stopped',
+        why: shownText(told.obstacle, CHARS_MAX),
+        ...(told.globalRows?.following === true && { followsHome: true }),
+      })
     else if ((conditions.get(region) ?? 'works') === 'works') conditions.set(region, told ? 'works' : SILENT)
   }
   for (const { shardId, leader, standbys } of shards) {

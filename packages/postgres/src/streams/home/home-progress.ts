@@ -1,8 +1,10 @@
 import type { GlobalRowsPosition, ShardPosition } from '@meridian/protocol'
 import { overlapping } from '../../db/key-sets.ts'
-import { hasHome } from '../../stored/home-keys.ts'
+import { hasHome, homeKeys } from '../../stored/home-keys.ts'
 import { hasStream, isDoubted, isOwnership, positionOf, subscriptionOf } from '../../stored/state-queries.ts'
 import type { Copy, DatabaseState, HomeProgress, Position } from '../../stored/state.ts'
+import { obstacleFinder } from '../obstacles.ts'
+import type { Obstacle } from '../obstacles.ts'
 import { peerState } from '../plan/step.ts'
 import type { Assignment, Facts } from '../plan/step.ts'
 import { atHome, lacksGlobalRows, whyNoStandbyOfHome } from './home-copy.ts'
@@ -21,6 +23,8 @@ import { atHome, lacksGlobalRows, whyNoStandbyOfHome } from './home-copy.ts'
 
 /** If the target's global rows lag by more than this, the transfer does not freeze writes yet: the pause would be long. */
 const BEHIND_MS_MAX = 1_000
+/** Global rows whose last mark is older than this are not reported as following the home. */
+const FOLLOWING_MS_MAX = 3_000
 
 /**
  * An upper bound of the global rows that this database has, for the barrier of a transfer.
@@ -47,6 +51,17 @@ export function globalRowsPosition(state: DatabaseState): GlobalRowsPosition | u
   if (!state.hasGlobalRows) return undefined
   if (lacksGlobalRows(state)) return { missing: true }
   return { missing: false, wallMs: lastPositionOf(state, atHome(state, state.copies))?.wallMs }
+}
+
+/** Whether the global rows here follow the home. They can, although another tenant of their range is set aside. */
+export function followsHome(state: DatabaseState, obstacles: readonly Obstacle[]): boolean {
+  const copy = atHome(state, state.copies)
+  return (
+    copy?.state === 'following' &&
+    isCurrent(state, copy) &&
+    state.nowMs - positionOf(state, copy).wallMs <= FOLLOWING_MS_MAX &&
+    obstacleFinder(obstacles, state)(homeKeys(state.keyType)) === undefined
+  )
 }
 
 /** The position of a copy of the global rows. A void copy keeps its rows until a new one replaces them. */

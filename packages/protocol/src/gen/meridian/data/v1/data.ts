@@ -464,7 +464,11 @@ export interface GlobalRowsPosition {
   /** The node has no copy, so a shard that it takes over stays closed until it has one. */
   missing: boolean;
   /** The copy has all global writes until this time of their writer's clock, ms since 1970. Absent: not known. */
-  wallMs?: number | undefined;
+  wallMs?:
+    | number
+    | undefined;
+  /** The copy receives the global writes now, even if an obstacle stops another tenant of the first range. Absent: not known. */
+  following?: boolean | undefined;
 }
 
 /** How far a node is with the list of the writes that takeovers left behind in one log. */
@@ -4211,7 +4215,7 @@ export const ShardPosition: MessageFns<ShardPosition> = {
 };
 
 function createBaseGlobalRowsPosition(): GlobalRowsPosition {
-  return { missing: false, wallMs: undefined };
+  return { missing: false, wallMs: undefined, following: undefined };
 }
 
 export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
@@ -4221,6 +4225,9 @@ export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
     }
     if (message.wallMs !== undefined) {
       writer.uint32(17).double(message.wallMs);
+    }
+    if (message.following !== undefined) {
+      writer.uint32(24).bool(message.following);
     }
     return writer;
   },
@@ -4252,6 +4259,14 @@ export const GlobalRowsPosition: MessageFns<GlobalRowsPosition> = {
             }
 
             message.wallMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.following = reader.bool();
             continue;
           }
         }
