@@ -349,7 +349,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   ])('leaves a short text with many %s to another thread, and adopts the result', (_, sql) => {
     const brief = new Analyzer(catalog)
     expect(brief.analyzeBriefly(sql)).toBeUndefined()
-    expect(brief.analyzeBriefly(`select ${repeat(1_000, () => 'a.x', ',')} from a where t = 1`)?.verdict.reach).toBe(
+    expect(brief.analyzeBriefly(`select ${repeat(500, () => 'a.x', ',')} from a where t = 1`)?.verdict.reach).toBe(
       'pinned',
     )
     const whole = analyzer.analyze(sql)

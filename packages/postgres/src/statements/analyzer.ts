@@ -2,12 +2,12 @@ import { RUNS_QUERY } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { fold, unfold } from './fold.ts'
 import { isTooDeep, keywordsUsedAsNames, withQuotedNames } from './grammar.ts'
-import { scanLiterals, shapeOf } from './shape.ts'
+import { scanLiterals, SHAPE_TOKEN, shapeOf } from './shape.ts'
 import type { Shaped } from './shape.ts'
 import { judgeByWords, ROW_LOCK } from './unparsed.ts'
 import { doubtOf, judge, withCode } from './analysis.ts'
 import type { StatementAnalysis } from './analysis.ts'
-import { withinSteps } from './work-limit.ts'
+import { spend, withinSteps } from './work-limit.ts'
 
 // The entry point of the statement analyzer. Tenants live in different regions, so the proxy must know whose rows a
 // statement can reach before it picks a database: `select * from orders where tenant_id = 42` reaches only tenant 42.
@@ -30,8 +30,9 @@ const SHAPE_CHARS_MAX = 1024 * 1024
 const CACHE_BYTES = 8 * 2 ** 20
 /** The estimated memory of a cached analysis without its text, of each pin, and of each slot. */
 const [ANALYSIS_BYTES, PIN_BYTES, SLOT_BYTES] = [1_000, 400, 64]
-/** The limit of `analyzeBriefly`, in the steps of `work-limit.ts`. A SELECT of 1,000 qualified columns fits. */
+/** The limit of `analyzeBriefly`, in the steps of `work-limit.ts`. A SELECT of 500 qualified columns fits. */
 const BRIEF_STEPS_MAX = 12_000
+const PARSER_STEPS_PER_TOKEN = 2
 const SHOWN_CHARS = 200
 const HAS_DO = /(?:^|;)\s*do\b/i
 const HAS_PREPARE = /(?:^|;)\s*prepare\b/i
@@ -121,6 +122,8 @@ export class Analyzer {
       return byWords(`has more than ${shapeCharsMax} characters beside its literals and repetitions`)
     if (!shape.isWellFormed()) return byWords('has a name that is not in UTF-8')
     if (isTooDeep(shape)) return byWords('is nested too deeply')
+    // The parser cannot be interrupted, so its work is counted in advance.
+    spend(PARSER_STEPS_PER_TOKEN * (shape.slice(0, SHORT_CHARS_MAX).match(SHAPE_TOKEN)?.length ?? 0))
     for (const candidate of [withQuotedNames(shaped, this.#keywordNames), shaped]) {
       const analysis = candidate && judge(candidate, this.#catalog, this.#schemaDoubt)
       if (analysis !== undefined && analysis.isUnparsed !== true) return { ...analysis, shape }
