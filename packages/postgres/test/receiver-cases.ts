@@ -154,6 +154,11 @@ export const RECEIVER_CASES: Readonly<Record<string, ReceiverCase>> = {
     outcome: { copies: [{ ...FOLLOWS.copies[0], unproven: {} }] },
   },
   'a former owner follows from its barrier': { copies: [copy('retired', OLD)], news: GOES_ON, outcome: FOLLOWS },
+  'a former owner compares its rows if the new owner began with rows that were not compared': {
+    copies: [copy('retired', OLD)],
+    news: terms(...GOES_ON.items.map((each) => ({ ...each, copy: each.copy && { ...each.copy, unproven: {} } }))),
+    outcome: { copies: [{ ...FOLLOWS.copies[0], unproven: {} }] },
+  },
   ...Object.fromEntries(
     Object.entries<Partial<ReceiverCase>>({
       'is at another place': { copies: [copy('sealed', at('old', 1, { barrier: 'x', lsn: 49 }))] },

@@ -27,7 +27,7 @@ export interface News {
 }
 
 export interface NewsItem extends KeyRange {
-  readonly copy?: Pick<Ownership, 'shard' | 'position' | 'history'>
+  readonly copy?: Pick<Ownership, 'shard' | 'position' | 'history' | 'unproven'>
   /** The position at which writes had stopped, and from which this ownership continues. */
   readonly from?: Position | undefined
   /** The databases that get all changes of these keys from here on. For `leave`, the databases that no longer do. */
@@ -37,6 +37,11 @@ export interface NewsItem extends KeyRange {
 export interface OwnershipChange {
   readonly ownership: Ownership
   readonly from?: Position | undefined
+  /**
+   * The ownership begins with rows that were not compared with the former owner's since their apply worker last started.
+   * They may lack skipped transactions, so each database that follows the new owner compares its own rows with them.
+   */
+  readonly isUnproven?: boolean
 }
 
 /** The mark at which ownerships change. */
@@ -75,7 +80,10 @@ export function begunOrResumed(
           ownership: { ...part, ...label, position: positionAt(at, part.position.term, assignment) },
           from: barrierOf(part),
         }
-      : begun(part, { ...part.history, [part.position.node]: part.position }, part.position)
+      : {
+          ...begun(part, { ...part.history, [part.position.node]: part.position }, part.position),
+          isUnproven: part.unproven !== undefined,
+        }
   return [...parts.map(continued), ...minus([keysOf(assignment)], parts).map((keys) => begun(keys, {}))]
 }
 
@@ -132,10 +140,11 @@ export function merged(at: Moment, assignment: Assignment, parts: readonly Owner
 }
 
 /** The news of one change, addressed to the standbys whose row filter is fully in effect for its keys. */
-export function itemOf({ filters }: DatabaseState, { ownership, from }: OwnershipChange): NewsItem {
+export function itemOf({ filters }: DatabaseState, { ownership, from, isUnproven }: OwnershipChange): NewsItem {
   const { shard, position, history } = ownership
   const sending = filters.filter(
     ({ name, reader, settled }) => name === steadyPublication(reader) && holds(settled, ownership),
   )
-  return { ...keysOf(ownership), copy: { shard, position, history }, from, to: sending.map(({ reader }) => reader) }
+  const copy = { shard, position, history, ...(isUnproven === true && { unproven: {} }) }
+  return { ...keysOf(ownership), copy, from, to: sending.map(({ reader }) => reader) }
 }

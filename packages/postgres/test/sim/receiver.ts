@@ -85,7 +85,8 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
     for (const had of partsOf(db, item)) {
       const stream = hasStream(had) ? had.stream : undefined
       const { shard, history } = item.copy ?? had
-      let [{ position }, { unproven }] = [item.copy ?? had, had]
+      let { position } = item.copy ?? had
+      let unproven = had.unproven ?? item.copy?.unproven
       if (kind === 'leave') {
         if (!item.to.includes(db.node) || stream !== own) continue
         position = { ...position, n: mark.n, wallMs: mark.wallMs, boot: mark.boot, lsn: mark.lsn, doubted: true }
