@@ -93,7 +93,7 @@ export class SessionMeter {
   }
 
   /** Notes a response that the client gets. @param detail the response's command tag, SQLSTATE or transaction status */
-  heard(type: number, detail: string): void {
+  noteResponse(type: number, detail: string): void {
     if (this.#replay === 'running') this.#replay = 'last'
     if (type === SERVER.commandComplete) {
       this.#isUndone = detail === 'ROLLBACK'

@@ -327,9 +327,9 @@ export class ReadCheck {
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
-  heard(type: number, detail: string): void {
-    this.#write.heard(type, detail)
-    this.#prepared.heard(type, this.#session.exchange.isAnswered)
+  noteResponse(type: number, detail: string): void {
+    this.#write.noteResponse(type, detail)
+    this.#prepared.noteResponse(type, this.#session.exchange.isAnswered)
     if (type !== SERVER.ready || !this.#session.exchange.isAnswered) return
     this.#transaction.writing.length = 0
     this.#session.transaction.permit?.reads(undefined)

@@ -56,7 +56,7 @@ export class RemoteWrite {
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
-  heard(type: number, detail: string): void {
+  noteResponse(type: number, detail: string): void {
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) {
       this.#isUndone = detail === 'ROLLBACK'

@@ -42,7 +42,7 @@ export class SqlPrepared {
   }
 
   /** Notes a response, and forgets deallocated texts once all has succeeded. @param isAnswered no other response is due */
-  heard(type: number, isAnswered: boolean): void {
+  noteResponse(type: number, isAnswered: boolean): void {
     if (this.#dropping.size === 0 && !this.#isDroppingOverflow) return
     if (type === SERVER.ready && isAnswered) {
       for (const [name, count] of this.#dropping) {

@@ -20,7 +20,7 @@ export function abort(session: SessionContext, why: string | SqlError): void {
   if (isBusy(phase)) return session.deferLoss(why)
   // A replay (a second run in another database) that has not yet reproduced all the client's responses ends the session
   // instead.
-  if (phase.name === 'replaying' && !phase.replay.isHeard)
+  if (phase.name === 'replaying' && !phase.replay.hasCaughtUp)
     return session.events.onEnd(typeof why === 'string' ? failedReplay(why, phase.replay.isChecking) : why)
   const aborted = new AbortedTransaction(why)
   void session.busy({ name: 'aborting', aborted }, async () => {

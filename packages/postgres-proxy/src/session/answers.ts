@@ -21,7 +21,7 @@ import { fenceRefusal } from './fence-messages.ts'
 import type { Refusal } from './fence-messages.ts'
 import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
-import { keepsAnswers, PASSING } from './phase.ts'
+import { holdsResponsesBack, PASSING } from './phase.ts'
 import { giveUp, permanentRefusal, repeat, REROUTES_MAX } from './replay/relocation.ts'
 import { isAftermath } from './replay/replay.ts'
 import type { Replay } from './replay/replay.ts'
@@ -61,13 +61,13 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // While a replay is checking, it has sent nothing that could commit, so it can still fail safely.
   const wasChecking = replay?.isChecking === true
   // The client must not get a response twice: neither the ParseComplete of a statement that the proxy has prepared again, nor
-  // a replayed response. `hear` compares the latter with the original, until all have come again (`isHeard`). It returns
+  // a replayed response. `hear` compares the latter with the original, until all have come again (`hasCaughtUp`). It returns
   // undefined for an incomplete message.
   const clientHasIt =
-    isPrepared(session, type) || (replay?.isHeard === false ? replay.hear(reader, replacement) : false)
+    isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.hear(reader, replacement) : false)
   if (clientHasIt === undefined) return false
   // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy.
-  const isGlobalWrite = session.transaction.globalWrite.heard(reader, detail)
+  const isGlobalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
   const isForClient =
     !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
@@ -84,19 +84,19 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
   if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
 
-  // Each `heard` below shows the response to one tracker of the session's state, and sends nothing.
-  const isHeldBack = keepsAnswers(session.phase)
+  // Each `noteResponse` below shows the response to one tracker of the session's state, and sends nothing.
+  const isHeldBack = holdsResponsesBack(session.phase)
   session.noteResponse(type)
   // An error that reaches the client also satisfies its pending cancel request.
   if (isError && isForClient && !isHeldBack) session.endCancel()
   if (isError || detail === 'ROLLBACK') session.tenancy.noteRollback()
-  session.recorder.heard(type, detail, isHeldBack)
+  session.recorder.noteResponse(type, detail, isHeldBack)
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
-  if (isForClient && !isHeldBack) meter?.heard(type, detail)
+  if (isForClient && !isHeldBack) meter?.noteResponse(type, detail)
   session.exchange.received(type, detail)
   // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
-  session.watch.heard(type, detail, session.exchange.isAnswered, session.recorder.isKept)
-  session.reads.heard(type, detail)
+  session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)
+  session.reads.noteResponse(type, detail)
   if (isForClient && replacement !== undefined) session.toClient.add(replacement)
   // This consumes the original message. Without a destination, it is dropped.
   reader.pass(isForClient && replacement === undefined ? session.toClient : undefined)
@@ -112,7 +112,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
 
 /** Ends the replay if every response that the client already has has come again unchanged. */
 function endReplayIfMatched(session: SessionContext, replay: Replay): void {
-  if (!replay.isHeard || replay.differs || !session.transaction.hasSent) return
+  if (!replay.hasCaughtUp || replay.differs || !session.transaction.hasSent) return
   // `kind` is a hash of the statements, or empty if there were no results to compare. `false` counts a replay that did not
   // differ.
   if (replay.kind !== '') session.replayStatistics.noteReplay(replay.kind, false)
@@ -137,7 +137,7 @@ function onRefusal(
   const refusedTenant = tenant ?? second
   const key = refusedTenant === undefined ? undefined : destinations.keyOf(refusedTenant)
   // True if the session is in its proper database, the row belongs in another, and neither tenant is paused for a move.
-  const isOwnedElsewhere = key !== undefined && upstream.staysApartFrom(key)
+  const isOwnedElsewhere = key !== undefined && upstream.isOwnedElsewhere(key)
   // If the routes do not explain the refusal, they may be stale. New transactions then wait until the fence is seen open
   // again.
   if (!isOwnedElsewhere && (!mayChangeDatabase || key === upstream.key)) upstream.doubt()

@@ -23,7 +23,7 @@ export class GlobalWrite {
   }
 
   /** Notes the database's current message. Returns true for the notice of a global write, which the client must not get. */
-  heard(reader: MessageReader, detail: string): boolean {
+  noteResponse(reader: MessageReader, detail: string): boolean {
     const { type } = reader
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) this.#isUndone = detail === 'ROLLBACK'

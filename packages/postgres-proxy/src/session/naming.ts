@@ -82,7 +82,7 @@ export async function findTenant(session: SessionContext): Promise<void> {
     session.transaction.reportTenant({ tenant: next.tenant, setting: next.setting, isLocal: true })
     return
   }
-  for (const { setting, key } of changed) tenancy.noteCurrent(setting, key)
+  for (const { setting, key } of changed) tenancy.noteTransactionValue(setting, key)
   if (next === undefined && isCleared) tenancy.clear()
 }
 
@@ -96,7 +96,7 @@ export async function followSessionTenant(session: SessionContext): Promise<void
     ([setting, tenant]) => [setting, tenant === '' ? undefined : destinations.keyOf(tenant)] as const,
   )
   const changed = keys.find(([setting, key]) => key !== undefined && key !== tenancy.keyIn(setting))
-  for (const [setting, key] of keys) tenancy.noteKey(setting, key)
+  for (const [setting, key] of keys) tenancy.noteSessionValue(setting, key)
   tenancy.setting = changed?.[0] ?? tenancy.setting
   tenancy.set(tenancy.keyIn(tenancy.setting))
 }

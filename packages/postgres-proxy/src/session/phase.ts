@@ -77,7 +77,7 @@ export const isBusy = ({ name }: Phase): boolean =>
   name === 'aside' || name === 'ahead' || name === 'committed' || name === 'aborting'
 
 /** Whether responses are held back from the client. */
-export const keepsAnswers = ({ name }: Phase): boolean =>
+export const holdsResponsesBack = ({ name }: Phase): boolean =>
   name === 'refused' || name === 'rerouting' || name === 'committed'
 
 /** Returns the phase itself or, for `aside`, the phase that will follow. */

@@ -265,7 +265,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
     if (!session.transaction.boundaries.isUnsure && mayChangeSession(session, meaning))
       session.transaction.boundaries.doubtSessionTenant()
   } else if (meaning === 'reset') tenancy.reset()
-  else tenancy.hasSet()
+  else tenancy.confirmSet()
   watch.sent()
   if (translated !== undefined) return sendInPlace(session, translated)
   session.pass(session.toServer)

@@ -56,7 +56,7 @@ function startSession(random: Random) {
       this.server = servers[placeOf(this.key)]
       if (left !== this.server) onMove(left)
     },
-    staysApartFrom: (key) => placeOf(key) !== upstream.server.address,
+    isOwnedElsewhere: (key) => placeOf(key) !== upstream.server.address,
     permit: () => ({ maySend: () => true, mayAnswer: () => true, end() {}, reads() {} }),
     steps: () => (call) => call(NEVER),
     awaitRoute: turn,

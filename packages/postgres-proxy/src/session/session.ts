@@ -14,7 +14,7 @@ import { cancel, isClientWaiting } from './cancel.ts'
 import { finish, holdCommit } from './commit.ts'
 import { SessionContext } from './context.ts'
 import { leaveFormerHome } from './former-home.ts'
-import { abortedIn, isBusy, keepsAnswers, PASSING, resumed } from './phase.ts'
+import { abortedIn, isBusy, holdsResponsesBack, PASSING, resumed } from './phase.ts'
 import { reroute } from './replay/relocation.ts'
 import { lostAhead } from './replay/send-ahead.ts'
 import { takeRequest } from './requests.ts'
@@ -239,7 +239,7 @@ export class Session {
     this.#isEndDue = context.exchange.isIdle && context.client.reader.isInMessage
     if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
-    if (!keepsAnswers(context.phase) && !toClient.isEmpty) {
+    if (!holdsResponsesBack(context.phase) && !toClient.isEmpty) {
       const bytes = toClient.take()
       context.recorder.received(bytes)
       context.client.socket.write(bytes)

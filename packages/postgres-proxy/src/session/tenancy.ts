@@ -97,16 +97,17 @@ export class Tenancy {
    */
   noteFollowed(naming: Naming): void {
     const key = this.keyOf(naming)
-    if (key !== undefined && key === this.current && naming.isComment !== true) this.noteCurrent(naming.setting, key)
+    if (key !== undefined && key === this.current && naming.isComment !== true)
+      this.noteTransactionValue(naming.setting, key)
   }
 
   /** Records a setting's value for the running transaction only. {@link currentIn} returns it; the route does not change. */
-  noteCurrent(setting: string, key: Key | undefined): void {
+  noteTransactionValue(setting: string, key: Key | undefined): void {
     this.#transactionValues.set(setting, key)
   }
 
   /** Records a setting's session-level value. {@link keyIn} returns it; the route does not change. */
-  noteKey(setting: string, key: Key | undefined): void {
+  noteSessionValue(setting: string, key: Key | undefined): void {
     this.#sessionValues.set(setting, key)
   }
 
@@ -130,24 +131,24 @@ export class Tenancy {
 
   /**
    * Switches the session to the tenant of a SET before that is sent, so that the SET itself goes to the new tenant's
-   * database. Either {@link hasSet} or {@link takeBack} comes next. An undefined key restores the tenant of the login.
+   * database. Either {@link confirmSet} or {@link takeBack} comes next. An undefined key restores the tenant of the login.
    */
   willSet(setting: string, key: Key | undefined): void {
     const before = { key: this.key, setting: this.setting, values: [...this.#sessionValues] }
     this.#undoPendingSet ??= () => {
       this.#sessionValues.clear()
-      for (const [name, value] of before.values) this.noteKey(name, value)
+      for (const [name, value] of before.values) this.noteSessionValue(name, value)
       this.setting = before.setting
       this.set(before.key)
     }
     this.setting = setting
     if (key === undefined) return this.reset()
-    this.noteKey(setting, key)
+    this.noteSessionValue(setting, key)
     this.set(key)
   }
 
   /** Makes {@link willSet} final, because its SET is now being sent. {@link takeBack} no longer undoes it. */
-  hasSet(): void {
+  confirmSet(): void {
     this.#undoPendingSet = undefined
     this.change ??= 'set'
   }

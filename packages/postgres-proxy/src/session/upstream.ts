@@ -152,7 +152,7 @@ export class Upstream {
   }
 
   /** Whether the session is in its proper database, `key` belongs in another, and neither is frozen for a move. */
-  staysApartFrom(key: Key): boolean {
+  isOwnedElsewhere(key: Key): boolean {
     const [own, other] = [this.#key, key].map((each) => this.#options.destinations.find(each))
     if (typeof own !== 'object' || typeof other !== 'object' || own.frozen === true || other.frozen === true)
       return false

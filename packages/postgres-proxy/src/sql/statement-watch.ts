@@ -155,8 +155,8 @@ export class StatementWatch {
    * @param isAnswered no other response is due
    * @param mayReplay the transaction may still be replayed in another database, and then needs its deallocated statements
    */
-  heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
-    this.#named.heard(type, detail, isAnswered, mayReplay)
+  noteResponse(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
+    this.#named.noteResponse(type, detail, isAnswered, mayReplay)
     if (detail !== 'DISCARD ALL' || !this.#isDiscarding) return
     // A setting that was reset is empty, not unknown. So the names are kept while they leave room for others.
     if (this.#settings.size > SETTINGS_MAX / 2) this.#settings.clear()

@@ -17,8 +17,8 @@ test.each([
   const [named, names] = [new NamedStatements(), ['a', 'A', 'b']]
   for (const name of names) named.add(name, statementOf('select 1'))
   named.sent(statementOf(sql))
-  for (const tag of tags) named.heard(SERVER.commandComplete, tag, false, true)
-  named.heard(SERVER.ready, 'I', true, false)
+  for (const tag of tags) named.noteResponse(SERVER.commandComplete, tag, false, true)
+  named.noteResponse(SERVER.ready, 'I', true, false)
   expect(names.filter((name) => named.get(name) !== UNKNOWN)).toEqual(left)
 })
 

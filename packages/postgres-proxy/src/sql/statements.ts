@@ -129,7 +129,7 @@ export class NamedStatements {
    * @param isAnswered no other response is due
    * @param mayReplay the running transaction may still be replayed
    */
-  heard(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
+  noteResponse(type: number, detail: string, isAnswered: boolean, mayReplay: boolean): void {
     if (this.#dropsDue > 0) {
       if (type === SERVER.commandComplete && /^(?:DEALLOCATE|DISCARD ALL)/.test(detail) && --this.#dropsDue === 0)
         for (const name of this.#dropUnanswered) this.#dropConfirmed.add(name)

@@ -82,7 +82,7 @@ export function shardService(current: () => AgentRun, clock: Clock): Service {
           return { positions: [], withheld: [], holdings: { items: await holdingsOf(run, signal) } }
         const requested = requestedShards(shardIds)
         // Warm up the connection that will stop or resume writes, so that the transfer's pause is short.
-        if (compareFor) run.reconciler.expectPause(compareFor)
+        if (compareFor) run.reconciler.warmUpForPause(compareFor)
         // Writes are paused while a barrier is awaited, so skip the query: the apply worker notifies the agent of the
         // barrier, which refreshes the snapshot. The arrival of global rows sends no notification, so they need the query.
         const skipsQuery = requested !== undefined && awaited !== undefined && !run.session.state.hasGlobalRows

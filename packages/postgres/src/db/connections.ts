@@ -37,7 +37,7 @@ export class Connections {
   }
 
   /** Creates a separate pool for the same database. */
-  apart(): Connections {
+  separatePool(): Connections {
     return new Connections(this.#open)
   }
 

@@ -92,7 +92,7 @@ export class Reconciler {
     this.#schedule = new Schedule(options.random)
     this.#sleep = new InterruptibleSleep(clock)
     // `apart` creates a separate pool for the same database.
-    this.#forPauses = options.connections.apart()
+    this.#forPauses = options.connections.separatePool()
     this.#upkeep = new StreamUpkeep(options)
     const isAwaited = (): boolean => this.#isHurried
     const onRead = (): void => (this.#isPlanWaiting ? this.planAgain() : undefined)
@@ -141,7 +141,7 @@ export class Reconciler {
   }
 
   /** Warms a connection up for a transfer that is about to pause writes, to shorten that pause. */
-  expectPause(operation: string): void {
+  warmUpForPause(operation: string): void {
     if (operation === this.#warmedFor) return
     this.#warmedFor = operation
     const { observed, log } = this.#options

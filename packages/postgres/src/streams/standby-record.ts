@@ -32,7 +32,7 @@ export class KnownRecord {
   }
 
   /** Takes in a response. `isOwn` stays true for as long as the record is the one that this agent wrote. */
-  heard(record: SynchronousRecord | undefined, how: 'read' | 'written'): void {
+  noteResponse(record: SynchronousRecord | undefined, how: 'read' | 'written'): void {
     const isOwn = how === 'written' || (this.recorded.isOwn === true && record?.revision === this.#revision)
     const state = STATES.find((each) => each === record?.state) ?? 'unknown'
     this.recorded = { state, standby: record?.standby ? nodeId(record.standby) : undefined, isOwn }
@@ -57,13 +57,13 @@ export class StandbyRecord extends KnownRecord {
 
   async read(signal: AbortSignal): Promise<void> {
     const options = { timeoutMs: ANSWER_MS_MAX, signal }
-    this.heard(await this.#ask((client) => client.getSynchronous({ nodeId: this.#self }, options)), 'read')
+    this.noteResponse(await this.#ask((client) => client.getSynchronous({ nodeId: this.#self }, options)), 'read')
   }
 
   async write(state: 'none' | 'alone' | 'in-step', standby: NodeId | undefined, signal: AbortSignal): Promise<void> {
     const request = { nodeId: this.#self, record: this.asks(state, standby) }
     const options = { timeoutMs: ANSWER_MS_MAX, signal }
-    this.heard(await this.#ask((client) => client.setSynchronous(request, options)), 'written')
+    this.noteResponse(await this.#ask((client) => client.setSynchronous(request, options)), 'written')
   }
 
   async #ask(

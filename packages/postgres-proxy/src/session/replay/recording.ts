@@ -96,7 +96,7 @@ export class Recorder {
    *
    * @param isHeldBack it is held back, like all since the fence's refusal
    */
-  heard(type: number, detail: string, isHeldBack: boolean): void {
+  noteResponse(type: number, detail: string, isHeldBack: boolean): void {
     if (type === SERVER.commandComplete) {
       // A replay puts a setting before the BEGIN.
       if (detail !== 'SET') this.#firstTag ??= detail

@@ -89,10 +89,10 @@ export function reroute(session: SessionContext, { key, isGlobal, error }: Rerou
   completeAnswer(session, error)
   const visited = (session.recorder.visited ??= [])
   // Each of two owners has refused a row of the other, because they read the rows in different orders.
-  const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.staysApartFrom(key)
+  const isCircle = visited.includes(key) && visited.at(-1) !== key && session.upstream.isOwnedElsewhere(key)
   visited.push(key)
   const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
-  if (obstacle === undefined || !session.upstream.staysApartFrom(key)) return
+  if (obstacle === undefined || !session.upstream.isOwnedElsewhere(key)) return
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
@@ -138,7 +138,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
   // True if the key belongs in another database than the session, and no move of a tenant is the cause.
-  const isOwnedElsewhere = session.upstream.staysApartFrom(key)
+  const isOwnedElsewhere = session.upstream.isOwnedElsewhere(key)
   const use = statements
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
     .find(Boolean)

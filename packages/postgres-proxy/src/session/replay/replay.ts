@@ -182,13 +182,13 @@ export class Replay {
   }
 
   /** Whether all responses that the client already has have come again, so that the next one is new to it. */
-  get isHeard(): boolean {
+  get hasCaughtUp(): boolean {
     return !this.isChecking && this.#comparedCount >= this.#expected.length
   }
 
   /** Allows the next message to fail, unless the client has its response already. All earlier messages must be answered. */
   letFail(type: number): boolean {
-    if (this.isHeard) return true
+    if (this.hasCaughtUp) return true
     if (
       type !== CLIENT.query ||
       this.#expected.slice(this.#comparedCount).some((answer) => answer.charCodeAt(0) === SERVER.ready)

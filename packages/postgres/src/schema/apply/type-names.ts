@@ -74,7 +74,7 @@ export function keyTypeOf(type: string): KeyType | undefined {
  * raised or removed. That holds from `character varying(20)` to `text`, and from `numeric(8,2)` to `numeric(10,2)`, but not to
  * `numeric(10,3)`. Both types must be spelled as by {@link typeText}.
  */
-export function keepsRows(from: string, to: string): boolean {
+export function needsNoRewrite(from: string, to: string): boolean {
   // `size` is the length or precision, and Infinity without one. Text and varchar are stored alike, so they are one family.
   const parseLimits = (type: string): { family: string; size: number; scale: string } | undefined => {
     const [, base, size = 'Infinity', scale = ''] =

@@ -62,8 +62,8 @@ export function planSequence<T extends SequenceInstance>(all: readonly T[]): Map
   const changes = new Map<T, SequenceChange>()
   // A database's agent (its managing process) holds an interleaved sequence at the present offset unless that overlaps
   // another, so such sequences choose first.
-  const mayStay = ([own]: [T, SequenceFault]): number => Number(isInterleaved(own, all))
-  for (const [own, fault] of [...faults].toSorted((a, b) => mayStay(b) - mayStay(a))) {
+  const priorityOf = ([own]: [T, SequenceFault]): number => Number(isInterleaved(own, all))
+  for (const [own, fault] of [...faults].toSorted((a, b) => priorityOf(b) - priorityOf(a))) {
     const step = commonStep(own, all)
     const base = taken.find((each) => each.step === step)?.next ?? 0n
     const size = blockSizeOf(step)
@@ -80,8 +80,8 @@ export function planSequence<T extends SequenceInstance>(all: readonly T[]): Map
 /** An increment such as 400 is the application's own block size, unless installed databases use it with different offsets. */
 function isInterleaved({ state, installed }: SequenceInstance, all: readonly SequenceInstance[]): boolean {
   if (isInterleavedStep(state.step)) return true
-  const areApart = all.every((a) => all.every((b) => a === b || !hasSameOffset(a.state.next, b.state.next)))
-  return installed && state.step % SEQUENCE_STEP === 0n && areApart
+  const haveDistinctOffsets = all.every((a) => all.every((b) => a === b || !hasSameOffset(a.state.next, b.state.next)))
+  return installed && state.step % SEQUENCE_STEP === 0n && haveDistinctOffsets
 }
 
 /** The increment with the largest blocks that any database needs, in the direction of `own`. */

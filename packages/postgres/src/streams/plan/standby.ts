@@ -18,7 +18,7 @@ import { planLastCopy } from './last-copy.ts'
 import { claim } from './owner.ts'
 import { reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Wait } from './step.ts'
-import { otherForm } from './streams.ts'
+import { schemaMismatchOf } from './streams.ts'
 import { blockingWriter } from './writers.ts'
 
 // Plans how a standby gets a copy of a key range (a shard), and keeps it through changes of the owner. It prevents a
@@ -145,7 +145,7 @@ function writerWaits(copy: Copy, source: DatabaseState): Wait[] {
  */
 function planReplace(facts: Facts, copy: Copy, owner: Owner): Planned[] {
   const { state, ownership } = owner
-  const obstacle = otherForm(facts.local, state) ?? whyNotReplaced(facts, owner)
+  const obstacle = schemaMismatchOf(facts.local, state) ?? whyNotReplaced(facts, owner)
   if (obstacle !== undefined || !isOffered(facts, copy, owner)) return [waitOn(copy, obstacle)]
   const why = 'the owner did not continue from its position'
   return [
@@ -203,7 +203,7 @@ function mayContinue({ local }: Facts, at: Position, { state, ownership: { posit
 /** Starts the initial copy over a void copy, after any old rows that exist nowhere else have been preserved. */
 function planCopy(facts: Facts, copy: VoidCopy, owner: Owner): Planned[] {
   const [{ local }, { state, ownership }] = [facts, owner]
-  const form = otherForm(local, state)
+  const form = schemaMismatchOf(local, state)
   if (form !== undefined) return [waitOn(copy, form)]
   const first = planLastCopy(facts, copy, ownership)
   if (first.length > 0) return first

@@ -43,7 +43,7 @@ const OTHER_SCHEMA = 'the owner has another version of the schema. See `meridian
 const OTHER_TABLES = 'the owner has other tables. Run `meridian postgres install` with the same file in every region'
 
 /** Why the two databases' tables differ too much to copy rows, for the operator. Undefined if they match. */
-export function otherForm(local: DatabaseState, source: DatabaseState): string | undefined {
+export function schemaMismatchOf(local: DatabaseState, source: DatabaseState): string | undefined {
   if (source.schema.freezes !== local.schema.freezes) return OTHER_SCHEMA
   return source.tables === local.tables ? undefined : OTHER_TABLES
 }
@@ -75,7 +75,11 @@ export function planStreams(facts: Facts): Planned[] {
     const source = resumed(facts, peer)
     if (source === undefined || steadyFrom(local, peer) !== undefined || !sharesKeys(facts, source)) return []
     // A source whose agent is stopped gets no new slot: it may be about to run `pg_upgrade`, which refuses slots.
-    if (!hasAgent(source) || otherForm(local, source) !== undefined || !isPublished(source, steadyPublication(self)))
+    if (
+      !hasAgent(source) ||
+      schemaMismatchOf(local, source) !== undefined ||
+      !isPublished(source, steadyPublication(self))
+    )
       return []
     return [
       {

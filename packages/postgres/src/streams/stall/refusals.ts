@@ -4,7 +4,7 @@ import type { Peer } from '../../stored/peers.ts'
 import { filterFor, ledIn } from '../../stored/state-queries.ts'
 import type { DatabaseState, RefusedCopy } from '../../stored/state.ts'
 import { refusedCopies } from '../plan/copy-index.ts'
-import { otherForm } from '../plan/streams.ts'
+import { schemaMismatchOf } from '../plan/streams.ts'
 import { afterPause, PAUSE, withSides } from './examiner.ts'
 import type { Examiner } from './examiner.ts'
 import { readmit } from './readmit.ts'
@@ -74,7 +74,8 @@ export class Refusals {
    * and publishes it to this database.
    */
   #isSentBy({ state }: Peer, local: DatabaseState, copy: RefusedCopy): boolean {
-    if (typeof state !== 'object' || state.standing !== 'resumed' || otherForm(local, state) !== undefined) return false
+    if (typeof state !== 'object' || state.standing !== 'resumed' || schemaMismatchOf(local, state) !== undefined)
+      return false
     return holds(ledIn(state, copy), copy) && holds(filterFor(state, this.#examiner.self)?.keys ?? [], copy)
   }
 

@@ -121,7 +121,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
     yield
     db.disk.synchronousNames = ''
   },
-  'read-record': ({ world, db, record }) => record.heard(world.synchronous.get(db.node), 'read'),
+  'read-record': ({ world, db, record }) => record.noteResponse(world.synchronous.get(db.node), 'read'),
   'record-alone': (context, [{ standby }]) => write(context, standby === undefined ? 'none' : 'alone', standby),
   'record-in-step': (context, [step]) => recordInStep(context, step),
 }

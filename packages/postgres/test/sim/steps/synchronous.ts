@@ -12,7 +12,7 @@ export function* write({ world, db, record }: Context, ...wanted: Parameters<Con
   const answer = world.synchronous.set(db, record.asks(...wanted))
   yield
   if (answer === undefined) throw new StepFailure('the global tier does not answer')
-  record.heard(answer, 'written')
+  record.noteResponse(answer, 'written')
 }
 
 export function* recordInStep(context: Context, { standby, stream, names }: ActionOf<'record-in-step'>): Work {

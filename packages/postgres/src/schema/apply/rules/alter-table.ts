@@ -8,7 +8,7 @@ import type { Table } from '../schema.ts'
 import { all, as, ident, nameOf, Statement, tableIdent } from '../statement.ts'
 import { dropColumn, dropPart } from '../table-edits.ts'
 import { clauseOf, columnOf, readColumn, withChanged, withConstraint } from '../table-parts.ts'
-import { isSerial, isTime, keepsRows, typeText } from '../type-names.ts'
+import { isSerial, isTime, needsNoRewrite, typeText } from '../type-names.ts'
 import { checkSequenceOptions, sameValues } from './sequences.ts'
 import { varyingIn } from './varying.ts'
 import { CHANGES, NO_EFFECT, REMOVES } from './assessment.ts'
@@ -328,7 +328,7 @@ function changeType({ schema, statement, table, command }: Altering, definition:
   }
   schema.put(withChanged(table, column.name, { type, collation: collClause ? statement.slice(typeEnd, end) : '' }))
   const assessment = { contract: CHANGES, freeze: isCopied(table) }
-  if (using === undefined && keepsRows(column.type, type)) return assessment
+  if (using === undefined && needsNoRewrite(column.type, type)) return assessment
   const message = `It rewrites ${formatTable(table)}, and writes wait for that. For a large table, add a column, fill it, and drop the old one.`
   return { ...assessment, work: 'rewrite', warnings: [{ code: 'rewrite', message }] }
 }
