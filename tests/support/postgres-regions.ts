@@ -106,7 +106,7 @@ export interface PostgresRegions extends AsyncDisposable {
   open(standbys?: readonly Name[]): Promise<void>
   readonly until: Until
   /** Until every shard is served, and so many standbys of each follow its present term. */
-  settled(standbys?: number): Promise<void>
+  readonly settled: (standbys?: number) => Promise<void>
   /** Cuts the connections between its database and agent and the other databases, or lets them through again. */
   cutStreams(name: Name, isCut: boolean): void
   /** Also cuts the region off from the global tier. */

@@ -61,10 +61,10 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // While a replay is checking, it has sent nothing that could commit, so it can still fail safely.
   const wasChecking = replay?.isChecking === true
   // The client must not get a response twice: neither the ParseComplete of a statement that the proxy has prepared again, nor
-  // a replayed response. `hear` compares the latter with the original, until all have come again (`hasCaughtUp`). It returns
+  // a replayed response. `compare` compares the latter with the original, until all have come again (`hasCaughtUp`). It returns
   // undefined for an incomplete message.
   const clientHasIt =
-    isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.hear(reader, replacement) : false)
+    isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.compare(reader, replacement) : false)
   if (clientHasIt === undefined) return false
   // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy.
   const isGlobalWrite = session.transaction.globalWrite.noteResponse(reader, detail)

@@ -208,7 +208,7 @@ export class Replay {
   }
 
   /** Compares the current message of the database. @returns whether the client has it; undefined until it has arrived */
-  hear(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
+  compare(reader: MessageReader, translated: Buffer | undefined): boolean | undefined {
     const { type, size } = reader
     // Asynchronous messages are not compared. A notice is assumed to be a repetition; the others go to the client.
     if (isAsynchronous(type)) return type === SERVER.notice
