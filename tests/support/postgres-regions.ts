@@ -384,7 +384,7 @@ async function startAround(made: readonly TestDatabase[], options: RegionsOption
       await until(
         `${name} is failed over`,
         () => command(`region failover ${name} --powered-off --yes --reason test${to ? ` --to ${to}` : ''}`),
-        ['REGION_BUSY', 'RANGE_BUSY', 'REGION_UNKNOWN'],
+        ['REGION_BUSY', 'RANGE_BUSY', 'REGION_UNKNOWN', 'NOT_ENOUGH_NODES'],
       )
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
