@@ -2,6 +2,9 @@ import { Analyzer } from '@meridian/postgres/statements'
 import { TimeSlice } from '../scan/time-slice.ts'
 import { StatementWatch } from '../sql/statement-watch.ts'
 
+// All sessions of a proxy share its main thread. Tests use this file to show that one client's long SQL cannot block the other
+// sessions: it counts the characters that the thread reads without yielding, which does not depend on the machine's load.
+
 /** The SQL that the proxies of this process have read without a worker thread. */
 export interface MainThreadWork extends Disposable {
   /** The number of statements that went to a database. */
@@ -23,7 +26,7 @@ function wrap<T extends object>(
   return { [Symbol.dispose]: () => void Reflect.set(target, name, method) }
 }
 
-/** Starts counting. The clock of time slices advances by a second for each message, so the machine's speed does not matter. */
+/** Starts counting, until the result is disposed. */
 export function countMainThreadWork(): MainThreadWork {
   const wrappers = new DisposableStack()
   const work = { statements: 0, mostCharsInOneTurn: 0, [Symbol.dispose]: () => wrappers.dispose() }
@@ -42,10 +45,13 @@ export function countMainThreadWork(): MainThreadWork {
   wrappers.use(
     wrap(StatementWatch.prototype, 'sent', (sent, { statement }) => {
       if (statement !== undefined) work.statements++
+      // `scanned` is the result of a worker thread. Without it, the main thread has scanned the text.
       if (statement?.scanned === undefined) count(statement?.sql)
       return sent()
     }),
   )
+  // A `TimeSlice` makes a session yield when it has used its time. Its clock advances by a second at each reading here, so
+  // the session yields as early as it may, on any machine.
   wrappers.use(
     wrap(TimeSlice.prototype, 'count', (original) => {
       using _clock = wrap(performance, 'now', () => (nowMs += 1000))

@@ -9,7 +9,7 @@ import type { Step } from './plan/step.ts'
 // batches.
 
 const RETRY = { delayMsMin: 100, delayMsMax: 5_000 }
-/** Steps that may take minutes. They have their own concurrency limit, so that a freeze of writes never waits for them. */
+/** Steps that may take minutes. They have their own concurrency limit, so that they cannot delay a freeze of other keys. */
 const LONG: ReadonlySet<Step['kind']> = new Set([
   'claim-keys',
   'copy-rows',

@@ -22,7 +22,7 @@ import { at, runAs, tableOwner } from './statements.ts'
 // `expand` steps run before the new schema version is active, and `contract` steps after. A baseline is a version that
 // accepts the tables as they are.
 
-/** The trial gives up when it has held its locks for so long, ms. */
+/** The trial begins no further step when it has held its locks for so long, ms. */
 const TRIAL_MS = 50
 /** The largest table on which the trial builds an index. */
 const TRIAL_BYTES_MAX = 2 ** 20
