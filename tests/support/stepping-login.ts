@@ -13,7 +13,7 @@ using login = await MigrationLogin.open({
   keyspace: 'shop',
   addresses: urls.map((url) => parseAddress(url)),
   pauseMs: Number(pauseMs),
-  wishes: {},
+  chosenKinds: {},
   clock: systemClock,
   note: () => {},
   beforeChanges: (hold) => hold(),

@@ -96,7 +96,7 @@ describe('schema run', () => {
       keyspace: 'shop',
       addresses: [await trips.to(us.address, 'far'), await trips.to(eu.address, 'near')],
       pauseMs: 150_000,
-      wishes: {},
+      chosenKinds: {},
       clock: systemClock,
       note: () => {},
       beforeChanges: (hold) => hold(),
