@@ -46,6 +46,7 @@ const hasSubstitute = (facts: Facts, copy: StreamCopy): boolean =>
 function isFinished(facts: Facts, copy: StreamCopy): boolean {
   const subscription = subscriptionOf(facts.local, copy.stream)
   if (copy.state !== 'copying' || subscription?.unready !== 0 || subscription.missing > 0) return false
+  if (!facts.local.streams.some(({ name, kind }) => name === copy.stream && kind === 'temporary')) return false
   // A source removes keys from its row filters before it deletes their rows.
   const source = peerState(facts, copy.source)
   const filter = source && filterOf(source, temporaryPublication(copy.stream))
