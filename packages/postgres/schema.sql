@@ -204,7 +204,7 @@ begin
         continue when (had ->> 'stream' = handed and had #> '{position,term}' = copy #> '{position,term}') is not true;
         copy := '{"unproven": {}}' || copy;
       elsif had ->> 'stream' is distinct from own then
-        is_overtaken := is_overtaken or (had ->> 'state' = 'leading' and not copy -> 'position' ? 'barrier'
+        is_overtaken := is_overtaken or (had ->> 'state' in ('leading', 'retired') and not copy -> 'position' ? 'barrier'
           and (had #>> '{position,generation}')::bigint > (copy #>> '{position,generation}')::bigint);
         continue when not (is_open and item -> 'to' ? self and meridian.continues(had, item) and had -> 'tables' = stream -> 'tables');
         -- Nothing has compared the rows with which a takeover begins.

@@ -216,6 +216,11 @@ export const RECEIVER_CASES: Readonly<Record<string, ReceiverCase>> = {
     news: terms(item(RUNNING)),
     outcome: { isStopped: true },
   },
+  'a stream also stops if the ownership after that takeover has ended': {
+    copies: [copy('retired', at('own', 3))],
+    news: terms(item(RUNNING)),
+    outcome: { isStopped: true },
+  },
   'a stream goes on if its sender has ended its writes to those keys': {
     copies: [copy('leading', at('own', 3))],
     news: terms(item(BARRIER)),

@@ -94,7 +94,7 @@ function applyNews({ db, subscription, flaw }: Receiver, mark: Mark, { kind, ite
         if (!isHanded || stream !== temporary || had.position.term !== position.term) continue
         unproven ??= {}
       } else if (stream !== own) {
-        const isOvertaken = had.state === 'leading' && position.barrier === undefined && laterBy(item, had) < 0
+        const isOvertaken = isOwnership(had) && position.barrier === undefined && laterBy(item, had) < 0
         if (isOvertaken && flaw !== 'no stop') db.enable(own, false)
         if (!isWhole || !item.to.includes(db.node) || !continues(had, item) || had.tables !== tables) continue
         if (item.from?.barrier === undefined) unproven ??= {}

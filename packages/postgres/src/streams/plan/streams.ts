@@ -217,8 +217,9 @@ function isStuck(
  */
 function mayStart(facts: Facts, stream: Stream, mark: Mark | undefined): boolean {
   const { local, assignments } = facts
-  if (mark === undefined) return true
-  if (mark.handover?.stream === stream.name) {
+  // Synchronous commits wait only for steady streams.
+  if (mark === undefined && stream.kind !== 'steady') return true
+  if (mark?.handover?.stream === stream.name) {
     const steady = steadyFrom(local, stream.source)
     if (steady !== undefined && (markOf(local, steady.name)?.n ?? 0) < mark.handover.n) return false
   }
@@ -273,9 +274,15 @@ export function planStops(facts: Facts, assignment: Assignment, copies: readonly
     )
     if (hasFrozen || subscriptionOf(local, stream.name)?.enabled !== true) return []
     const source = peerState(facts, stream.source)
+    // A source that does not answer may have turned synchronous after its last mark. It may be the last owner if it wrote a
+    // copy, or if a copy has missed a generation.
+    const mayBeLastOwner =
+      stream.kind === 'steady' &&
+      typeof facts.peers.get(stream.source) === 'string' &&
+      copies.some(({ position }) => position.node === stream.source || position.generation < assignment.generation - 1)
     const mayConfirm = source
       ? awaitsLostCommits(source, stream, [assignment])
-      : markOf(local, stream.name)?.synchronous === self
+      : mayBeLastOwner || markOf(local, stream.name)?.synchronous === self
     return mayConfirm ? [{ kind: 'stop-stream', on: stream.name, stream }] : []
   })
 }
