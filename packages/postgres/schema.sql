@@ -1009,15 +1009,19 @@ CREATE FUNCTION meridian.fence_changes(seen integer) RETURNS jsonb
 declare
   ends bigint[] := meridian.lease_ends();
 begin
-  return (select jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
+  -- If a lease was first set during this call, its new shard would be reported as closed, and never be sent again. So start over.
+  return (select case when has_new_lease then meridian.fence_changes(seen) else
+    jsonb_build_object('version', f.version, 'keyType', key_type, 'layout', i.layout, 'isOld', is_old,
       'isCompiled', is_compiled, 'changedMs', changed_ms, 'isWhole', since = 0, 'setting', (select name from meridian.tenant_setting),
       'removed', array(select unnest(openings) from meridian.removed_shards where since > 0 and version > since and version <= f.version),
       'rows', array(select jsonb_build_array(id, encode(start_key, 'hex'), encode(end_key, 'hex'), token, opening, case when ends[lease] is null then 'closed' else state end, lease, shut)
                     from meridian.shard where since < f.version and version > since and version <= f.version),
-      'leases', (select jsonb_object_agg(n, least(a, b)) from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)),
+      'leases', leases.by_number,
       'forced', (select jsonb_build_object('untilMs', until_ms, 'reason', reason, 'openings', openings) from meridian.forced where ended_ms is null and until_ms > meridian.now_ms() limit 1),
-      'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms())
+      'isPaused', (pg_sequence_last_value('meridian.paused_until') > meridian.now_ms()) is true, 'nowMs', meridian.now_ms()) end
     from meridian.fence f, meridian.installation i,
+      (select jsonb_object_agg(n, least(a, b)) as by_number, bool_or(a is null and b is not null) as has_new_lease
+       from unnest(ends, meridian.lease_ends()) with ordinality as u (a, b, n)) leases,
       lateral (select case when f.version - seen between 0 and 1000 then seen else 0 end as since) known);
 end $$;
 

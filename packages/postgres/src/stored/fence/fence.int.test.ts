@@ -480,6 +480,20 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     120_000,
   )
 
+  it('shows a shard as open that gets its first lease in the middle of a poll', async () => {
+    const { database, agent } = await fenced()
+    // The poll pauses after it has read the leases, and before it reads the shards.
+    await agent.query(`alter function meridian.lease_ends rename to real_lease_ends;
+      create function meridian.lease_ends() returns bigint[] language plpgsql as $$
+        declare ends bigint[] := meridian.real_lease_ends(); begin perform pg_advisory_xact_lock_shared(7); return ends; end $$;
+      select pg_advisory_lock(7)`)
+    const poll = value<string>(await database.connect(), `${READ_LEASE.pollSql}::text`)
+    await waitFor('the poll waits', () => value(agent, 'select true from pg_locks where objid = 7 and not granted'))
+    await openShard(agent, LOW, HOUR)
+    await agent.query('select pg_advisory_unlock(7)')
+    expect(mirrorFence(undefined, (await poll) ?? '').shards).toMatchObject([{ id: LOW.id, state: 'open' }])
+  })
+
   it('is closed after a promotion and after a crash', async () => {
     const { database, agent } = await fenced({ column: 'uuid', keyType: 'uuid' })
     const tenant = '7fffffff-ffff-ffff-ffff-ffffffffffff'
