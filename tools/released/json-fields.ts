@@ -1,7 +1,6 @@
 // The JSON that commands print and routes answer, one field per line.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { join } from 'node:path'
 import { freePort, waitFor } from '../../packages/testkit/src/index.ts'
 import type { Run } from './sample-data.ts'
 
@@ -81,11 +80,14 @@ export async function commandFields(run: Run, folder: string, commands = COMMAND
   return lines.filter((line) => !AUDITED_VALUE.test(line))
 }
 
-/** Starts the router of the checkout `home` for the cluster in `data`, and calls each of its routes. */
-export async function routeFields(home: string, data: string): Promise<string[]> {
+/** Starts a router for the cluster in `data` with the given command line of `meridian`, and calls each of its routes. */
+export async function routeFields(
+  [program, ...first]: readonly [string, ...string[]],
+  data: string,
+): Promise<string[]> {
   const address = `127.0.0.1:${await freePort()}`
   const args = ['--data', data, 'router', '--insecure', '--listen', address]
-  const router = spawn(join(home, 'meridian'), args, { stdio: 'ignore' })
+  const router = spawn(program, [...first, ...args], { stdio: ['ignore', 'ignore', 'inherit'] })
   const ended = once(router, 'close')
   const call = (path: string, init?: RequestInit): Promise<Response> => fetch(`http://${address}${path}`, init)
   try {

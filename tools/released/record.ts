@@ -43,7 +43,10 @@ if (!existsSync(archive)) {
 if (isRecent) {
   addToSnapshot('names', (await namesOf(home)).filter(isPromised))
   await whileUp(home, data, flags, async (run) => {
-    addToSnapshot('fields', [...(await routeFields(home, data)), ...(await commandFields(run, folder.path))])
+    addToSnapshot('fields', [
+      ...(await routeFields([join(home, 'meridian')], data)),
+      ...(await commandFields(run, folder.path)),
+    ])
   })
   const image = join(import.meta.dirname, 'proto.binpb')
   execFileSync(join(ROOT, 'node_modules/.bin/buf'), [

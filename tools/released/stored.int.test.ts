@@ -8,7 +8,7 @@ import { expect, it } from 'vitest'
 import { startWorld } from '../../packages/lab/src/index.ts'
 import { worldDefaults } from '../../packages/server/src/world.ts'
 import { meridian } from '../../tests/support/meridian.ts'
-import { MAIN, THIS_SOURCE } from '../../tests/support/program.ts'
+import { MAIN } from '../../tests/support/program.ts'
 import { tempDir } from '../../packages/testkit/src/index.ts'
 import { commandFields, missingFields, routeFields } from './json-fields.ts'
 import { pinnedNode } from './pinned-node.ts'
@@ -73,7 +73,7 @@ it.each([3, GLOBAL_EVENTS, 5, NEWEST])('a cluster and a backup of format %i open
   expect(await run('audit', 'verify')).toMatchObject({ findings: [] })
 
   if (format === NEWEST) {
-    const present = [...(await routeFields(THIS_SOURCE.home, data)), ...(await commandFields(run, folder))]
+    const present = [...(await routeFields([process.execPath, MAIN], data)), ...(await commandFields(run, folder))]
     expect(missingFields(readSnapshot('fields'), present), 'released JSON fields and routes').toEqual([])
   }
 
