@@ -1,6 +1,6 @@
 import { holds, overlapping, union } from '../../db/key-sets.ts'
 import { temporaryPublication } from '../../stored/names.ts'
-import { filterOf, isAtRest, positionOf, subscriptionOf } from '../../stored/state-queries.ts'
+import { filterOf, isAtRest, positionOf, streamOf, subscriptionOf } from '../../stored/state-queries.ts'
 import type { Copy, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn } from './copy-index.ts'
 import { isKnownToWriter } from './last-copy.ts'
@@ -46,7 +46,7 @@ const hasSubstitute = (facts: Facts, copy: StreamCopy): boolean =>
 function isFinished(facts: Facts, copy: StreamCopy): boolean {
   const subscription = subscriptionOf(facts.local, copy.stream)
   if (copy.state !== 'copying' || subscription?.unready !== 0 || subscription.missing > 0) return false
-  if (!facts.local.streams.some(({ name, kind }) => name === copy.stream && kind === 'temporary')) return false
+  if (streamOf(facts.local, copy.stream)?.kind !== 'temporary') return false
   // A source removes keys from its row filters before it deletes their rows.
   const source = peerState(facts, copy.source)
   const filter = source && filterOf(source, temporaryPublication(copy.stream))
