@@ -5,7 +5,7 @@ import { isAtRest, isBefore, isSamePosition, standsStill } from '../../stored/st
 import type { DatabaseState, FilledCopy, Position, StreamCopy, VoidCopy } from '../../stored/state.ts'
 import { streamsFor } from '../home/home-copy.ts'
 import { includes, isHeldElsewhere } from './last-copy.ts'
-import { reachable, waitForPeers } from './step.ts'
+import { allAnswer, reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
 // Gets the rows of a key range for a database that has become its owner without a complete copy. It prevents the range
@@ -47,8 +47,7 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
       (copy.state === 'following' && copy.position.generation >= (best?.copy.position.generation ?? 0)),
   )
   // No copy can be from a later generation if the best one is from the previous owner, or if every database answers.
-  const isNewest =
-    best?.copy.position.generation === assignment.generation - 1 || reachable(facts).length === facts.peers.size
+  const isNewest = best?.copy.position.generation === assignment.generation - 1 || allAnswer(facts)
   if (best === undefined || !isNewest || isStillChanging || best.schema.freezes !== local.schema.freezes)
     return [waitForCopy(facts, own)]
   const copy = { ...clip(own, best.copy), shard: assignment.shard }

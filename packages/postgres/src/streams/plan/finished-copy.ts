@@ -4,7 +4,7 @@ import { filterOf, isAtRest, positionOf, streamOf, subscriptionOf } from '../../
 import type { Copy, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn } from './copy-index.ts'
 import { isKnownToWriter } from './last-copy.ts'
-import { peerState, reachable } from './step.ts'
+import { allAnswer, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 
 // Prevents a standby from giving up a finished initial copy when a restore may have made it the last copy of a key range.
@@ -32,8 +32,6 @@ export function planFinishedCopies(facts: Facts, { kind, name }: Stream): Step[]
 /** Whether a new owner must keep its finished initial copy for now, because it sees no complete copy to fetch instead. */
 export const mayBeLastCopy = (facts: Facts, copy: StreamCopy): boolean =>
   isFinished(facts, copy) && !hasSubstitute(facts, copy)
-
-const allAnswer = (facts: Facts): boolean => reachable(facts).length === facts.peers.size
 
 const otherCopies = (facts: Facts, copy: StreamCopy): Copy[] =>
   reachable(facts).flatMap(({ copies }) => overlapping(copies, copy))

@@ -13,7 +13,7 @@ import { isOpenFor, isRunningFor, planLead } from './owner.ts'
 import { planBoot } from './restored.ts'
 import { planSlots } from './slots.ts'
 import { gatherCopies, planFollow } from './standby.ts'
-import { reachable, ownershipsIn, waitForPeers } from './step.ts'
+import { allAnswer, ownershipsIn, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 import { planStreams } from './streams.ts'
 import { mayOpen, planSynchronous } from './synchronous.ts'
@@ -157,7 +157,7 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
   if (copy.state === 'void') {
     const ownerships = ownershipsIn(facts, copy)
     const isUnowned = minus([copy], union(ownerships)).length > 0
-    if (copy.was && isUnowned && reachable(facts).length < facts.peers.size)
+    if (copy.was && isUnowned && !allAnswer(facts))
       return [waitForPeers(facts, copy, 'the rows stay until their owner is seen')]
     const first = [...ownerships, ...(isUnowned ? [undefined] : [])].flatMap((ownership) =>
       planLastCopy(facts, copy, ownership),

@@ -3,7 +3,7 @@ import { holds, minus, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { isBefore, isDoubted, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
 import type { Position } from '../../stored/state.ts'
-import { reachable, waitForPeers } from './step.ts'
+import { allAnswer, reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
 // Prevents a database that was restored from a backup from taking writes as if nothing were missing.
@@ -75,7 +75,7 @@ export function planBoot(facts: Facts): Planned[] {
   if (held.length > 0 && states.includes(undefined)) return held.map((assignment) => ({ kind: 'wait', on: assignment }))
   // Only a database that shows signs of a restore waits for every answer. A plain restart must not depend on another
   // region.
-  if (held.length > 0 && local.standing === 'restored' && reachable(facts).length < peers.size) {
+  if (held.length > 0 && local.standing === 'restored' && !allAnswer(facts)) {
     const what = `this database was restored, and stays closed while another may have later rows. To open it as it is, ${ACCEPT}`
     return held.map((assignment) => waitForPeers(facts, assignment, what))
   }

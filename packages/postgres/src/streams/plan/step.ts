@@ -315,3 +315,6 @@ export const ownershipsIn = (facts: Facts, keys: KeyRange): Ownership[] =>
   reachable(facts)
     .flatMap((state) => ledIn(state, keys))
     .toSorted((a, b) => b.position.generation - a.position.generation)
+
+/** Whether every other database answers. */
+export const allAnswer = (facts: Facts): boolean => reachable(facts).length === facts.peers.size
