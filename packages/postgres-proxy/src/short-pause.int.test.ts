@@ -106,6 +106,8 @@ describe('a held statement', () => {
     const wayTo = (to: string) => Promise.resolve(to === regions.address('west') ? { via: link.address } : {})
     const client = await stack.use(await regions.startProxy({ wayTo })).connect({ application_name: 'ahead' })
     await client.query(`set default_transaction_isolation = 'repeatable read'`)
+    // TEXT is sent ahead only if the proxy knows that the read checks are off. A read of all tenants waits for that poll.
+    await client.query('select from notes')
     const sent = Promise.withResolvers<void>()
     link.onBytes('upstream', (_, chunk) => {
       if (!chunk.includes('pg_sleep')) return 'pass'
