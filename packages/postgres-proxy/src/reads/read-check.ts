@@ -39,6 +39,7 @@ import { RemoteWrite } from './remote-write.ts'
 import { SettingValues } from './setting-values.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
 import { SqlPrepared } from './sql-prepared.ts'
+import { StatementCounter } from './statement-counter.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
@@ -101,6 +102,7 @@ class CheckedTransaction {
   /** The proxy has replayed the transaction at the home for a global write, before the fence could ask for that. */
   wasSentHome = false
   portals: OpenPortals | undefined
+  readonly counter = new StatementCounter()
 }
 
 /** The statement that is being judged. */
@@ -296,7 +298,6 @@ export class ReadCheck {
     const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
     const analysis = pending?.analyzed?.verdict
-    const hasTenant = session.tenancy.current !== undefined
     if (analysis?.hasUnknownName === true) this.#values.forgetMissing()
     if (!isRefused) {
       this.#notePortals(statement, pending)
@@ -309,8 +310,8 @@ export class ReadCheck {
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
     if (!session.isReplaying && !this.#settings.keepsToOwned) {
       const counted = analysis ?? pending?.perDatabase?.verdict
-      if (counted === undefined) this.#sample(this.#prepared.expand(statement), hasTenant)
-      else destinations.catalog.seen.note(counted, hasTenant, regional)
+      if (counted === undefined) transaction.counter.sample(session, this.#prepared.expand(statement), regional)
+      else transaction.counter.count(session, counted, regional)
     }
     const copy = destinations.copyAt(server.address)
     if (analysis === undefined || copy?.view === undefined || isRefused) return
@@ -358,25 +359,6 @@ export class ReadCheck {
     this.#write.clear(this.#session.server.address)
     this.#settings.endTransaction()
     this.#values.endTransaction()
-  }
-
-  #sample(statement: Statement, hasTenant: boolean): void {
-    const { destinations, server } = this.#session
-    if (!destinations.catalog.takesSample(systemClock.nowMs())) return
-    if (hasTenant) {
-      const analysis = destinations.catalog.analyze(statement, server)?.verdict
-      if (analysis !== undefined) return destinations.catalog.seen.note(analysis, true, this.#settings.regional)
-    } else {
-      isCatalogFresh(this.#session)
-      destinations.catalog.count(statement, server)
-    }
-    if (destinations.catalog.needsWorker(statement)) void this.#sampleInWorker(statement, hasTenant)
-  }
-
-  async #sampleInWorker({ sql = '' }: Statement, hasTenant: boolean): Promise<void> {
-    const { destinations, longTexts } = this.#session
-    const analyzed = await destinations.catalog.sampleInWorker(sql, longTexts.context())
-    if (analyzed !== undefined) destinations.catalog.seen.note(analyzed.verdict, hasTenant, this.#settings.regional)
   }
 
   /** Holds the statement until a worker thread has analyzed it. */
