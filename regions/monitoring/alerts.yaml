@@ -198,6 +198,13 @@ groups:
         annotations:
           summary: '{{ $labels.id }} takes no sessions.'
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresproxynotready'
+      - alert: MeridianPostgresStatementsRefused
+        expr: meridian_postgres_proxy_refused_statements > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.id }} refuses statements of the application. meridian status names them.'
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresstatementsrefused'
 
   - name: meridian-changes
     rules:

@@ -23,3 +23,5 @@ export { shardRecordOf } from './shard-record.ts'
 export { fromWireLoadPolicy, toWireLoadPolicy } from './load-policy.ts'
 export { compressRecords, recordsOfChunk } from './snapshot-chunk.ts'
 export { fromStoredSubject, toStoredSubject } from './subjects.ts'
+/** @internal */
+export { refusedStatementText } from './refused-statement.ts'

@@ -163,14 +163,13 @@ export class SharedCatalog {
     return ++this.#samples <= SAMPLES_MAX
   }
 
-  /** Counts a statement, as soon as there is a catalog. */
-  count(prepared: Statement, server: ServerConnection): void {
+  /** Analyzes a statement for statistics. If there is no catalog yet, the statement is counted as soon as there is one. */
+  analyzeSample(prepared: Statement, server: ServerConnection): AnalyzedText | undefined {
     const { sql = '' } = prepared
-    if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return
+    if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return undefined
     const analyzed = this.analyze(prepared, server)
-    if (analyzed !== undefined) this.seen.note(analyzed.verdict)
-    else if (this.#analyzer === undefined && (this.#waitingChars += sql.length + 1) <= WAITING_MAX)
-      this.#waiting.push(sql)
+    if (this.#analyzer === undefined && (this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
+    return analyzed
   }
 
   close(): void {

@@ -1,6 +1,8 @@
 import { systemClock } from '@meridian/loop'
+import { TransactionNeeds } from '@meridian/postgres/statements'
 import type { PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
+import { IDLE } from '../wire/messages.ts'
 import { isCatalogFresh } from './catalog.ts'
 import type { CheckedSession } from './checked-session.ts'
 
@@ -9,9 +11,16 @@ import type { CheckedSession } from './checked-session.ts'
  * `regional` lists what the session is content to share only within its region, such as advisory locks.
  */
 export class StatementCounter {
+  /** What the statements of the open transaction block have done. */
+  #block: TransactionNeeds | undefined
+  /** Undefined until a statement has begun or ended a block. A pipeline can send several transactions through one counter. */
+  #isInBlock: boolean | undefined
+
   /** Counts a statement that has been analyzed for its route. */
   count(session: CheckedSession, analysis: StatementAnalysis, regional: readonly PerDatabase[]): void {
-    session.destinations.catalog.seen.note(analysis, session.tenancy.current !== undefined, regional)
+    const needs = this.#enter(session) ? (this.#block ??= new TransactionNeeds()) : new TransactionNeeds()
+    for (const needed of needs.next(analysis, session.tenancy.current !== undefined, regional))
+      session.destinations.catalog.seen.count(analysis, needed)
   }
 
   /** Analyzes and counts a statement whose route needed no analysis. Only a limited number per second is analyzed. */
@@ -19,17 +28,26 @@ export class StatementCounter {
     const { destinations, server, tenancy, longTexts } = session
     const { catalog } = destinations
     const hasTenant = tenancy.current !== undefined
+    this.#enter(session)
     if (!catalog.takesSample(systemClock.nowMs())) return
-    if (hasTenant) {
-      const analysis = catalog.analyze(statement, server)?.verdict
-      if (analysis !== undefined) return this.count(session, analysis, regional)
-    } else {
-      isCatalogFresh(session)
-      catalog.count(statement, server)
-    }
+    if (!hasTenant) isCatalogFresh(session)
+    const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
+    if (sampled !== undefined) return this.count(session, sampled.verdict, regional)
     if (!catalog.needsWorker(statement)) return
     void catalog
       .sampleInWorker(statement.sql ?? '', longTexts.context())
       .then((analyzed) => analyzed && catalog.seen.note(analyzed.verdict, hasTenant, regional))
+  }
+
+  /** Follows BEGIN and COMMIT. Returns whether the session's current statement belongs to a block that stays open. */
+  #enter({ watch, exchange }: CheckedSession): boolean {
+    const shape = watch.statement?.shape
+    if (shape?.afterEnd !== undefined) {
+      this.#block = undefined
+      this.#isInBlock = shape.afterEnd === 'begin'
+      return false
+    }
+    if (shape?.begins === true) this.#isInBlock = true
+    return this.#isInBlock ?? exchange.status !== IDLE
   }
 }

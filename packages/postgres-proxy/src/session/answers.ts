@@ -14,8 +14,9 @@
 // - `aborting`: the proxy is rolling the transaction back, and drops responses that may be stale.
 
 import { rejectionError } from '../scan/rejection.ts'
-import { errorResponse, SERVER } from '../wire/messages.ts'
+import { errorOf, errorResponse, SERVER } from '../wire/messages.ts'
 import type { SessionContext } from './context.ts'
+import { countRefusal } from './count-refusal.ts'
 import { detailOf } from './exchange.ts'
 import { fenceRefusal } from './fence-messages.ts'
 import type { Refusal } from './fence-messages.ts'
@@ -50,7 +51,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   }
   // The proxy refuses a statement by sending one that must fail. The database's error for that is replaced by the real
   // reason.
-  let replacement = isError ? (session.refusals.errorFor(reader) ?? rejectionError(reader)) : translated
+  const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
+  let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
   if (isError && session.hasMoved) replacement ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)
@@ -81,6 +83,11 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   }
   const refusal = isError ? fenceRefusal(reader) : undefined
   if (refusal !== undefined) replacement = onRefusal(session, refusal, isForClient)
+  // A stand-in was counted when it was sent. An error without a detail is too long to be one of Meridian's.
+  if (isError && isForClient && ofStandIn === undefined && detail !== '') {
+    const whole = replacement ?? reader.peek(reader.size)
+    if (whole !== undefined) countRefusal(session, errorOf(whole), session.refusals.suspect)
+  }
   // CREATE, ALTER or DROP FUNCTION may have made the proxy's cached catalog stale.
   if (type === SERVER.commandComplete && detail.endsWith('FUNCTION')) session.destinations.catalog.doubt()
 
@@ -94,6 +101,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
   if (isForClient && !isHeldBack) meter?.noteResponse(type, detail)
   session.exchange.received(type, detail)
+  if (type === SERVER.ready && session.exchange.isAnswered) session.refusals.answered()
   // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
   session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)
   session.reads.noteResponse(type, detail)

@@ -1,3 +1,4 @@
+import type { Statement } from '../sql/statements.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { CLIENT, errorResponse, Fields, HEADER_BYTES, int16, message } from '../wire/messages.ts'
 import type { SqlError } from '../wire/sql-error.ts'
@@ -23,6 +24,26 @@ export class Refusals {
   #due: SqlError | undefined
   readonly #errors = new Map<string, SqlError>()
   #made = 0
+  #suspect: Statement | undefined
+  #isUnanswered = false
+
+  /** The statement that has caused the database's error. Undefined if several statements were sent together. */
+  get suspect(): Statement | undefined {
+    return this.#suspect
+  }
+
+  /** Notes that a statement goes to the database. In a replay, the earlier statements are known to have succeeded. */
+  sent(statement: Statement, isReplaying: boolean): void {
+    if (statement.shape.isBegin) return
+    const isAmongOthers = this.#isUnanswered && (!isReplaying || statement.shape.afterEnd !== undefined)
+    this.#suspect = isAmongOthers ? undefined : statement
+    this.#isUnanswered = true
+  }
+
+  /** Notes that the database has answered every message. */
+  answered(): void {
+    this.#isUnanswered = false
+  }
 
   /** The error with which the current statement must fail, because its wait for admission has ended with it. */
   get due(): SqlError | undefined {
@@ -68,6 +89,8 @@ export class Refusals {
 
   /** Forgets the refusals. No response may be outstanding. */
   clear(): void {
+    this.#suspect = undefined
+    this.#isUnanswered = false
     if (this.#errors.size > 0) this.#errors.clear()
   }
 }

@@ -6,7 +6,7 @@ import { Analyzer } from './analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
 import { needsOf } from './need.ts'
-import type { Need } from './need.ts'
+import type { Need, Needed } from './need.ts'
 import { shownText } from './seen.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
@@ -14,7 +14,7 @@ import type { StatementAnalysis } from './analysis.ts'
 // spread over regions. It runs the proxy's analyzer over `pg_stat_statements`. A statement's need is what it requires
 // of the placement of tenants: `select * from jobs for update`, for example, needs one database to own them all.
 
-export interface RankedStatement {
+export interface RankedStatement extends Pick<Needed, 'route'> {
   /** The statement without its literals and comments. */
   readonly text: string
   readonly calls: number
@@ -34,8 +34,10 @@ export interface Forecast {
   readonly since: string | null
   /** Statements that may be refused once tenants have different owner regions. */
   readonly refusedAfterMove: readonly RankedStatement[]
-  /** Statements that may be refused once a region no longer has a copy of every tenant. */
+  /** Statements that may be refused once a region no longer has a copy of every tenant, even if another region has one. */
   readonly refusedAfterRestriction: readonly RankedStatement[]
+  /** Statements that such a region forwards to an owner with a copy of every tenant. They are refused if there is none. */
+  readonly forwardedAfterRestriction: readonly RankedStatement[]
   /** Statements that need a current copy of all tenants, and so wait while another region is unreachable. */
   readonly waitingInOutage: readonly RankedStatement[]
   /**
@@ -129,7 +131,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     }
   }
   const ranked = (
-    describe: (analysis: StatementAnalysis) => Pick<RankedStatement, 'need' | 'why'>[],
+    describe: (analysis: StatementAnalysis) => Pick<RankedStatement, 'need' | 'why' | 'route'>[],
   ): RankedStatement[] => {
     const byText = new Map<string, RankedStatement>()
     for (const { analysis, calls } of judged) {
@@ -152,7 +154,10 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     calls: judged.reduce((sum, { analysis, calls }) => sum + (analysis.reach === 'none' ? 0 : calls), 0),
     since,
     refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
-    refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy'),
+    refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy').filter(
+      ({ route }) => route !== 'forwarded',
+    ),
+    forwardedAfterRestriction: needy.filter(({ route }) => route === 'forwarded'),
     waitingInOutage: having('rows-of-one-owner', 'complete-copy'),
     refusedAwayFromHome: having('at-home'),
     review: ranked(({ setsTenant }) => (setsTenant ? [{ need: null, why: 'assigns the tenant column' }] : [])),

@@ -18,7 +18,9 @@ export type { Need } from './need.ts'
 /** @internal */
 export type { PerDatabase } from './effects.ts'
 /** @internal */
-export { SeenStatements } from './seen.ts'
+export { SeenStatements, shownText } from './seen.ts'
+/** @internal */
+export { TransactionNeeds } from './transaction-needs.ts'
 /** @internal */
 export type { SeenStatement } from './seen.ts'
 /** @internal */

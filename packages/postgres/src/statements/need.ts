@@ -1,6 +1,8 @@
+import { getOrInsert } from '@meridian/topology'
 import type { TableKind } from './catalog.ts'
 import type { PerDatabase } from './effects.ts'
 import { partsOf } from './parts.ts'
+import { SHAPE_TOKEN } from './shape.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
 // Derives from a statement's analysis where tenants must live for the statement to keep working.
@@ -21,6 +23,8 @@ import type { StatementAnalysis } from './analysis.ts'
  * - `row-in-copy`: it names a row by its key, or reads a tenant and cannot go to its owner. So its database must have the rows.
  * - `at-home`: it uses an advisory lock, LISTEN or NOTIFY, or holds global rows and cannot leave. So its database must be the home.
  * - `owner-at-home`: the same in a session with a tenant. So the home must own that.
+ * - `tenant-with-home`: its transaction writes or locks both a tenant and global rows. So the home must own that tenant.
+ * - `mixed-write`: the same, and it writes both. The home counts such transactions for each tenant.
  */
 export type Need =
   | 'one-owner'
@@ -30,11 +34,20 @@ export type Need =
   | 'row-in-copy'
   | 'at-home'
   | 'owner-at-home'
+  | 'tenant-with-home'
+  | 'mixed-write'
 
 export interface Needed {
   readonly need: Need
   /** The reason, as a phrase that continues "This statement". */
   readonly why: string
+  /**
+   * Which database must meet the need `complete-copy` or `row-in-copy`. By default it is the session's database.
+   *
+   * - `forwarded`: any owner with a copy of all tenants, because the proxy can forward the statement there.
+   * - `owner`: also the owner of the tenant that the transaction writes or locks.
+   */
+  readonly route?: 'forwarded' | 'owner' | undefined
 }
 
 /** Describes the use of each thing that databases do not share, as a phrase that continues "This statement". */
@@ -75,7 +88,7 @@ export function needsOf(
     ? []
     : partsOf(hasTenant ? { ...analysis, ...analysis.bySettings, unproven: undefined } : analysis)) {
     const need = hasTenant && part.reach !== 'open' ? undefined : needOfRows(part)
-    if (need !== undefined) needs.push({ need, why: reasonOf(part, need) })
+    if (need !== undefined) needs.push({ need, why: reasonOf(part, need), route: routeOf(analysis, need) })
   }
   if (!hasTenant && analysis.regional !== undefined && needsOwnerOf(analysis, 'global'))
     needs.push({ need: 'at-home', why: `${analysis.regional}, and writes or locks global rows` })
@@ -89,12 +102,41 @@ export function needsOf(
   return needs
 }
 
+function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
+  if (need !== 'complete-copy' && need !== 'row-in-copy') return undefined
+  const { regional, perDatabase, unproven, opensCursor, targetPins, writes, bySettings } = analysis
+  if (need === 'complete-copy' && (targetPins !== undefined || writes.has('tenant'))) return 'owner'
+  const mayUseTemporaryTable = (bySettings?.conditions?.length ?? 0) > 0
+  const isBound = (regional ?? unproven) !== undefined || perDatabase.length > 0 || opensCursor === 'held'
+  return isBound || mayUseTemporaryTable || needsOwnerOf(analysis, 'global') ? undefined : 'forwarded'
+}
+
+/** Matches the tokens outside parentheses of an INSERT whose VALUES has one row. */
+const ONE_ROW = /^insert into (?:(?!select |values |table |; )\S+ )+values \( (?:(?:on|returning) [^;]*)?[; ]*$/i
+const INSERTS_ONE_ROW = new WeakMap<StatementAnalysis, boolean>()
+
+/** Whether the statement only inserts or upserts one row of a tenant, which cannot have two owners. */
+function insertsOneRow(analysis: StatementAnalysis): boolean {
+  if (analysis.onlyInserts !== true || analysis.regional !== undefined || needsOwnerOf(analysis, 'global')) return false
+  return getOrInsert(INSERTS_ONE_ROW, analysis, ({ shape }) => {
+    let [outline, depth] = ['', 0]
+    for (const [token] of shape.matchAll(SHAPE_TOKEN)) {
+      if (depth === 0) outline += `${token} `
+      if (token === '(') depth++
+      else if (token === ')') depth--
+    }
+    return depth === 0 && ONE_ROW.test(outline)
+  })
+}
+
 function needOfRows(analysis: StatementAnalysis): Need | undefined {
   const { reach, pins, writes, locks, regional, ownerOnly, unproven } = analysis
   if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
   if (reach === 'open') {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
-    return writes.has('tenant') ? 'rows-of-one-owner' : 'complete-copy'
+    // COPY FROM STDIN needs no copy of other tenants, but cannot be replayed at another owner.
+    if (analysis.copyTenant !== undefined) return 'tenant-at-home'
+    return writes.has('tenant') && !insertsOneRow(analysis) ? 'rows-of-one-owner' : 'complete-copy'
   }
   // The statement also uses something that does not move with its tenant, such as a local table or global rows.
   const staysBehind = regional !== undefined || needsOwnerOf(analysis, 'global')
@@ -103,12 +145,13 @@ function needOfRows(analysis: StatementAnalysis): Need | undefined {
 }
 
 function reasonOf(
-  { why, regional, writes, pins, ownerOnly, homeOnly, unproven }: StatementAnalysis,
+  { why, regional, writes, pins, ownerOnly, homeOnly, unproven, copyTenant }: StatementAnalysis,
   need: Need,
 ): string {
   const key = pins.find((pin) => pin.key)?.key
   if (need === 'row-in-copy' && key) return `names its tenant only by ${key.table}.${key.column}`
   if (need === 'one-owner') return unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`
+  if (copyTenant !== undefined) return 'uses COPY FROM, which cannot go to another region'
   const other = regional ?? homeOnly ?? (writes.has('global') ? 'writes global rows' : 'locks global rows')
   const verb = writes.has('tenant') ? 'writes' : need === 'row-in-copy' ? 'reads' : 'locks'
   return why ?? `${verb} rows of a tenant, and ${other}`

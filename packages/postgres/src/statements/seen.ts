@@ -1,6 +1,7 @@
 import type { PerDatabase } from './effects.ts'
 import { needsOf } from './need.ts'
-import type { Need, Needed } from './need.ts'
+import type { Needed } from './need.ts'
+import { RefusedStatements } from './refused.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
 // A proxy's record of recent statements that depend on where tenants live, so that the preview of a move can warn of
@@ -8,11 +9,8 @@ import type { StatementAnalysis } from './analysis.ts'
 // tenants.
 
 /** A statement with a need. It has no literals and no comments, so it may leave its region. */
-export interface SeenStatement {
+export interface SeenStatement extends Needed {
   readonly text: string
-  readonly need: Need
-  /** The reason for the need, as a phrase that continues "This statement". */
-  readonly why: string
   readonly calls: number
   /** The time since the statement's last call. */
   readonly agoMs: number
@@ -42,31 +40,35 @@ export function shownText(shape: string): string {
 
 type Entry = Omit<SeenStatement, 'calls' | 'agoMs'> & { calls: number; lastMs: number }
 
-/** Counts the statements that have a need. Of each need it keeps a limited number, so a flood hides no other need. */
+/** Counts the statements that have a need. Of each need and route it keeps a limited number, so a flood hides no other. */
 export class SeenStatements {
+  readonly refused: RefusedStatements
   readonly #nowMs: () => number
-  readonly #byNeed = new Map<Need, Map<string, Entry>>()
+  readonly #byNeed = new Map<string, Map<string, Entry>>()
   readonly #texts = new WeakMap<StatementAnalysis, string>()
 
   constructor(nowMs: () => number = () => performance.now()) {
     this.#nowMs = nowMs
+    this.refused = new RefusedStatements(nowMs)
   }
 
   /** Counts one execution of an analyzed statement under each of its needs. The parameters are those of `needsOf`. */
   note(analysis: StatementAnalysis, hasTenant = false, regional: readonly PerDatabase[] = []): void {
-    for (const needed of needsOf(analysis, hasTenant, regional)) this.#count(analysis, needed)
+    for (const needed of needsOf(analysis, hasTenant, regional)) this.count(analysis, needed)
   }
 
-  #count(analysis: StatementAnalysis, { need, why }: Needed): void {
+  /** Counts one execution of a statement under one need. */
+  count(analysis: StatementAnalysis, { need, why, route }: Needed): void {
     let text = this.#texts.get(analysis)
     if (text === undefined) this.#texts.set(analysis, (text = shownText(analysis.shape)))
-    let entries = this.#byNeed.get(need)
-    if (entries === undefined) this.#byNeed.set(need, (entries = new Map<string, Entry>()))
+    const group = `${need} ${route}`
+    let entries = this.#byNeed.get(group)
+    if (entries === undefined) this.#byNeed.set(group, (entries = new Map<string, Entry>()))
     let entry = entries.get(text)
     if (entry === undefined) {
       if (entries.size >= OF_ONE_NEED_MAX)
         entries.delete(entries.values().reduce((a, b) => (b.calls < a.calls ? b : a)).text)
-      entries.set(text, (entry = { text, need, why, calls: 0, lastMs: 0 }))
+      entries.set(text, (entry = { text, need, why, route, calls: 0, lastMs: 0 }))
     }
     entry.calls += 1
     entry.lastMs = this.#nowMs()

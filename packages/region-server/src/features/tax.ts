@@ -5,12 +5,14 @@ import {
   UsageServiceDefinition,
 } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
+import { RefusalWatch } from '../statements/refusal-watch.ts'
 import { probeHandlers, taxHandlers } from '../tax/handlers.ts'
 import { getTenantTax, getTraffic, listTenantTax } from '../tenant-tax/tenant-taxes.ts'
 import { usageHandlers, wallMsOf } from '../tenant-tax/usage-handlers.ts'
 import { feature } from './feature.ts'
 
-export const tax = feature({
+export const tax = feature<{ readonly refusalWatch: RefusalWatch }>({
+  open: (server) => ({ parts: { refusalWatch: new RefusalWatch(server) } }),
   services: (parts, { global }, { config: { region }, ports: { wallUs } }) => [
     // It answers during the start: servers that start together compare their clocks before they commit.
     implement(

@@ -42,6 +42,7 @@ export const IMPAIRMENTS = {
   'takeovers-paused': ['warning', runbook('takeoverspaused')],
   'rollout-halted': ['warning', runbook('rollouthalted')],
   'connections-full': ['warning', 'postgres/providers.md#reserved-connections'],
+  'statements-refused': ['warning', runbook('postgresstatementsrefused')],
   'table-unlisted': ['warning', 'postgres/tables.md#kinds'],
   'table-changed': ['warning', 'postgres/tables.md#what-the-agent-watches'],
   'home-copy-missing': ['warning', 'postgres/global-tables.md#the-home'],

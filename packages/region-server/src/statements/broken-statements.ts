@@ -3,9 +3,10 @@ import { counted, formatMs, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import type { Outcome } from '../home/home-copies.ts'
 import type { ServerParts } from '../server-parts.ts'
+import { fatesOf } from './fates.ts'
 import { statementsOf } from './gather-statements.ts'
 import type { GatherParts } from './gather-statements.ts'
-import { lostNeeds, migrationWarnings } from './lost-needs.ts'
+import { migrationWarnings } from './lost-needs.ts'
 
 const LISTED_MAX = 1000
 const NAMED_MAX = 10
@@ -14,47 +15,73 @@ const TELLING_MS = 24 * 3_600_000
 
 export type StatementParts = GatherParts & Pick<ServerParts, 'wallMs'>
 
-const lineOf = ({ text, region, why, effect, calls }: BrokenStatement): string =>
-  `would be refused in ${region} ${effect}: ${text || '(an unreadable statement)'} [${counted(calls, 'call')} seen; it ${why}]`
+const REFUSED = 'would be refused in'
 
-/** The statements of real traffic that would be refused after the outcome, and warnings that name them. */
+const lineOf = (fate: string, { text, region, why, effect, calls }: BrokenStatement): string =>
+  `${fate} ${region} ${effect}: ${text || '(an unreadable statement)'} [${counted(calls, 'call')} seen; it ${why}]`
+
+function linesOf(fate: string, statements: readonly BrokenStatement[]): string[] {
+  const more = statements.length - NAMED_MAX
+  return [
+    ...statements.slice(0, NAMED_MAX).map((each) => lineOf(fate, each)),
+    ...(more > 0 ? [`and ${counted(more, 'rarer statement')}, which --json lists`] : []),
+  ]
+}
+
+/**
+ * The statements of real traffic that would be refused or forwarded after the outcome, and warnings that name them.
+ *
+ * @param mixed the home's counts for the tenants that part from it. A proxy does not record for which tenant a transaction has
+ * written global rows, so such a transaction is only a warning if the home has counted none for these tenants.
+ */
 export async function brokenBy(
   server: StatementParts,
   keyspace: KeyspaceName,
   outcome: Outcome,
+  mixed: Promise<Pick<PlaceTenantsResponse, 'mixedWrites' | 'countedSinceWallMs'>>,
   signal: AbortSignal,
-): Promise<Pick<PlaceTenantsResponse, 'brokenStatements' | 'warnings'>> {
+): Promise<Pick<PlaceTenantsResponse, 'brokenStatements' | 'forwardedStatements' | 'warnings'>> {
   const { ranges, regions } = server.globalView
-  const lostIn = lostNeeds(ranges.list(keyspace), outcome)
+  const fatesIn = fatesOf(ranges.list(keyspace), outcome)
   const broken: BrokenStatement[] = []
+  const forwarded: BrokenStatement[] = []
+  const ofMixed: BrokenStatement[] = []
   const unknown: string[] = []
   const young = new Map<RegionId, number>()
   const ask = async (region: RegionId): Promise<void> => {
-    const lost = lostIn(region)
-    if (lost.size === 0) return
+    const fateOf = fatesIn(region)
+    if (fateOf === undefined) return
     const unseen = `it is unknown which statements without a tenant would break in ${region}`
     try {
       const seen = await statementsOf(server, keyspace, region, signal)
       if (seen === undefined) return
       if (seen.countedMs === 0) unknown.push(`${unseen}: a proxy there does not count them. Upgrade it`)
       else if (seen.countedMs < TELLING_MS) young.set(region, seen.countedMs)
-      for (const { need, agoMs, ...statement } of seen.statements) {
-        const effect = lost.get(need)
-        if (effect !== undefined) broken.push({ ...statement, region, effect, lastWallMs: server.wallMs() - agoMs })
+      for (const { need, route, agoMs, ...statement } of seen.statements) {
+        const fate = fateOf({ need, route })
+        if (fate === undefined) continue
+        const list = fate.kind === 'forwarded' ? forwarded : need === 'mixed-write' ? ofMixed : broken
+        list.push({ ...statement, region, effect: fate.effect, lastWallMs: server.wallMs() - agoMs })
       }
     } catch (error) {
       unknown.push(`${unseen}: ${messageOf(error)}`)
     }
   }
   await Promise.all([...regions.keys()].map(ask))
-  broken.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
-  const more = broken.length - NAMED_MAX
+  const { mixedWrites, countedSinceWallMs } = await mixed
+  if (mixedWrites.length > 0 || countedSinceWallMs === undefined) broken.push(...ofMixed.splice(0))
+  for (const list of [broken, forwarded, ofMixed])
+    list.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
   const age = `statements that name no tenant may be refused after this change. The proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run`
   return {
     brokenStatements: broken.slice(0, LISTED_MAX),
+    forwardedStatements: forwarded.slice(0, LISTED_MAX),
     warnings: [
-      ...broken.slice(0, NAMED_MAX).map(lineOf),
-      ...(more > 0 ? [`and ${counted(more, 'rarer statement')}, which --json lists`] : []),
+      ...linesOf(REFUSED, broken),
+      ...ofMixed
+        .slice(0, NAMED_MAX)
+        .map((each) => lineOf(`counted only for other tenants so far, but ${REFUSED}`, each)),
+      ...linesOf('would be forwarded across the WAN from', forwarded),
       ...migrationWarnings(ranges.list(keyspace), outcome),
       ...unknown.toSorted(),
       ...(young.size > 0 ? [age] : []),
@@ -66,8 +93,8 @@ export async function brokenBy(
 export function refusalOf(broken: readonly BrokenStatement[]): { summary: string; error: MeridianError } {
   const summary =
     `${counted(broken.length, 'statement')} that the application has run would be refused afterwards. ` +
-    'Name the tenant in the WHERE or in the session, or proceed anyway with --force'
+    'Name the tenant in the WHERE or in the session, split the transaction, or proceed anyway with --force'
   // A long error is cut on its way.
-  const lines = [`${summary}. --dry-run lists them`, ...broken.slice(0, NAMED_MAX).map(lineOf)]
+  const lines = [`${summary}. --dry-run lists them`, ...broken.slice(0, NAMED_MAX).map((each) => lineOf(REFUSED, each))]
   return { summary, error: new MeridianError('INVALID_ARGUMENT', lines.join('\n')) }
 }

@@ -32,7 +32,7 @@ export async function statementsOf(
   if (answers.length === 0) return undefined
   const all: SeenStatement[] = answers.flatMap(({ statements }) => statements).toSorted((a, b) => a.calls - b.calls)
   return {
-    statements: [...new Map(all.map((each) => [`${each.need} ${each.text}`, each])).values()],
+    statements: [...new Map(all.map((each) => [`${each.need} ${each.route} ${each.text}`, each])).values()],
     countedMs: Math.max(...answers.map(({ countedMs }) => countedMs)),
   }
 }

@@ -4,7 +4,10 @@ import { regionsOf } from '../tenants/placement.ts'
 import type { Placement } from '../tenants/placement.ts'
 
 /** What the database offers in which a region's proxies run sessions without a tenant. @param all the first range first */
-function offerTo(region: RegionId, all: readonly Placement[]) {
+export function offerTo(
+  region: RegionId,
+  all: readonly Placement[],
+): { database: RegionId; ownsAll: boolean; isComplete: boolean } {
   // As `homeKey` of the proxy chooses it.
   const database = all.some(({ owner }) => owner === region) ? region : (all[0]?.owner ?? region)
   return {

@@ -8,7 +8,7 @@ const GONE_MS = 60_000
 const STATEMENTS_MAX = 1000
 const TEXT_CHARS_MAX = 400
 
-interface Entry extends Pick<SeenStatement, 'text' | 'need' | 'why'> {
+interface Entry extends Pick<SeenStatement, 'text' | 'need' | 'why' | 'route'> {
   /** By proxy. */
   readonly calls: Map<string, number>
   lastMs: number
@@ -31,8 +31,16 @@ export class RegionStatements {
       const [text = '', need = '', why = ''] = [words.text, words.need, words.why].map((each) =>
         cutText(each, TEXT_CHARS_MAX),
       )
-      const key = `${need} ${text}`
-      const entry = getOrInsert(this.#entries, key, (): Entry => ({ text, need, why, calls: new Map(), lastMs: 0 }))
+      const route = words.route && cutText(words.route, TEXT_CHARS_MAX)
+      const key = `${need} ${route} ${text}`
+      const entry = getOrInsert(this.#entries, key, (): Entry => ({
+        text,
+        need,
+        why,
+        route,
+        calls: new Map(),
+        lastMs: 0,
+      }))
       entry.calls.set(proxy, Math.max(calls, entry.calls.get(proxy) ?? 0))
       entry.lastMs = Math.max(entry.lastMs, nowMs - agoMs)
       this.#entries.delete(key)

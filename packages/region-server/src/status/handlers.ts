@@ -13,6 +13,7 @@ import type { Store } from '@meridian/store'
 import { GLOBAL_STREAM, isMeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { FollowerRegistry } from '../map/follower-registry.ts'
+import type { RefusalWatch } from '../statements/refusal-watch.ts'
 
 export interface StatusParts {
   readonly region: RegionId
@@ -28,6 +29,7 @@ export interface StatusParts {
   readonly followers: Pick<FollowerRegistry, 'list'>
   readonly reports: () => readonly StreamReport[]
   readonly sideDuties: Pick<SideDuties, 'failing' | 'notes'>
+  readonly refusalWatch?: Pick<RefusalWatch, 'read'>
 }
 
 /** Longest wait for the answer of a tier, ms. After that, the status says that the tier did not answer. */
@@ -71,6 +73,7 @@ export function statusHandlers(parts: () => StatusParts): HandlersOf<typeof Stat
           silentMs: BigInt(Math.round(nowMs - follower.heardMs)),
         })),
         ...shardStatus(server),
+        refused: server.refusalWatch?.read(),
         takeoverPause: presentPause(server),
         processes: own === undefined ? [] : [...processesOf(own, server.regionView.nodeRecords())],
         unreadable: [

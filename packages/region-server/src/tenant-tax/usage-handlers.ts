@@ -3,6 +3,7 @@ import type { Call, HandlersOf } from '@meridian/rpc'
 import { countsOf, USAGE_KEPT_MS, usageOf } from '@meridian/tax'
 import { getOrInsert, invalidField, keyOfTenant, MeridianError } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
+import type { RefusalWatch } from '../statements/refusal-watch.ts'
 import { RegionStatements } from '../statements/region-statements.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import { RegionUsage } from './region-usage.ts'
@@ -13,7 +14,10 @@ const COUNTS = countsOf(usageOf()).length
 export const wallMsOf = ({ wallUs }: Pick<ServerParts, 'wallUs'>): number => Number(wallUs()) / 1000
 
 /** @param startedMs by the wall clock */
-export function usageHandlers(parts: () => ServerParts, startedMs: number): HandlersOf<typeof UsageServiceDefinition> {
+export function usageHandlers(
+  parts: () => ServerParts & { readonly refusalWatch?: RefusalWatch },
+  startedMs: number,
+): HandlersOf<typeof UsageServiceDefinition> {
   const keyspaces = new Map<string, RegionUsage>()
   const statements = new Map<string, RegionStatements>()
   const fresh = (): RegionUsage => new RegionUsage(parts().region, startedMs)
@@ -24,13 +28,15 @@ export function usageHandlers(parts: () => ServerParts, startedMs: number): Hand
         checkReport(server, request, call)
         getOrInsert(keyspaces, request.keyspace, fresh).take(request, wallMsOf(server))
         getOrInsert(statements, request.keyspace, () => new RegionStatements()).take(request, wallMsOf(server))
+        server.refusalWatch?.take(request)
         return {}
       }),
     readUsage: (request) =>
       Promise.try(() => {
-        const { keyspace, withStatements } = request
+        const { keyspace, withStatements, withRefused } = request
         const nowMs = wallMsOf(parts())
         const usage = (keyspaces.get(keyspace) ?? fresh()).read(request, nowMs)
+        if (withRefused === true) usage.refused = parts().refusalWatch?.read()
         return withStatements === true ? { ...usage, statements: statements.get(keyspace)?.read(nowMs) } : usage
       }),
   }

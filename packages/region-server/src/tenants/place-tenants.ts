@@ -88,6 +88,7 @@ export async function placeTenants(
       warnings: [],
       mixedWrites: [],
       brokenStatements: [],
+      forwardedStatements: [],
     }
   if (known !== undefined)
     throw new MeridianError('OPERATION_REUSED', `operation id ${known.operation} was used before for another operation`)
@@ -144,10 +145,11 @@ async function preview(
   const rangeOf = ({ key }: Goal) => server.ownership.lookupLocal(keyspace, key)
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
+  const breakage = breakageOf(server, checked, changing, signal)
   const [empty, mixed, statements] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
-    breakageOf(server, checked, changing, signal),
-    brokenBy(server, keyspace, checked.outcome, signal),
+    breakage,
+    brokenBy(server, keyspace, checked.outcome, breakage, signal),
   ])
   const changes = described(changing)
   const warnings = [...changes.warnings, ...empty, ...mixed.warnings, ...statements.warnings]

@@ -75,6 +75,7 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
     problems: problemsOf([
       [undefined, ofCluster(server)],
       ...regions.map(({ shown, impaired }) => [shown.region as RegionId, impaired] as const),
+      ...records.map(({ region }) => [region, server.refusalWatch?.findingsIn(region) ?? []] as const),
     ]),
     flows: views.moves.flows(),
     operations: running.slice(0, OPERATIONS_MAX),

@@ -5,6 +5,7 @@ import type { RegionId } from '@meridian/topology'
 import type { AuditParts } from '../audit/handlers.ts'
 import type { HealthParts } from '../region-health/handlers.ts'
 import type { Impairment } from '../region-health/impairments.ts'
+import type { RefusalWatch } from '../statements/refusal-watch.ts'
 import type { VoterPlaces } from '../tax/voter-places.ts'
 import { PageCounts } from './page-counts.ts'
 import type { PageSources } from './page-counts.ts'
@@ -31,6 +32,7 @@ export interface ViewParts extends HealthParts, AuditParts {
   readonly views: Views
   /** Absent until its feature is open. */
   readonly tableWatch?: { readonly findings: readonly Impairment[] }
+  readonly refusalWatch?: Pick<RefusalWatch, 'findingsIn'>
 }
 
 type Sources = PageSources & Pick<ViewParts, 'globalView' | 'wallMs'> & Pick<Views, 'voters' | 'closing'>

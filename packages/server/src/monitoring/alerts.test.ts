@@ -81,6 +81,7 @@ const WELL: Readonly<Record<string, string>> = {
   'meridian_postgres_apply_busy_ratio{region="eu",id="a",source="b"}': '0.5x1600',
   'meridian_postgres_asynchronous_shards{region="eu",id="a"}': '0x1600',
   'meridian_postgres_proxy_ready{region="eu",id="p"}': '1x1600',
+  'meridian_postgres_proxy_refused_statements{region="eu",id="p"}': '0x1600',
   'meridian_postgres_streams{region="eu",id="a"}': '16x1600',
   'meridian_backup_age_seconds{region="eu",place="main"}': '3600x1600',
   // This server is cut off, and knows only an older backup.
@@ -135,6 +136,7 @@ const ILL: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   MeridianPostgresManyStreams: { 'meridian_postgres_streams{region="eu",id="a"}': '17x1600' },
   MeridianPostgresAsynchronous: { 'meridian_postgres_asynchronous_shards{region="eu",id="a"}': '1x1600' },
   MeridianPostgresProxyNotReady: { 'meridian_postgres_proxy_ready{region="eu",id="p"}': '0x1600' },
+  MeridianPostgresStatementsRefused: { 'meridian_postgres_proxy_refused_statements{region="eu",id="p"}': '1x1600' },
   MeridianMovesFailing: { 'meridian_operations{region="eu",kind="transfer",outcome="aborted"}': '10x1600' },
   MeridianVersionsDiffer: { 'meridian_info{version="0.4.0",id="n2"}': '1x1600' },
   MeridianForcedOpen: { 'meridian_postgres_forced_open_seconds{region="eu",id="a"}': '3600x1600' },

@@ -10,6 +10,7 @@ import { FEED_AGE } from '../router-process.ts'
 export interface ProxyFacts {
   readonly isReady: boolean
   readonly sessions: number
+  readonly refusedStatements: number
   readonly reports: readonly StreamReport[]
   readonly failingDuties: readonly FailingDuty[]
 }
@@ -21,6 +22,11 @@ export const PROXY_GAUGES: readonly GaugeRow<ProxyFacts>[] = [
     read: ({ isReady }) => (isReady ? 1 : 0),
   },
   { name: 'meridian_postgres_proxy_sessions', help: 'Open sessions of clients.', read: ({ sessions }) => sessions },
+  {
+    name: 'meridian_postgres_proxy_refused_statements',
+    help: 'Different statements that got a permanent error from Meridian in the last five minutes; at most 20.',
+    read: ({ refusedStatements }) => refusedStatements,
+  },
   FEED_AGE,
   FAILING_DUTIES,
 ]

@@ -43,6 +43,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const certificate = folder === undefined ? undefined : certificateIn(folder)
   let proxy: PostgresProxy | undefined
   let meter: UsageReporter | undefined
+  const statements = new SeenStatements()
 
   await using started = new AsyncDisposableStack()
   const sideDuties = new SideDuties({ clock: systemClock, log })
@@ -54,6 +55,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       gauges: PROXY_GAUGES,
       facts: () => ({
         isReady: readiness().isReady,
+        refusedStatements: statements.refused.list().length,
         sessions: proxy?.sessions ?? 0,
         reports: router.reports(),
         failingDuties: sideDuties.failing(),
@@ -98,7 +100,6 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   started.use(await serveMonitoring(place, { readiness, metrics: () => metrics.text(), tls }))
 
   const serve = async (keyspace: ServedKeyspace, signal: AbortSignal): Promise<void> => {
-    const statements = new SeenStatements()
     const isRequired = !isLoopback(hostOf(listen))
     if (process.env['MERIDIAN_PROXY_COUNTS'] !== 'off')
       meter = new UsageReporter({
@@ -115,6 +116,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
           }),
         onRows,
         statements: () => statements,
+        refused: statements.refused,
         clock: systemClock,
       })
     // After the last transaction.

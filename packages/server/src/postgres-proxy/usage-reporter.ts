@@ -37,6 +37,7 @@ export interface ReporterOptions {
   readonly onRows: (rows: readonly UsageRow[]) => void
   /** Undefined while there are none to ask. */
   readonly statements?: () => Pick<SeenStatements, 'list'> | undefined
+  readonly refused?: Pick<SeenStatements['refused'], 'list'>
   readonly clock: Clock
 }
 
@@ -112,7 +113,8 @@ export class UsageReporter implements ProxyMeter {
         statements: reports.length > 1 ? [] : seen.list(),
         countedMs: nowMs - this.#startedMs,
       }
-      const counts = { rows, proxies, statements }
+      const refused = this.#options.refused?.list().map((each) => ({ ...each, keyspace: keyspace.name })) ?? []
+      const counts = { rows, proxies, statements, ...(refused.length > 0 && { refused: { statements: refused } }) }
       try {
         await send(server, { keyspace: keyspace.name, proxy, run: this.#run, sequence, ...times, ...counts })
         backlog.takenMs = nowMs

@@ -11,6 +11,7 @@ import type { Action } from './cluster-state.ts'
 import { exported } from './exported.ts'
 import { planOf } from './plan.ts'
 import type { Change } from './plan.ts'
+import { forecastTenants, ordersOf } from './tenant-forecast.ts'
 import { unlistedIn } from './unlisted.ts'
 import { DRY_RUN_NOTE } from '../../change/dry-run.ts'
 import { followTransfer, persistently } from '../../change/following.ts'
@@ -20,7 +21,7 @@ import type { CommandContext } from '../../program/program.ts'
 import { requester } from '../../change/requester.ts'
 import { untilDone } from '../ops/wait.ts'
 import { callOptions } from '../../change/range-results.ts'
-import { FORCE, orderedList, sendOrders } from '../tenant/place.ts'
+import { FORCE, sendOrders } from '../tenant/place.ts'
 
 const SETTLE_MS_MAX = 60_000
 const AGAIN_AFTER_MS = 500
@@ -134,6 +135,9 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
   ]
   const planned = steps.map((step) => printable(step.text))
   if (dryRun && !isDiff) for (const step of steps) await step.check?.()
+  const changes = plan.steps.map(({ change }) => change)
+  const forecasts = dryRun && !isDiff ? await forecastTenants(context, client, changes) : []
+  const isPrevented = options.force !== true && forecasts.some(({ brokenStatements }) => brokenStatements.length > 0)
   if (!dryRun) {
     if (steps.length > 1) for (const line of ['plan:', ...planned.map((each) => `  ${each}`)]) terminal.note(line)
     await confirm(context, yes || deleted.length === 0, `All data of ${deleted.join(', ')} will be deleted.`, 'delete')
@@ -148,16 +152,18 @@ async function run(context: CommandContext, options: Options, isDiff: boolean): 
       steps: steps.map(({ kind, keyspace, text: says }) => ({ kind, keyspace, text: says })),
       held,
       unlisted,
+      ...(forecasts.length > 0 && { forecasts }),
     }),
     () => [
       ...(dryRun || steps.length === 0 ? planned : [`${counted(steps.length, 'step')} done`]),
       ...(steps.length + held.length === 0 ? ['the cluster is as the file says'] : []),
+      ...(isPrevented ? ['prevented: statements would be refused afterwards. Proceed anyway with --force'] : []),
       ...held.map((line) => printable(`left alone: ${line}`)),
       ...unlisted.map((line) => printable(`not in the file: ${line}`)),
     ],
   )
   if (dryRun && !isDiff) terminal.note(DRY_RUN_NOTE)
-  if (held.length > 0 || (isDiff && steps.length > 0)) context.exitWith(EXIT_CODES.findings)
+  if (held.length > 0 || isPrevented || (isDiff && steps.length > 0)) context.exitWith(EXIT_CODES.findings)
 }
 
 /** Only tenants need the map. */
@@ -279,13 +285,7 @@ async function carryOut(
         ),
       )
     case 'place-tenants': {
-      const orders = change.tenants.map(({ tenant, owner, standbys, residency = [] }) => ({
-        tenant,
-        owner,
-        standbys: orderedList(standbys),
-        residency: [residency].flat(),
-        line: 0,
-      }))
+      const orders = ordersOf(change)
       const { operation } = await sendOrders(context, { calls }, keyspace, { tenants: orders, force }, id)
       return operation && untilDone(context, operations, id)
     }

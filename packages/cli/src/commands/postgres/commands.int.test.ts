@@ -187,6 +187,7 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     [5, 'select count(*) from flips'],
     [4, `select id from checks where name in ('secret', 'b')`],
     [2, 'select max(id) from teams'],
+    [1, 'select min(id) from teams'],
   ] as const)
     for (let call = 0; call < calls; call += 1) await app.query(query)
 
@@ -199,34 +200,40 @@ it('inspect ranks the statements that would break, and says what it cannot see',
       .split('\n'),
   ]).toEqual([
     0,
-    'Of 17 calls on tenant tables since then, if their sessions name no tenant:',
+    'Of 18 calls on tenant tables since then, if their sessions name no tenant:',
     'Refused after the first move: 2 statements',
     '       1  delete from flips where processed < now() - interval ?',
     '          if its rows have two owners: it does not confine flips to a tenant, by its parent or by a key',
     '       1  select * from flips where processed is null limit ? for update skip locked',
     '          it locks rows, and does not confine flips to a tenant, by its parent or by a key',
-    'Refused after a restriction, and waiting while a region is down: 4 statements (1 more with --all)',
+    'Refused after a restriction, and waiting while a region is down: 1 statement',
+    '       1  delete from flips where processed < now() - interval ?',
+    '          it does not confine flips to a tenant, by its parent or by a key',
+    'Refused for a restricted tenant, outside its regions: none seen',
+    'Forwarded after a restriction, and waiting while a region is down: 4 statements (1 more with --all)',
     '       5  select count(*) from flips',
     '          it does not confine flips to a tenant, by its parent or by a key',
     '       4  select id from checks where name in (?)',
     '          it does not confine checks to a tenant, by team_id or by a key',
     '       2  select max(id) from teams',
     '          it does not confine teams to a tenant, by id or by a key',
-    'Refused for a restricted tenant, outside its regions: 1 statement',
+    'Forwarded for a restricted tenant, outside its regions: 1 statement',
     '       1  update checks set team_id = ?, name = ? where id = ?',
     '          it names its tenant only by checks.id',
     'REVIEW: refused if the new tenant has another owner: 1 statement',
     '       1  update checks set team_id = ?, name = ? where id = ?',
+    'Forwarding crosses the WAN. It needs an owner with a copy of all tenants, and a transaction that has not written.',
     'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
     'After a restriction, a migration that reads rows of tenants needs schema run --rows.',
   ])
-  expect((await inspect(...out, '--all')).stdout.match(/delete from flips/g)).toHaveLength(2)
+  expect((await inspect(...out, '--all')).stdout.match(/delete from flips|select min/g)).toHaveLength(3)
   const json = (await inspect('--json')).stdout
   expect(json).not.toContain('secret')
   expect(JSON.parse(json).statements).toMatchObject({
     unknown: [],
     refusedAfterMove: [{ need: 'rows-of-one-owner' }, { need: 'one-owner' }],
-    refusedAfterRestriction: { length: 5 },
-    waitingInOutage: [{ text: 'select count(*) from flips', calls: 5 }, {}, {}, {}],
+    refusedAfterRestriction: [{ need: 'rows-of-one-owner' }],
+    forwardedAfterRestriction: { length: 5 },
+    waitingInOutage: [{ text: 'select count(*) from flips', calls: 5 }, {}, {}, {}, {}],
   })
 })

@@ -15,16 +15,19 @@ function fitted(text: string, width: number): string {
 
 /** @param width of the screen; undefined shows all statements, whole */
 export function forecastLines(forecast: Forecast, width: number | undefined): string[] {
-  const { unknown, calls, since, refusedAfterMove, refusedAfterRestriction, waitingInOutage, review } = forecast
+  const { unknown, calls, since, refusedAfterMove, refusedAfterRestriction, review } = forecast
   const gaps = unknown.map((text) => `It is unknown which statements would break: ${text}.`)
-  const { refusedAwayFromHome } = forecast
+  const { refusedAwayFromHome, forwardedAfterRestriction: forwarded } = forecast
   if (calls + refusedAfterMove.length + refusedAwayFromHome.length === 0) return gaps.map(printable)
   const isKeyed = ({ need }: RankedStatement): boolean => need === 'row-in-copy'
+  const needsAll = (statement: RankedStatement): boolean => !isKeyed(statement)
   const sections = [
     ['Refused after the first move', refusedAfterMove],
-    ['Refused after a restriction, and waiting while a region is down', waitingInOutage],
+    ['Refused after a restriction, and waiting while a region is down', refusedAfterRestriction.filter(needsAll)],
     ['Refused for a restricted tenant, outside its regions', refusedAfterRestriction.filter(isKeyed)],
     ['Refused outside the home, also in sessions with a tenant', refusedAwayFromHome],
+    ['Forwarded after a restriction, and waiting while a region is down', forwarded.filter(needsAll)],
+    ['Forwarded for a restricted tenant, outside its regions', forwarded.filter(isKeyed)],
     ['REVIEW: refused if the new tenant has another owner', review],
   ] as const
   const fit = (text: string): string => (width === undefined ? text : fitted(text, Math.max(width - INDENT, 40)))
@@ -46,6 +49,11 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
   return [
     `Of ${counted(calls, 'call')} on tenant tables since ${since?.slice(0, 10)}, if their sessions name no tenant:`,
     ...lines,
+    ...(forwarded.length > 0
+      ? [
+          'Forwarding crosses the WAN. It needs an owner with a copy of all tenants, and a transaction that has not written.',
+        ]
+      : []),
     'Not seen here: transactions that write two tenants, or a tenant and a global or local table.',
     'After a restriction, a migration that reads rows of tenants needs schema run --rows.',
     ...gaps,

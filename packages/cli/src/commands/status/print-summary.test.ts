@@ -13,6 +13,10 @@ it.each([
   [told({ health: { impaired: ['a copy has stopped'] } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, global: undefined } }), 'Needs attention: problems in eu.'],
   [told({ status: { ...status, takeoverPause: {} } }), 'Needs attention: takeovers are paused.'],
+  [
+    told({ status: { ...status, refused: { statements: [{}] } } }),
+    'Needs attention: statements are being refused in eu.',
+  ],
   [told({ membersDown: ['eu-2'] }), 'Needs attention: etcd is down at eu-2.'],
   [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],

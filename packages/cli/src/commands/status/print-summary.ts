@@ -16,12 +16,14 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const named = (what: string, some: readonly { readonly region: string }[]): string | false =>
     some.length > 0 && `${what} ${some.map(({ region }) => region).join(', ')}`
   const silent = regions.filter(({ answer }) => !answer.ok)
+  const refusing = answers.filter(({ status }) => status.refused !== undefined)
   const down = new Set(answers.flatMap(({ membersDown = [] }) => membersDown))
   const problems = [
     forced.length > 0 && 'a database is forced open',
     lockedOut.length > 0 && 'a database has no connection left for its agent',
     named('no answer from', silent),
     named('problems in', impaired),
+    named('statements are being refused in', refusing),
     down.size > 0 && `etcd is down at ${[...down].join(', ')}`,
     answers.some(({ status }) => status.takeoverPause !== undefined) && 'takeovers are paused',
     (halts ?? []).length > 0 && 'a rollout has halted',

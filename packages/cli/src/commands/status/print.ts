@@ -8,6 +8,8 @@ import { releaseLines } from '../upgrade/print-releases.ts'
 import { rowsShown, tableLines, wrapText } from '../../print/table.ts'
 import type { Layout } from '../../print/table.ts'
 import { pauseJson, pauseLines } from '../outage/print-pause.ts'
+import { refusedTexts } from './print-refused.ts'
+import type { RefusedInRegion } from './print-refused.ts'
 import { fewVotersText } from './print-voters.ts'
 
 const TRANSFERS_MAX = 10
@@ -57,6 +59,7 @@ export interface WorldStatus {
 
 export function statusJson(world: WorldStatus) {
   const { regions, operations, backups, halts, tables, lockedOut = [], strangers, forced, stops } = world
+  const refused = refusedIn(regions)
   return {
     regions: regions.map(regionJson),
     operations: operations?.map(operationJson) ?? null,
@@ -65,12 +68,21 @@ export function statusJson(world: WorldStatus) {
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
     ...(lockedOut.length > 0 && { connectionFindings: lockedOut }),
+    ...(refused.length > 0 && { refusedStatements: refused }),
     ...(strangers && { unknownPeers: strangers }),
     ...(forced && { forcedOpen: forced }),
     ...(stops && { plannedStops: stops.map(({ region, text }) => ({ region, text })) }),
     ...(backups && { backups: backups.map(backupPlaceJson) }),
   }
 }
+
+/** The refused statements of the regions that have answered, the most frequent first. */
+const refusedIn = (regions: readonly RegionStatus[]): RefusedInRegion[] =>
+  regions
+    .flatMap(({ region, answer }) =>
+      (answer.ok ? (answer.status.refused?.statements ?? []) : []).map((each) => ({ region, ...each })),
+    )
+    .toSorted((a, b) => b.calls - a.calls)
 
 const votersIn = (regions: readonly RegionStatus[]): readonly string[] | undefined =>
   regions.flatMap(({ answer }) => (answer.ok && answer.voters ? [answer.voters] : []))[0]
@@ -164,6 +176,7 @@ export function statusLines(
     connections: lockedOut,
     tables,
     agents: strangers,
+    'refused statements': refusedTexts(refusedIn(regions)),
   })) {
     if (texts.length > 0)
       lines.push('', layout.paint('bad', title), ...texts.flatMap((text) => complaintLines(text, layout.width)))

@@ -17,6 +17,8 @@ export function headline({ global, regions, problems }: Seen): string {
     if (first) return others.length === 0 ? `${first.region} is ${word}` : `${others.length + 1} regions are ${word}`
   }
   const [worst, ...others] = problems.filter(({ severity }) => severity !== 'notice')
+  if (worst && [worst, ...others].every(({ kind }) => kind === 'statements-refused'))
+    return 'Statements are being refused'
   if (others.length > 0) return `${others.length + 1} problems need attention`
   if (worst) return worst.kind === 'rollout-halted' ? 'A rollout has halted' : 'One problem needs attention'
   return regions.every(({ state }) => state === 'healthy') ? 'All regions are healthy' : 'Not all regions are healthy'

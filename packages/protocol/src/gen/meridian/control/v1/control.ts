@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { RefusedStatements } from "../../tax/v1/tenant_tax.ts";
 import { LoadPolicy, Position, Range, Record, ShardRecord } from "../../topology/v1/topology.ts";
 import { Operation } from "./operations.ts";
 import { TakeoverPause } from "./takeovers.ts";
@@ -360,7 +361,11 @@ export interface GetStatusResponse {
   /** Side duties of this server that fail and are retried. */
   failingDuties: FailingDuty[];
   /** Absent: automatic takeovers are not paused, as far as this server knows. */
-  takeoverPause?: TakeoverPause | undefined;
+  takeoverPause?:
+    | TakeoverPause
+    | undefined;
+  /** What the PostgreSQL proxies of this region report. Absent: none has reported a refusal. */
+  refused?: RefusedStatements | undefined;
 }
 
 export interface FailingDuty {
@@ -3346,6 +3351,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     processes: [],
     failingDuties: [],
     takeoverPause: undefined,
+    refused: undefined,
   };
 }
 
@@ -3401,6 +3407,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.takeoverPause !== undefined) {
       TakeoverPause.encode(message.takeoverPause, writer.uint32(138).fork()).join();
+    }
+    if (message.refused !== undefined) {
+      RefusedStatements.encode(message.refused, writer.uint32(146).fork()).join();
     }
     return writer;
   },
@@ -3552,6 +3561,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.takeoverPause = TakeoverPause.decode(reader, reader.uint32());
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.refused = RefusedStatements.decode(reader, reader.uint32());
             continue;
           }
         }

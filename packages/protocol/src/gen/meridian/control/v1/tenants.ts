@@ -132,6 +132,8 @@ export interface PlaceTenantsResponse {
     | undefined;
   /** Statements that would be refused afterwards, the 1,000 most frequent. With any, the job begins only with `force`. */
   brokenStatements: BrokenStatement[];
+  /** Statements that would be forwarded to another region afterwards, the 1,000 most frequent. They prevent nothing. */
+  forwardedStatements: BrokenStatement[];
 }
 
 /** A statement that proxies have seen in sessions without a tenant, within the last eight days. */
@@ -142,7 +144,7 @@ export interface BrokenStatement {
   region: string;
   /** It continues "This statement". */
   why: string;
-  /** When it would be refused, and why. */
+  /** When it would be refused or forwarded, and why. */
   effect: string;
   /** At least so many: proxies may count only a sample. */
   calls: number;
@@ -226,6 +228,7 @@ export interface MoveHomeResponse {
   mixedWrites: MixedWrites[];
   countedSinceWallMs?: number | undefined;
   brokenStatements: BrokenStatement[];
+  forwardedStatements: BrokenStatement[];
 }
 
 export interface DescribeTablesRequest {
@@ -1176,6 +1179,7 @@ function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
     mixedWrites: [],
     countedSinceWallMs: undefined,
     brokenStatements: [],
+    forwardedStatements: [],
   };
 }
 
@@ -1204,6 +1208,9 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     for (const v of message.brokenStatements) {
       BrokenStatement.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.forwardedStatements) {
+      BrokenStatement.encode(v!, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -1283,6 +1290,14 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             }
 
             message.brokenStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.forwardedStatements.push(BrokenStatement.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1962,6 +1977,7 @@ function createBaseMoveHomeResponse(): MoveHomeResponse {
     mixedWrites: [],
     countedSinceWallMs: undefined,
     brokenStatements: [],
+    forwardedStatements: [],
   };
 }
 
@@ -1990,6 +2006,9 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
     }
     for (const v of message.brokenStatements) {
       BrokenStatement.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.forwardedStatements) {
+      BrokenStatement.encode(v!, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2069,6 +2088,14 @@ export const MoveHomeResponse: MessageFns<MoveHomeResponse> = {
             }
 
             message.brokenStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.forwardedStatements.push(BrokenStatement.decode(reader, reader.uint32()));
             continue;
           }
         }

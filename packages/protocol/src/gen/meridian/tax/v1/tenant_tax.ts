@@ -237,7 +237,29 @@ export interface ReportUsageRequest {
   /** How many proxies the keyspace has in this region. */
   proxies: number;
   /** Since the proxy began, so a server that restarts loses none. Absent: the proxy does not count them. */
-  statements?: SeenStatements | undefined;
+  statements?:
+    | SeenStatements
+    | undefined;
+  /** Absent: the proxy has refused none, or does not count them. */
+  refused?: RefusedStatements | undefined;
+}
+
+/** The statements that Meridian has refused in the last five minutes, with an error that no retry resolves. The most frequent are first. */
+export interface RefusedStatements {
+  statements: RefusedStatement[];
+}
+
+export interface RefusedStatement {
+  keyspace: string;
+  /** The statement without literals and comments. Empty if it is not known, as in a pipeline. */
+  text: string;
+  sqlstate: string;
+  /** The error's message. */
+  cause: string;
+  /** The number of refusals since the last pause of five minutes. */
+  calls: number;
+  /** The time since the last refusal. */
+  agoMs: number;
 }
 
 /** Statements of sessions without a tenant that need tenants in certain places. */
@@ -250,13 +272,18 @@ export interface SeenStatements {
 export interface SeenStatement {
   /** Without literals and comments. */
   text: string;
-  /** one-owner, tenant-at-home, rows-of-one-owner, complete-copy or row-in-copy. */
+  /** Such as one-owner or complete-copy. A server ignores the needs that it does not know. */
   need: string;
   /** It continues "This statement". */
   why: string;
   calls: number;
   /** Since its last call. */
   agoMs: number;
+  /**
+   * Which database must have the rows. "forwarded": any with a copy of all tenants. "owner": also the owner of the tenant that
+   * the transaction writes. Absent: the session's database.
+   */
+  route?: string | undefined;
 }
 
 export interface ReportUsageResponse {
@@ -272,7 +299,11 @@ export interface ReadUsageRequest {
   /** All tenants count as the rest. */
   sumsOnly: boolean;
   /** Also the statements. */
-  withStatements?: boolean | undefined;
+  withStatements?:
+    | boolean
+    | undefined;
+  /** Also the refused statements, of all keyspaces. */
+  withRefused?: boolean | undefined;
 }
 
 export interface ReadUsageResponse {
@@ -287,6 +318,7 @@ export interface ReadUsageResponse {
   startedWallMs: number;
   /** Absent if no proxy has reported. `counted_ms` is 0 if one of them does not count. */
   statements?: SeenStatements | undefined;
+  refused?: RefusedStatements | undefined;
 }
 
 export interface UsageSlice {
@@ -2029,6 +2061,7 @@ function createBaseReportUsageRequest(): ReportUsageRequest {
     rows: [],
     proxies: 0,
     statements: undefined,
+    refused: undefined,
   };
 }
 
@@ -2060,6 +2093,9 @@ export const ReportUsageRequest: MessageFns<ReportUsageRequest> = {
     }
     if (message.statements !== undefined) {
       SeenStatements.encode(message.statements, writer.uint32(74).fork()).join();
+    }
+    if (message.refused !== undefined) {
+      RefusedStatements.encode(message.refused, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -2149,6 +2185,161 @@ export const ReportUsageRequest: MessageFns<ReportUsageRequest> = {
             message.statements = SeenStatements.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.refused = RefusedStatements.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRefusedStatements(): RefusedStatements {
+  return { statements: [] };
+}
+
+export const RefusedStatements: MessageFns<RefusedStatements> = {
+  encode(message: RefusedStatements, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.statements) {
+      RefusedStatement.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RefusedStatements {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRefusedStatements();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.statements.push(RefusedStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRefusedStatement(): RefusedStatement {
+  return { keyspace: "", text: "", sqlstate: "", cause: "", calls: 0, agoMs: 0 };
+}
+
+export const RefusedStatement: MessageFns<RefusedStatement> = {
+  encode(message: RefusedStatement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    if (message.text !== "") {
+      writer.uint32(18).string(message.text);
+    }
+    if (message.sqlstate !== "") {
+      writer.uint32(26).string(message.sqlstate);
+    }
+    if (message.cause !== "") {
+      writer.uint32(34).string(message.cause);
+    }
+    if (message.calls !== 0) {
+      writer.uint32(41).double(message.calls);
+    }
+    if (message.agoMs !== 0) {
+      writer.uint32(49).double(message.agoMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RefusedStatement {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRefusedStatement();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.text = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.sqlstate = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.calls = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.agoMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2220,7 +2411,7 @@ export const SeenStatements: MessageFns<SeenStatements> = {
 };
 
 function createBaseSeenStatement(): SeenStatement {
-  return { text: "", need: "", why: "", calls: 0, agoMs: 0 };
+  return { text: "", need: "", why: "", calls: 0, agoMs: 0, route: undefined };
 }
 
 export const SeenStatement: MessageFns<SeenStatement> = {
@@ -2239,6 +2430,9 @@ export const SeenStatement: MessageFns<SeenStatement> = {
     }
     if (message.agoMs !== 0) {
       writer.uint32(41).double(message.agoMs);
+    }
+    if (message.route !== undefined) {
+      writer.uint32(50).string(message.route);
     }
     return writer;
   },
@@ -2296,6 +2490,14 @@ export const SeenStatement: MessageFns<SeenStatement> = {
             message.agoMs = reader.double();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.route = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2345,7 +2547,14 @@ export const ReportUsageResponse: MessageFns<ReportUsageResponse> = {
 };
 
 function createBaseReadUsageRequest(): ReadUsageRequest {
-  return { keyspace: "", sinceMs: 0, tenant: undefined, sumsOnly: false, withStatements: undefined };
+  return {
+    keyspace: "",
+    sinceMs: 0,
+    tenant: undefined,
+    sumsOnly: false,
+    withStatements: undefined,
+    withRefused: undefined,
+  };
 }
 
 export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
@@ -2364,6 +2573,9 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
     }
     if (message.withStatements !== undefined) {
       writer.uint32(40).bool(message.withStatements);
+    }
+    if (message.withRefused !== undefined) {
+      writer.uint32(48).bool(message.withRefused);
     }
     return writer;
   },
@@ -2421,6 +2633,14 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
             message.withStatements = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.withRefused = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2435,7 +2655,15 @@ export const ReadUsageRequest: MessageFns<ReadUsageRequest> = {
 };
 
 function createBaseReadUsageResponse(): ReadUsageResponse {
-  return { rows: [], slices: [], unknown: [], firstWallMs: undefined, startedWallMs: 0, statements: undefined };
+  return {
+    rows: [],
+    slices: [],
+    unknown: [],
+    firstWallMs: undefined,
+    startedWallMs: 0,
+    statements: undefined,
+    refused: undefined,
+  };
 }
 
 export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
@@ -2457,6 +2685,9 @@ export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
     }
     if (message.statements !== undefined) {
       SeenStatements.encode(message.statements, writer.uint32(50).fork()).join();
+    }
+    if (message.refused !== undefined) {
+      RefusedStatements.encode(message.refused, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -2520,6 +2751,14 @@ export const ReadUsageResponse: MessageFns<ReadUsageResponse> = {
             }
 
             message.statements = SeenStatements.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.refused = RefusedStatements.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest'
+import { fatesOf } from './fates.ts'
+
+/** Parses an owner, followed by its standbys. */
+const placed = (regions: string) => ({ owner: regions.split(' ')[0], standbys: regions.split(' ').slice(1) })
+
+it.each([
+  ['a first restriction', 'us', ['us eu'], 'eu', 'complete-copy forwarded', 'forwarded'],
+  ['a first restriction', 'us', ['us eu'], 'eu', 'row-in-copy forwarded', 'forwarded'],
+  ['a first restriction', 'us', ['us eu'], 'eu', 'complete-copy', 'refused'],
+  ['a first restriction', 'eu', ['us eu'], 'eu', 'complete-copy forwarded', undefined],
+  ['a first restriction', 'eu', ['us eu'], 'eu', 'complete-copy owner', 'refused'],
+  ['an opposite restriction', 'us', ['us eu', 'eu'], 'us', 'complete-copy forwarded', 'refused'],
+  ['a complete copy without an owner', 'us', ['us eu'], 'ap eu', 'complete-copy forwarded', 'refused'],
+  ['a move', 'us', ['us eu'], 'eu us', 'complete-copy owner', undefined],
+  ['a move', 'us', ['us eu'], 'eu us', 'tenant-with-home', 'refused'],
+  ['a move', 'us', ['us eu'], 'eu us', 'of-a-later-release', undefined],
+  ['another standby', 'us', ['us eu'], 'us eu ap', 'mixed-write', undefined],
+])('judges %s, seen from %s: case %#', (_, region, others, to, statement, expected) => {
+  const [staying, change] = [others.map(placed), { from: placed('us eu'), to: placed(to) }]
+  const fatesIn = fatesOf([...staying, change.from], { home: undefined, changes: [change], staying: () => staying })
+  const [need, route] = statement.split(' ')
+  expect(fatesIn(region)?.({ need, route })?.kind).toBe(expected)
+})

@@ -1,0 +1,54 @@
+import type { SeenStatement } from '@meridian/protocol'
+import type { RegionId } from '@meridian/topology'
+import type { Outcome } from '../home/home-copies.ts'
+import type { Placement } from '../tenants/placement.ts'
+import { lostNeeds, offerTo } from './lost-needs.ts'
+
+/** What a change of placement does to a statement. `effect` says when, and why. */
+interface Fate {
+  readonly kind: 'refused' | 'forwarded'
+  readonly effect: string
+}
+
+/** Returns undefined for a statement that the change does not harm. */
+type FateOf = (statement: Pick<SeenStatement, 'need' | 'route'>) => Fate | undefined
+
+const refused = (effect: string | undefined): Fate | undefined =>
+  effect === undefined ? undefined : { kind: 'refused', effect }
+
+/** Divides the owners by whether they keep a copy of every tenant. Proxies forward statements to the complete ones. */
+function ownersOf(all: readonly Placement[]): Record<'complete' | 'partial', RegionId[]> {
+  const owners = [...new Set(all.map(({ owner }) => owner))].toSorted()
+  const complete = owners.filter((owner) => offerTo(owner, all).isComplete)
+  return { complete, partial: owners.filter((owner) => !complete.includes(owner)) }
+}
+
+/**
+ * Judges the statements of each region's proxies. The result is undefined for a region in which the outcome harms none.
+ *
+ * @param ranges all ranges of the keyspace, before the outcome
+ */
+export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region: RegionId) => FateOf | undefined {
+  const [first] = ranges
+  if (first === undefined || (outcome.home === undefined && outcome.changes.length === 0)) return () => undefined
+  const home = outcome.home ?? first
+  const lostIn = lostNeeds(ranges, outcome)
+  const before = ownersOf(ranges)
+  const after = ownersOf([home, ...outcome.staying(), ...outcome.changes.map(({ to }) => to)])
+  const endsForwarding = before.complete.length > 0 && after.complete.length === 0
+  const partial = after.partial.filter((owner) => !before.partial.includes(owner)).join(' or ')
+  const atOwner = partial === '' ? undefined : `for tenants of ${partial}, which would lack the rows of other tenants`
+  return (region) => {
+    const lost = lostIn(region)
+    if (lost.size === 0 && !endsForwarding && atOwner === undefined) return undefined
+    return ({ need, route }) => {
+      if (need === 'mixed-write' || need === 'tenant-with-home')
+        return lost.has('owner-at-home') ? refused(`for tenants that ${home.owner} would not own`) : undefined
+      const effect = lost.get(need)
+      if (route !== 'forwarded') return refused(route === 'owner' ? (effect ?? atOwner) : effect)
+      if (endsForwarding) return refused('because no owner would have a copy of all tenants')
+      if (effect === undefined || after.complete.length === 0) return refused(effect)
+      return { kind: 'forwarded', effect: `to ${after.complete.join(' or ')} ${effect}` }
+    }
+  }
+}
