@@ -130,6 +130,19 @@ const ORDINARY_SCHEMA = `
     if hstore(new) - hstore(old) <> '' then insert into b (t, x) values (new.t, txid_current()); end if;
     return coalesce(new, old); end $$;
   create trigger audit after insert or update or delete on c for each row execute function audit()`
+/** Creates a function that returns the rows of a query, or those that a random write has made. It undoes the write. */
+const ANSWER = `
+  create temp sequence new_ids start 100; alter table c alter id set default nextval('new_ids');
+  create function pg_temp.answer(q text) returns text language plpgsql as $$ declare answer text; begin
+    if q ~ '^(insert|update|merge)' then
+      execute q;
+      q := 'select ''wrote tenant '' || t, least(id, 100), x from c where x = 9 or id >= 100';
+    end if;
+    execute format('select string_agg(z::text, '''' order by z::text) from (%s) z', q) into answer;
+    raise 'undo';
+  exception when raise_exception then return answer;
+    when cardinality_violation or not_null_violation then return 'failed';
+  end $$`
 const TABLES = tablesFile.parse({
   keyspace: 'shop',
   column: 't',
@@ -181,14 +194,19 @@ const CASES = String.raw`
   with x as (select from a), a as (select 1) select from x => open
   with d as (delete from c returning 1) select * from a where t = 1 => open
   select * from a where exists (select from g where t = 1) => open
-  select * from a where exists (select from g where a.t = 1) => open
+  select * from a where exists (select from g where a.t = 1) => pinned 1
   select * from a where t = 1 and exists (select from c where c.t = a.t) => pinned 1
-  select * from a where t = 1 and exists (select from c, unnest('{1}'::int[]) a (t) where c.t = a.t) => open
+  select * from a where t = 1 and exists (select from c, generate_series(1, 2) a (t) where c.t = a.t) => open
   select * from a where t = 1 and exists (select from c a, (select from b where b.t = a.t) s where a.t = 2) => pinned 1 2
   delete from g where not exists (select from a where a.x = g.x) => open
   update a set x = 2 where t = 1 and x = 1 returning (select count(*) from c where c.t = a.x) => open
   select * from a left join c on a.t = 1 and c.t = a.t => open
   select * from a left join c on c.t = a.t where a.t = 1 => pinned 1
+  select * from b left join a on b.p = a.id where a.t = 1 => pinned 1
+  select * from b left join a on b.p = a.id left join c on c.t = a.t where c.t = 1 => pinned 1
+  select * from b left join a on b.p = a.id and a.t = 1 where b.x = 1 => open
+  select * from b left join a on b.p = a.id and a.t = 1 where a.x = 1 or b.x = 1 => open
+  select * from b left join a on b.p = a.id and a.t = 1 where a.id is null => open
   select * from a right join c on c.t = 1 and a.t = 1 => open
   select * from a full join c on a.t = 1 and c.t = 1 => open
   select * from a join c using (t) where t = 1 => pinned 1
@@ -204,7 +222,84 @@ const CASES = String.raw`
   update a set x = 1 where id = 5 => keyed a.id=5
   select * from b where p = 5 => keyed a.id=5
   select * from c where code = '${UUID}'::uuid => keyed c.code=${UUID}
-  select * from c where name = 'passes to another row' => open
+  select * from c where name = 'slug' => keyed c.name=slug
+  select * from c where name = 'slug' and id = 5 => keyed c.id=5
+  select * from c where name = 'slug' collate "C" => open
+  select * from c where upper(name) = 'SLUG' => open
+  select * from c where name::varchar(1) = 's' => open
+  select * from c where (name)::varchar = 'slug'::text => keyed c.name=slug
+  select * from a where t::bigint = (1) => pinned 1
+  select * from a where t::bool::int = 1 => open
+  select * from a where t = 1 and x = 1 or t = 2 and (x = 2 or x = 3) => pinned 1 2
+  select * from a where t = 1 or id = 5 => keyed 1 a.id=5
+  select * from a where (t = 1 or t = 2) and t = 1 => pinned 1
+  select * from a where t = 1 or t is null => open
+  select * from a, c where a.t = 1 or c.t = 1 => open
+  select * from a left join g on a.t = 1 or a.t = 2 => open
+  select * from a where 1=0 => pinned
+  select * from a where 1=1 => open
+  select * from a where 0=0 => open
+  select * from a where 1=01 => open
+  select * from a where 1=0+1 => open
+  select * from a where 1=0.1e1 => open
+  select * from a where not 1=0 => open
+  select * from a where 0 = 1 or t = 2 => pinned 2
+  select * from a where false => pinned
+  select * from a where true => open
+  select * from a where x in (null) => pinned
+  select * from a where x in (null, 1) => open
+  select * from a left join c on false => open
+  select count(*), (select count(*) from c) from a where false => open
+  select * from (select * from a) s where t = 1 => pinned 1
+  select * from (select a.* from a, g) s where t = 1 => pinned 1
+  select * from (select g.* from a, g) s where t = 1 => open
+  select * from (select * from a) s (t, id) where t = 1 => open
+  select * from (select u, t from (select t as u, x as t from a) r) s where t = 1 => open
+  with r as (select t as u, x as t from a where t = 1), s as (select u, t from r) select from s join c using (t) => open
+  select * from (select t, count(*) from a group by t having count(*) > 1) s where t = 1 => pinned 1
+  select * from (select distinct t from a) s where t = 1 => pinned 1
+  select * from (select distinct on (x) t from a) s where t = 1 => open
+  select * from (select t, rank() over (order by x) from a) s where t = 1 => open
+  select * from (select t from a offset 1) s where t = 1 => open
+  select * from (select t from a for update) s where t = 1 => open
+  select * from (select t, take(t) from a) s where t = 1 => open
+  select * from (select t, pg_advisory_lock(id) from a) s where t = 1 => open
+  select * from (select * from a where t = 1 limit 5) s left join b on b.p = s.id => pinned 1
+  select * from (select * from a where t = 1 limit 5) s right join b on b.p = s.id => open
+  select (select 1 from (select 1 as t) g, c where c.t = public.g.t) from g => open
+  select * from a where exists (select 1 from b where b.p = a.id and b.t = 1 limit 1) => pinned 1
+  select * from a where not exists (select 1 from b where b.p = a.id and b.t = 1) => open
+  select * from a where exists (select count(*) from b where b.p = a.id and b.t = 1) => open
+  select * from a where exists (select b.count from b where b.p = a.id and b.t = 1) => open
+  select * from a where exists (select from b where b.p = a.id and b.t = 1 order by count(*)) => open
+  select * from a where exists (select from b where b.p = a.id and b.t = 1 having true) => open
+  select * from a where exists (select from b where b.p = a.id and b.t = 1 group by ()) => open
+  select * from a where x = all (select x from b where b.p = a.id and b.t = 1) => open
+  select * from a where t = 1 and (x = 1 or id in (select p from b)) => pinned 1
+  select * from a where t = 1 and id in (select p from b limit 1) => open
+  select * from a where t = 1 and id not in (select p from b) => open
+  select * from a where t = 1 and (id in (select p from b)) is null => open
+  select * from a where (x, t) in (values (7, 1), (8, 2)) => pinned 1 2
+  select * from a join unnest(array[1, 2]) t using (t) => pinned 1 2
+  select * from a, unnest(array[1, 1]) with ordinality u (v, n) where t = n => open
+  select * from a, unnest($1::g[], array[1]) u (v, n) where a.t = n => open
+  select * from a, (values (1) union values (2)) v (n) where t = n => open
+  update a set x = n from (values (1, 7), (2, 8)) v (t, n) where a.t = v.t => pinned 1 2
+  update a set x = n from (values (1, 7), (2, 8)) v (t, n) where v.t = 1 => open
+  insert into a (x, t) select * from unnest('{7}'::int[], '{1}'::int[]) on conflict (t, id) do nothing => pinned 1
+  insert into a (id, t) select * from unnest('{7}'::int[], '{1}'::int[]) on conflict (id) do nothing => open
+  insert into a (t, x) select * from generate_series(1, 2), unnest(array[1]) => open
+  insert into a (t) overriding user value select * from unnest(array[1]) => open
+  insert into a (t) select n + 1 from (values (1)) v (n) => open
+  insert into a (t) select n::varchar(1)::int from (values (12)) v (n) => open
+  insert into b (p, t) select *, 1 + 1 from unnest(array[1]) => open
+  merge into c using (values (1)) v (n) on t = n when matched then delete => pinned 1
+  merge into c using (values (1)) v (n) on t = n when not matched by source then delete => open
+  merge into c using (values (1)) v (n) on t = n when not matched then insert (t) values (2) => pinned 1 2
+  merge into c using g on c.t = 1 when not matched then insert (t) values (t) => open
+  merge into c using a on c.t = 1 and a.t = 1 when matched then delete => pinned 1
+  merge into c using a on c.t = 1 and a.t = 1 when not matched then insert (t) values (1) => open
+  prepare p (int) as select from a, (values ($1)) v (n) where t = n; execute p(4) => open
   select * from c where id = 5 and t = 1 => pinned 1
   insert into a (t, x) values (1, 1), (2, 1) => insert 1 2
   insert into a values (7, 3) => insert 3
@@ -213,7 +308,8 @@ const CASES = String.raw`
   insert into tenants (name) values ('new') returning t => insert
   insert into tenants values (default, 'new') => insert
   insert into tenants default values => insert
-  insert into tenants select * from unnest('{1}'::int[]) => open
+  insert into tenants select * from unnest('{1}'::int[]) => insert 1
+  insert into tenants select * from generate_series(1, 2) => open
   insert into child default values => open
   insert into a (x, p, t) select g.*, 1, 2 from (select 1, 2) g => open
   insert into b (p) values (4) => insert a.id=4
@@ -380,6 +476,11 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['t = $1', binary('3f800000'), 'pinned 1065353216'],
     ['$1::float4 > 0 and t = $1', binary('3f800000'), 'pinned unreadable'],
     ['$1::float4 > 0 and t = $1::int', binary('3f800000'), 'open'],
+    ['t in (select n::int from (values ($1)) v (n))', text('7'), 'pinned 7'],
+    ['t in (select n::int from (values ($1)) v (n))', binary('31323334'), 'pinned unreadable'],
+    ['t in (select n::int from (values ($1::int)) v (n))', binary('00000007'), 'pinned 7'],
+    ['$1::float4 > 0 and t in (select n::int from (values ($1)) v (n))', text('16777217'), 'open'],
+    ['t in (select * from unnest($1::int[]))', text('{7,8}'), 'pinned 7 8'],
     ['t = $2', text('7'), 'pinned unreadable'],
     ['t = any($1)', text('{7,8}'), 'pinned 7 8'],
     ['t = any($1)', text('{{7},{8}}'), 'pinned unreadable'],
@@ -533,6 +634,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['postgres', 'table secured', undefined],
     ['postgres', `select from a where t = current_setting('app.tenant')::int`, '7'],
     ['postgres', `select from a where t = current_setting('app.tenant')::int + 1`, undefined],
+    ['postgres', `select from a where t = current_setting('app.tenant')::int or x = 1`, undefined],
   ])('finds the tenant in a setting, for the role %s: %s', async (role, sql, expected) => {
     const { verdict: analysis, literals } = analyzer.analyze(sql)
     const narrowed = { ...analysis, ...analysis.bySettings }
@@ -584,6 +686,20 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       expect([...analyzer.analyze('select $1::json = $2').verdict.locks]).toEqual(['tenant']),
     )
   })
+
+  it('trusts neither a reusable key of NEW, nor an unnest of the application', () =>
+    withSchema(
+      `create function by_name() returns trigger language plpgsql as $$ begin perform from c where name = new.name; return new; end $$;
+       create function by_id() returns trigger language plpgsql as $$ begin perform from c where id = new.id; return new; end $$;
+       create trigger by_name before insert on c for each row execute function by_name();
+       create trigger by_id before update on c for each row execute function by_id();
+       create function other.unnest(int[]) returns int language sql return 2`,
+      () => {
+        expect(outcome(`insert into c (t, name) values (1, 'taken')`)).toBe('open')
+        expect(outcome('update c set x = 1 where t = 1')).toBe('pinned 1')
+        expect(outcome('insert into a (t) select * from unnest(array[1])')).toBe('open')
+      },
+    ))
 
   it('finds the writes that a stale copy would skip', () => {
     expect(analyzer.analyze('insert into g values (1) on conflict do nothing').verdict.searchesGlobal).toBe(true)
@@ -645,26 +761,28 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     expect(doubting.analyze('commit').verdict.reach).toBe('none')
   })
 
-  it('confines only statements whose answer stays when the rows of other tenants are gone', async () => {
+  it('confines only statements whose answer and effect stay when the rows of other tenants are gone', async () => {
     const random = seededRandom(seedOf('soundness'))
     const [confined, open] = [[] as string[], [] as string[]]
-    while (confined.length < 250) {
-      const sql = randomStatement(random)
+    while (confined.length < 500) {
+      const sql = randomStatement(random, random.int(4) === 0)
       const found = outcome(sql)
       // The rows 3 and 6 of a and b belong to tenant 1.
-      if (/^(pinned|keyed)( 1| [ab]\.id=3)+$/.test(found)) confined.push(sql)
-      else if (found === 'open' && open.length < 50) open.push(sql)
+      if (/^(pinned|keyed|insert)( 1| [ab]\.id=3)*$/.test(found)) confined.push(sql)
+      else if (found === 'open' && open.length < 100) open.push(sql)
     }
-    const answers = async (statements: string[]): Promise<(string | null)[]> => {
-      const each = statements.map((sql) => `(select string_agg(z::text, '' order by z::text) from (${sql}) z)`)
-      return (await rows<{ all: string[] }>(owner, `select array[${each.join(', ')}] as all`))[0]?.all ?? []
-    }
-    await owner.query('begin; analyze a, b, c, g')
+    const answers = async (statements: string[]): Promise<(string | null)[]> =>
+      (await value<string[]>(
+        owner,
+        `select array[${statements.map((sql) => `pg_temp.answer($q$${sql}$q$)`).join()}]`,
+      )) ?? []
+    await owner.query(`begin; analyze a, b, c, g; ${ANSWER}`)
     const [whole, wholeOpen] = [await answers(confined), await answers(open)]
     await owner.query('delete from a where t <> 1; delete from b where t <> 1; delete from c where t <> 1')
     const [part, partOpen] = [await answers(confined), await answers(open)]
     await owner.query('rollback')
     expect(confined.filter((_, at) => whole[at] !== part[at])).toEqual([])
+    expect(confined.filter((_, at) => /wrote tenant [^1]/.test(whole[at] ?? ''))).toEqual([])
     // The comparison can fail: some statements that are not confined do give another result.
     expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(50)
     expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(2)

@@ -28,7 +28,7 @@ export interface Table {
   /** The tenant column. */
   readonly tenant: string | undefined
   readonly columns: ReadonlyMap<string, StoredColumn>
-  /** The unique columns whose values never pass to another row: UUIDs and generated ids. */
+  /** The columns that are unique by themselves, so that a value identifies a row and its tenant. */
   readonly keys: ReadonlySet<string>
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
@@ -69,13 +69,12 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   const column = listed?.column
   // An unlisted table has no entry. In an entry, null and `NO_TENANT` stand in for the tenant column of the other two kinds.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
+  // A unique index covers neither the other partitions of a partition's table, nor the tables that inherit.
   const isUnique = (name: string): boolean =>
     stored.root === stored.id &&
+    !stored.inheritors?.length &&
     stored.uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
-  // Any other unique value, such as a name, can pass to another tenant's row.
-  const keys = stored.columns.filter(
-    ({ name, type, hasGeneratedId }) => (type === 'uuid' || (type !== null && hasGeneratedId)) && isUnique(name),
-  )
+  const keys = stored.columns.filter(({ name, type }) => type !== null && isUnique(name))
   return {
     stored,
     label: formatTable(stored),

@@ -18,6 +18,8 @@ export type Slot =
       readonly isRepeated: boolean
       /** With another type than its column's, the parameter may be compared by an operator of the application. */
       readonly needsOwnType?: boolean
+      /** Unless the client declares a type, PostgreSQL may take the parameter as `text`. */
+      readonly mayBeText?: boolean
     }
 
 const CASTS = new Map<string | undefined, KeyType>([
@@ -30,7 +32,7 @@ const CASTS = new Map<string | undefined, KeyType>([
 ])
 
 /** Returns the tenant id type that a cast yields, or undefined if the cast may change a value, as `varchar(1)` does. */
-function typeOf({ typeName }: TypeCast): KeyType | undefined {
+export function typeOfCast({ typeName }: TypeCast): KeyType | undefined {
   const [name, schema = 'pg_catalog'] = namesOf(typeName?.names).toReversed()
   return schema === 'pg_catalog' && typeName?.typmods === undefined ? CASTS.get(name) : undefined
 }
@@ -53,7 +55,7 @@ export class Constants {
       if (typeof each !== 'object' || each === null) continue
       spend(SMALL_STEP)
       const node = each as Node
-      const [inner, type] = 'TypeCast' in node ? [node.TypeCast.arg, typeOf(node.TypeCast)] : [node]
+      const [inner, type] = 'TypeCast' in node ? [node.TypeCast.arg, typeOfCast(node.TypeCast)] : [node]
       if (inner !== undefined && 'ParamRef' in inner) {
         const { number } = inner.ParamRef
         const casts = this.#casts.get(number) ?? []
@@ -70,8 +72,11 @@ export class Constants {
    */
   slotsOf(node: Node | undefined, type: KeyType, isArray = false, isCast = false): Slot[] | undefined {
     if (node === undefined) return undefined
-    if ('TypeCast' in node)
-      return typeOf(node.TypeCast) === type ? this.slotsOf(node.TypeCast.arg, type, isArray, true) : undefined
+    if ('TypeCast' in node) {
+      const { arg, typeName } = node.TypeCast
+      const keepsValue = typeOfCast(node.TypeCast) === type && (isArray || typeName?.arrayBounds === undefined)
+      return keepsValue ? this.slotsOf(arg, type, isArray, true) : undefined
+    }
     if ('ParamRef' in node) {
       const { number = 0 } = node.ParamRef
       const casts = this.#casts.get(number) ?? []

@@ -1,5 +1,5 @@
 import { pinsOf } from './pins.ts'
-import type { Equality, Pin } from './pins.ts'
+import type { Condition, Pin } from './pins.ts'
 import type { Use } from './scope.ts'
 
 // Concludes which tenants a statement can reach, from what `Walk` has found in its parse tree. The proxy routes by
@@ -41,7 +41,7 @@ export class Findings {
   readonly uses = new Map<Use, string | undefined>()
   /** The uses that need the owner of their rows, such as the target of an UPDATE. */
   readonly targets = new Set<Use>()
-  readonly equalities: Equality[] = []
+  readonly conditions: Condition[] = []
   /** The uses that a setting confines, in a condition or by a policy. */
   readonly settingPins = new Map<Use, Pin>()
   /** The rows NEW and OLD of triggers. */
@@ -67,8 +67,8 @@ export class Findings {
    */
   removeFenced(): boolean {
     if (this.triggerRows.length === 0) return false
-    for (const [use, pin] of pinsOf(this.equalities, new Map(this.triggerRows.map((row) => [row, FENCED]))))
-      if (pin === FENCED) this.uses.delete(use)
+    for (const [use, pins] of pinsOf(this.conditions, new Map(this.triggerRows.map((row) => [row, FENCED]))))
+      if (pins.every((pin) => pin === FENCED)) this.uses.delete(use)
     for (const use of this.writtenByTriggers) if (use.insert === 'plain') this.uses.delete(use)
     // A trigger that locks a row in order to update it meets the fence at the update.
     const updated = new Set(this.writtenByTriggers.flatMap(({ table, insert }) => (insert ? [] : table)))
@@ -82,10 +82,10 @@ export class Findings {
    * @param given pins that hold without an equality
    */
   confinement(doubt: string | undefined, given: ReadonlyMap<Use, Pin> = new Map()): Confinement {
-    const byUse = pinsOf(this.equalities, given)
+    const byUse = pinsOf(this.conditions, given)
     const pinsFor = (some: readonly Use[]): Pin[] | undefined => {
       const pins = some.map((use) => byUse.get(use))
-      return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins)] : undefined
+      return pins.length > 0 && pins.every((pin) => pin !== undefined) ? [...new Set(pins.flat())] : undefined
     }
     const uses = [...this.uses.keys()]
     // Find a use without a pin. A statement that only inserts new tenants (sign-ups) needs no pins.

@@ -1,6 +1,6 @@
 import { tenantSql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
-import { quoteName, quoteTable } from '../db/quoting.ts'
+import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Slot } from './constants.ts'
 import type { Column, Use } from './scope.ts'
@@ -21,6 +21,16 @@ export interface Equality {
   readonly type: KeyType
 }
 
+/** An OR: each row of the use must meet all conditions of some branch. Without branches, no row affects the statement. */
+interface Alternatives {
+  readonly use: Use
+  readonly branches: readonly (readonly Condition[])[]
+}
+
+export type Condition = Equality | Alternatives
+
+export const useOf = (condition: Condition): Use => ('use' in condition ? condition.use : condition.target.use)
+
 /** Values that name the tenants to which a use of a table is confined. */
 export interface Pin {
   readonly slots: readonly Slot[]
@@ -29,16 +39,37 @@ export interface Pin {
   readonly isInserted: boolean
   /**
    * Set if the values are unique keys of this table instead of tenants. `sql` with a value appended selects the tenant.
+   * `isReusable`: unlike a UUID or a generated id, the value can pass to another tenant's row, as a slug can.
    */
-  readonly key?: { readonly table: string; readonly column: string; readonly sql: string }
+  readonly key?: {
+    readonly table: string
+    readonly column: string
+    readonly sql: string
+    readonly isReusable: boolean
+    /** A query that fails if the session may not run `sql`, and otherwise returns whether a policy may hide rows from it. */
+    readonly mayHideSql: string
+  }
   /** The tenant is the value of a setting, if the SQL `condition` holds in the session. Without `name`, the slots name the setting. */
   readonly setting?: { readonly name?: string; readonly condition: string }
 }
 
-function keyOf({ stored, label, tenant = '', columns }: Table, column: string): NonNullable<Pin['key']> {
+/** The pin of a use whose condition is never true. */
+const NO_TENANTS: Pin = { slots: [], type: 'text', isInserted: false }
+
+/** The cost of a pin. A tenant needs no look-up, and the look-up of a key can be cached unless the key is reusable. */
+const COST = { tenant: 0, key: 1, reusableKey: 2 }
+
+function isReusable({ columns }: Table, column: string): boolean {
+  const { type, hasGeneratedId } = columns.get(column) ?? {}
+  return type !== 'uuid' && hasGeneratedId !== true
+}
+
+function keyOf(table: Table, column: string): NonNullable<Pin['key']> {
+  const { stored, label, tenant = '', columns } = table
   const wanted = `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
   const sql = `select ${wanted} from ${quoteTable(stored)} where ${quoteName(column)} operator(pg_catalog.=) `
-  return { table: label, column, sql }
+  const mayHideSql = `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${sql}null))::text`
+  return { table: label, column, sql, isReusable: isReusable(table, column), mayHideSql }
 }
 
 /** Returns the parent column that this column refers to, if any, and the column itself. */
@@ -52,48 +83,83 @@ function sharesTenant(a: Column, b: Column): boolean {
   if (a.name === a.use.table.tenant && b.name === b.use.table.tenant) return true
   const [ofA, ofB] = [originsOf(a), originsOf(b)]
   // In a column without a parent, any two rows may have the same value.
-  if (ofA.length === 1 && ofB.length === 1)
+  if (ofA.length === 1 && ofB.length === 1) {
+    // A trigger that searches for `slug = new.slug` may well find the row of another tenant.
+    if (b.use.isTriggerRow === true && isReusable(b.use.table, b.name)) return false
     return a.use.table === b.use.table && a.name === b.name && a.use.table.keys.has(a.name)
+  }
   return ofA.some((x) => ofB.some((y) => x.table === y.table && x.column === y.column))
 }
 
-/** Returns the pin that known values give to a column. @param mayLookUp a unique key counts too, at the cost of a query */
-function pinBy({ target, type }: Equality, slots: readonly Slot[], mayLookUp: boolean): Pin | undefined {
+/** Returns the pin that known values give to a column, unless it costs more than `costMax`. */
+function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: number): Pin | undefined {
   const pin = { slots, type, isInserted: target.use.insert !== undefined }
   for (const { table, column } of originsOf(target)) {
     if (column === table.tenant) return pin
     const isNewRow = pin.isInserted && table === target.use.table && column === target.name
-    if (mayLookUp && table.keys.has(column) && !isNewRow) return { ...pin, key: keyOf(table, column) }
+    // An inserted NULL names no tenant, so a nullable column must not win over a reusable key that is NOT NULL.
+    const mayBeNull = pin.isInserted && target.use.table.columns.get(target.name)?.notNull !== true
+    const cost = mayBeNull || isReusable(table, column) ? COST.reusableKey : COST.key
+    if (cost <= costMax && table.keys.has(column) && !isNewRow) return { ...pin, key: keyOf(table, column) }
   }
   return undefined
 }
 
 /**
- * The pin of each use that has one. Each step takes rows away from one use without changing the answer, so later steps
- * may rely on it. A key costs a look-up, so tenant columns go first.
+ * Returns the pins of each use that is confined. It reaches the tenants of all its pins. Each step takes rows away from
+ * one use without changing the answer, so later steps may rely on it.
  */
-export function pinsOf(equalities: readonly Equality[], given: ReadonlyMap<Use, Pin>): Map<Use, Pin> {
-  const pins = new Map(given)
+export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use, Pin>): Map<Use, readonly Pin[]> {
+  const pins = new Map<Use, readonly Pin[]>(given.entries().map(([use, pin]) => [use, [pin]]))
   const known = new Map<Use, Map<string, readonly Slot[]>>()
-  /** Propagates known values and pins across one equality, and returns whether that has added any. */
-  const propagate = (equality: Equality, mayLookUp: boolean): boolean => {
-    spend(SMALL_STEP)
+  const slotsOf = ({ source }: Equality): readonly Slot[] | undefined =>
+    'use' in source ? known.get(source.use)?.get(source.name) : source
+
+  const byEquality = (equality: Equality, costMax: number): readonly Pin[] | undefined => {
     const { target, source } = equality
     const { use, name } = target
-    const slots = 'use' in source ? known.get(source.use)?.get(source.name) : source
-    const values = known.get(use) ?? new Map<string, readonly Slot[]>()
-    const hasNewValues = slots !== undefined && !values.has(name)
-    if (hasNewValues) known.set(use, values.set(name, slots))
-    // A `blind` INSERT has an ON CONFLICT that may hit a row of any tenant, so nothing confines it.
-    if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return hasNewValues
     // An inserted row's own key says nothing about its tenant. Only its tenant column or its parent does.
     const isNewKey = use.insert !== undefined && name !== use.table.tenant && !use.table.parents.has(name)
     const inherited = 'use' in source && !isNewKey && sharesTenant(target, source) ? pins.get(source.use) : undefined
-    const pin = inherited ?? (slots && pinBy(equality, slots, mayLookUp))
-    if (pin !== undefined) pins.set(use, pin)
-    return hasNewValues || pin !== undefined
+    if (inherited !== undefined) return inherited
+    const slots = slotsOf(equality)
+    const pin = slots && pinBy(equality, slots, costMax)
+    return pin && [pin]
   }
-  // Repeat until nothing changes: first with tenant columns only, and then also with unique keys.
-  for (const mayLookUp of [false, true]) while (equalities.filter((each) => propagate(each, mayLookUp)).length > 0);
+  const byCondition = (condition: Condition, costMax: number): readonly Pin[] | undefined => {
+    if ('target' in condition) return byEquality(condition, costMax)
+    const all = new Set<Pin>()
+    for (const branch of condition.branches) {
+      let some: readonly Pin[] | undefined
+      for (const each of branch) some ??= byCondition(each, costMax)
+      spend((branch.length + (some?.length ?? 0)) * SMALL_STEP)
+      if (some === undefined) return undefined
+      for (const pin of some) all.add(pin)
+    }
+    return all.size === 0 ? [NO_TENANTS] : [...all]
+  }
+  /** Passes known values across an equality, and returns whether they are new. */
+  const learn = (equality: Equality): boolean => {
+    const [{ use, name }, slots] = [equality.target, slotsOf(equality)]
+    const values = known.get(use) ?? new Map<string, readonly Slot[]>()
+    if (slots === undefined || values.has(name)) return false
+    known.set(use, values.set(name, slots))
+    return true
+  }
+  /** Propagates known values and pins across one condition, and returns whether that has added any. */
+  const propagate = (condition: Condition, costMax: number): boolean => {
+    spend(SMALL_STEP)
+    const [use, hasNewValues] = [useOf(condition), 'target' in condition && learn(condition)]
+    // A `blind` INSERT has an ON CONFLICT that may hit a row of any tenant, so nothing confines it.
+    if (use.table.kind !== 'tenant' || use.insert === 'blind' || pins.has(use)) return hasNewValues
+    const found = byCondition(condition, costMax)
+    if (found !== undefined) pins.set(use, found)
+    return hasNewValues || found !== undefined
+  }
+  // Repeat until nothing changes. Cheap pins go first, and an equality goes before an OR, which names more tenants.
+  const equalities = conditions.filter((each) => 'target' in each)
+  for (const costMax of Object.values(COST))
+    for (const some of equalities.length < conditions.length ? [equalities, conditions] : [equalities])
+      while (some.filter((each) => propagate(each, costMax)).length > 0);
   return pins
 }

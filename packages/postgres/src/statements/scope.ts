@@ -1,6 +1,8 @@
-import type { Node } from 'libpg-query'
+import type { Alias, Node } from 'libpg-query'
+import type { KeyType } from '../db/keys.ts'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Table } from './catalog.ts'
+import type { Slot } from './constants.ts'
 import { SMALL_STEP, spend } from './work-limit.ts'
 
 // Resolves column references to tables by PostgreSQL's scoping rules, for the analyzer that finds which tenants a
@@ -14,6 +16,8 @@ export interface Use {
   readonly insert?: 'plain' | 'upsert' | 'blind'
   /** The inserted rows are of new tenants, or of none. */
   readonly isSignUp?: boolean
+  /** The row is NEW or OLD of a trigger, and so need not be in the table. */
+  readonly isTriggerRow?: boolean
 }
 
 export interface Column {
@@ -21,21 +25,55 @@ export interface Column {
   readonly name: string
 }
 
+/** A column that consists of the client's values, as one of VALUES or `unnest` does. */
+export interface ValueList {
+  /** Returns where the values are, if all are literals or parameters that can be read as this type. */
+  slotsAs(type: KeyType): Slot[] | undefined
+}
+
+/** Where all values of a column come from. */
+export type Origin = Column | ValueList
+
 /** The name may refer to something in this scope, but the analyzer cannot determine what. */
 export const UNCLEAR = 'unclear'
-type Meaning = Column | typeof UNCLEAR | undefined
+type Meaning = Origin | typeof UNCLEAR | undefined
+
+/** A LEFT or RIGHT JOIN. It acts as an inner join if WHERE rejects the rows that have NULLs for its optional side. */
+export interface OuterJoin {
+  readonly on: Node | undefined
+  readonly scope: Scope
+  readonly kept: readonly Use[]
+  readonly optional: readonly Use[]
+}
 
 /** An entry of FROM, which may be a join. */
 export interface Item {
   /** The table uses whose rows a condition on this item filters. */
   readonly uses: readonly Use[]
+  /** The alias and the columns of an entry that is neither a table nor a join. */
+  readonly alias?: string | undefined
+  readonly outputs?: Outputs
+  /** The LEFT and RIGHT joins in this entry, from the outermost to the innermost. */
+  readonly outerJoins?: readonly OuterJoin[]
   column(name: string): Meaning
   /** @param schema if the reference has three parts */
   qualified(alias: string, name: string, schema: string | undefined): Meaning
 }
 
-/** Those columns of a query that take all their values from a column of a table, by their names. */
-export type Outputs = ReadonlyMap<string, Column>
+/** The origins of a query's columns, as far as they are known. */
+export interface Outputs {
+  readonly named: (name: string) => Origin | undefined
+  /** Positions count from 0. */
+  readonly at: (position: number) => Origin | undefined
+}
+
+export const NO_OUTPUTS: Outputs = { named: () => undefined, at: () => undefined }
+
+/** Gives new names to the first columns, as `AS v (a, b)` does. The names of the others become unknown. */
+export const renamed = ({ at }: Outputs, names: readonly (string | undefined)[]): Outputs => ({
+  at,
+  named: (name) => (names.includes(name) ? at(names.indexOf(name)) : undefined),
+})
 
 export interface Scope {
   readonly items: readonly Item[]
@@ -44,19 +82,27 @@ export interface Scope {
   readonly outer: Scope | undefined
 }
 
-/** A subquery, a function or a view: its columns are not known. @param alias undefined if it is not known either */
+/** An entry of FROM whose columns are not known. @param alias undefined if it is not known either */
 export const unknownItem = (alias: string | undefined): Item => ({
   uses: [],
   column: () => UNCLEAR,
   qualified: (wanted) => (alias === undefined || wanted === alias ? UNCLEAR : undefined),
 })
 
-/**
- * A reference to a CTE. Conditions on it filter no table, but its columns can confine the tables that are joined to it.
- */
-export function cteItem(outputs: Outputs, alias: string): Item {
-  const column = (name: string): Meaning => outputs.get(name) ?? UNCLEAR
-  return { uses: [], column, qualified: (wanted, name) => (wanted === alias ? column(name) : undefined) }
+/** A subquery, CTE, view or function. Even without `uses`, its columns can confine the tables that are joined to it. */
+export function derivedItem(own: Outputs, { aliasname: alias, colnames }: Alias = {}, uses: readonly Use[] = []): Item {
+  const outputs = colnames ? renamed(own, namesOf(colnames)) : own
+  const column = (name: string): Meaning => outputs.named(name) ?? UNCLEAR
+  return {
+    uses,
+    alias,
+    outputs,
+    column,
+    qualified(wanted, name, schema) {
+      if (alias !== undefined && wanted !== alias) return undefined
+      return alias === undefined || schema !== undefined ? UNCLEAR : column(name)
+    },
+  }
 }
 
 export function tableItem(use: Use, alias: string | undefined): Item {
@@ -105,13 +151,17 @@ export const namesOf = (nodes: readonly Node[] = []): (string | undefined)[] =>
 /** Returns the table column that an expression refers to, if that is certain. */
 export function columnOf(node: Node | undefined, innermost: Scope): Column | undefined {
   const meaning = meaningOf(node, innermost)
-  return meaning === UNCLEAR ? undefined : meaning
+  return typeof meaning === 'object' && 'use' in meaning ? meaning : undefined
 }
 
 /** Resolves a column reference. Returns undefined only if no entry of FROM can have such a column. */
 export function meaningOf(node: Node | undefined, innermost: Scope): Meaning {
-  if (node === undefined || !('ColumnRef' in node)) return undefined
-  const [name, alias, schema] = namesOf(node.ColumnRef.fields).toReversed()
+  return node !== undefined && 'ColumnRef' in node ? resolve(namesOf(node.ColumnRef.fields), innermost) : undefined
+}
+
+/** Like {@link meaningOf}, for the parts of a qualified name. */
+export function resolve(path: readonly (string | undefined)[], innermost: Scope): Meaning {
+  const [name, alias, schema] = path.toReversed()
   if (name === undefined) return undefined
   for (let scope: Scope | undefined = innermost; scope !== undefined; scope = scope.outer) {
     const found = single(

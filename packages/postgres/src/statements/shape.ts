@@ -12,8 +12,8 @@ export interface Shaped {
   readonly starts: readonly number[]
 }
 
-const [QUOTE, DOUBLE_QUOTE, DOLLAR, AMPERSAND, STAR, MINUS, SLASH, BACKSLASH, LETTER_E, LETTER_U] =
-  Buffer.from(`'"$&*-/\\eu`)
+const [QUOTE, DOUBLE_QUOTE, DOLLAR, AMPERSAND, STAR, MINUS, SLASH, BACKSLASH, LETTER_E, LETTER_U, EQUALS, SPACE] =
+  Buffer.from(`'"$&*-/\\eu= `)
 const LOWER_CASE = 32
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
@@ -21,6 +21,8 @@ const beginsWord = (code: number): boolean =>
   ((code | LOWER_CASE) >= 97 && (code | LOWER_CASE) <= 122) || code === 95 || code >= 128
 
 const NUMBER = /0[xob]\w*|[\d_]+(?:\.(?!\.)[\d_]*)?(?:e[+-]?[\d_]+)?/iy
+/** ORMs write this for an empty list. It stays in the shape, which would otherwise be that of `1=1`. */
+const NEVER_TRUE = /(?:1 ?= ?0|0 ?= ?1)(?![\w.])/y
 const DOLLAR_TAG = /\$(?:[A-Za-z_\x80-\uffff][\w\x80-\uffff]*)?\$/y
 const REST_OF_LINE = /[^\n\r]*/y
 const SPACES = /[ \t\n\r\f\v]*/y
@@ -131,6 +133,8 @@ export function scanLiterals(
       while (beginsWord(next) || isDigit(next) || next === DOLLAR) next = sql.charCodeAt((end += 1))
       // This UESCAPE clause has a form that `readUnicode` does not know, so the token before it was decoded wrongly.
       if (followsUnicode && sql.slice(at, end).toLowerCase() === 'uescape') return undefined
+    } else if (isDigit(code) && (next === EQUALS || next === SPACE) && endOf(NEVER_TRUE, sql, at) > 0) {
+      end = NEVER_TRUE.lastIndex
     } else if (isDigit(code)) {
       end = endOf(NUMBER, sql, at)
       literal = sql.slice(at, end)

@@ -84,7 +84,7 @@ function textArray(text: Value): Value[] {
 function parameterValues(
   bound: Bound | undefined,
   type: KeyType,
-  { isArray, isRepeated, needsOwnType }: Extract<Slot, { parameter: number }>,
+  { isArray, isRepeated, needsOwnType, mayBeText }: Extract<Slot, { parameter: number }>,
 ): Value[] {
   if (bound === undefined) return [undefined]
   const { value, isBinary, type: oid } = bound
@@ -96,6 +96,7 @@ function parameterValues(
   if (!hasMatchingType) return [undefined]
   if (!isBinary) return isArray ? textArray(textOf(value)) : [textOf(value)]
   if (isArray) return binaryArray(value, type)
+  if (mayBeText === true && UNTYPED.has(oid) && type !== 'text') return [undefined]
   return [isText ? textOf(value) : binary(value, type, isRepeated && UNTYPED.has(oid))]
 }
 

@@ -1,5 +1,5 @@
 import type {
-  CommonTableExpr,
+  Alias,
   CopyStmt,
   DeleteStmt,
   ExecuteStmt,
@@ -11,34 +11,43 @@ import type {
   PrepareStmt,
   RangeVar,
   SelectStmt,
-  SubLink,
   UpdateStmt,
   WithClause,
 } from 'libpg-query'
-import type { KeyType } from '../db/keys.ts'
 import { RUNS_QUERY, STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
 import type { Access } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table } from './catalog.ts'
-import type { Constants } from './constants.ts'
+import { Conditions } from './conditions.ts'
+import type { Bindings } from './conditions.ts'
 import type { Effects, HookWalker } from './effects.ts'
 import type { Findings } from './findings.ts'
-import type { Equality } from './pins.ts'
+import { isStar, itemsOf, selectOf, targetsOf } from './nodes.ts'
 import { bodyOf, queryOf } from './routine-body.ts'
 import type { Query } from './routine-body.ts'
-import { columnOf, cteItem, joinItem, meaningOf, namesOf, tableItem, UNCLEAR, unknownItem } from './scope.ts'
-import type { Column, Item, Outputs, Scope, Use } from './scope.ts'
-import { policyPin, settingArgument, settingIn, settingOfCall } from './setting-pins.ts'
+import {
+  columnOf,
+  derivedItem,
+  joinItem,
+  namesOf,
+  NO_OUTPUTS,
+  renamed,
+  tableItem,
+  UNCLEAR,
+  unknownItem,
+} from './scope.ts'
+import type { Item, Scope, Use } from './scope.ts'
+import { policyPin } from './setting-pins.ts'
+import { filteredUses } from './subqueries.ts'
 import { harmlessReferences } from './system-columns.ts'
 import { bindArguments, bindTriggerRow } from './variables.ts'
-import type { Value, Variables } from './variables.ts'
+import type { Value } from './variables.ts'
 import { SMALL_STEP, spend } from './work-limit.ts'
 
 // Walks a parse tree to find which tenants a statement can reach, so that the proxy can route it. A mistake would run
-// it in a database that lacks some of its rows. So only certain conditions count: `where tenant_id = 1 and paid`
-// confines a table to tenant 1, and `where tenant_id = 1 or paid` does not.
+// it in a database that lacks some of its rows.
 //
-// Each mention of a table (a use) and each equality goes into `Findings`, which later derives the pins: the values that
+// Each mention of a table (a use) and each condition goes into `Findings`, which later derives the pins: the values that
 // name the tenants. Writes, locks and calls go into `Effects`. Views, functions and triggers get a nested walk. The
 // fence is the triggers that let a write commit only in the database that owns its tenant; code that such a write fires
 // is `fenced`.
@@ -55,20 +64,10 @@ const TOP: Scope = { items: [], ctes: new Map(), outer: undefined }
 type Locking = (alias: string | undefined) => boolean
 const NO_LOCKS: Locking = () => false
 
-const targetsOf = (list: readonly Node[] = []): { name?: string; val?: Node; indirection?: Node[] }[] =>
-  list.map((node) => ('ResTarget' in node ? node.ResTarget : {}))
 const assigned = (list: readonly Node[] | undefined): string[] => targetsOf(list).flatMap(({ name }) => name ?? [])
-const isEquals = (operator: readonly Node[] | undefined): boolean =>
-  ['=', 'pg_catalog.='].includes(namesOf(operator).join('.'))
-const selectOf = (node: Node | undefined): SelectStmt | undefined =>
-  node !== undefined && 'SelectStmt' in node ? node.SelectStmt : undefined
 
 /** Where the statements of a walk come from: from the client, or from a view, function or trigger. */
-interface Source {
-  /** The literals and parameters of the client's text. */
-  readonly constants?: Constants | undefined
-  readonly query?: Query
-  readonly variables?: Variables
+interface Source extends Bindings {
   /** What the client's statement does to run this code, as in `calls take_account()`. */
   readonly cause?: string
   /** The objects of the catalog whose code is being walked, for the detection of recursion. */
@@ -79,14 +78,13 @@ interface Source {
   readonly hasPolicies: boolean
 }
 
-/** Finds the uses of tenant tables in statements and in the code that they run, and the equalities that confine them. */
+/** Finds the uses of tenant tables in statements and in the code that they run, and the conditions that confine them. */
 export class Walk {
   readonly #catalog: Catalog
   readonly #effects: Effects
   readonly #found: Findings
   readonly #source: Source
-  /** The scope of each SELECT, UPDATE and DELETE that has been walked. */
-  readonly #scopes = new Map<object | undefined, Scope>()
+  readonly #conditions: Conditions
   readonly #prepared: PrepareStmt[] = []
   /** References to system columns whose values do not depend on the database. */
   readonly #harmless = new Set<Node>()
@@ -98,6 +96,7 @@ export class Walk {
     this.#effects = effects
     this.#found = found
     this.#source = source
+    this.#conditions = new Conditions(catalog, found, source)
   }
 
   /** @param isLast no statement follows in the same text */
@@ -215,7 +214,7 @@ export class Walk {
       for (const [at, arg] of params.entries()) {
         const declared = argtypes[at]
         const cast = declared && 'TypeName' in declared ? { TypeCast: { arg, typeName: declared.TypeName } } : arg
-        variables.set(`$${at + 1}`, (type) => this.#valueOf(cast, TOP, type))
+        variables.set(`$${at + 1}`, (type) => this.#conditions.valueOf(cast, TOP, type))
       }
       if (query === undefined) continue
       if (++this.#found.inlined > INLINED_MAX) return this.#effects.runsUnknownCode('executes many prepared statements')
@@ -249,7 +248,7 @@ export class Walk {
         const variables =
           routine.isTrigger && row !== undefined
             ? bindTriggerRow(row, body.assigned)
-            : bindArguments(routine, args, body.assigned, (arg) => (type) => this.#valueOf(arg, scope, type))
+            : bindArguments(routine, args, body.assigned, (arg) => (type) => this.#conditions.valueOf(arg, scope, type))
         const hasPolicies = this.#source.hasPolicies && !routine.isSecurityDefiner
         for (const query of body.queries)
           this.#enter(routine, query, cause, { variables, hasPolicies }).statement(query.tree)
@@ -262,7 +261,7 @@ export class Walk {
   readonly #hook: HookWalker = (hook, cause, table) => {
     const query = hook.source === null ? undefined : queryOf(hook, `select ${hook.source}`)
     if (query === undefined || !this.#mayInline(hook)) return false
-    const row = table.kind === 'tenant' && this.#effects.origin === 'fenced' ? { table } : undefined
+    const row = table.kind === 'tenant' && this.#effects.origin === 'fenced' ? { table, isTriggerRow: true } : undefined
     if (row !== undefined) this.#found.triggerRows.push(row)
     // The triggers of a cascade may run as the owner of their table.
     this.#enter(hook, query, cause, { row, hasPolicies: false }).statement(query.tree)
@@ -287,8 +286,8 @@ export class Walk {
     if (alias?.colnames) return unknownItem(name)
     // With these clauses, a row that the outer condition rejects can still change the other rows of the view.
     const mixesRows = /\b(?:limit|offset|fetch|over|distinct on|rollup|cube|grouping)\b/i.test(query.shaped.shape)
-    const uses = mixesRows ? [] : (walk.#scopes.get(select)?.items.flatMap((item) => item.uses) ?? [])
-    return { ...cteItem(walk.#outputsOf({ ctequery: query.tree }), name), uses }
+    const uses = mixesRows ? [] : (walk.#conditions.scopes.get(select)?.items.flatMap((item) => item.uses) ?? [])
+    return derivedItem(walk.#conditions.outputsOf(query.tree), { aliasname: name }, uses)
   }
 
   /** Returns the scope of RETURNING or ON CONFLICT. They see the new values, of which WHERE says nothing. */
@@ -310,31 +309,13 @@ export class Walk {
     const ctes = new Map(outer.ctes)
     const scope = { items: [], ctes, outer }
     const all = (clause?.ctes ?? []).flatMap((node) => ('CommonTableExpr' in node ? [node.CommonTableExpr] : []))
-    if (clause?.recursive === true) for (const { ctename = '' } of all) ctes.set(ctename, new Map())
+    if (clause?.recursive === true) for (const { ctename = '' } of all) ctes.set(ctename, NO_OUTPUTS)
     for (const cte of all) {
       this.#any(cte, scope)
-      ctes.set(cte.ctename ?? '', this.#outputsOf(cte))
+      const outputs = this.#conditions.outputsOf(cte.ctequery)
+      ctes.set(cte.ctename ?? '', cte.aliascolnames ? renamed(outputs, namesOf(cte.aliascolnames)) : outputs)
     }
     return scope
-  }
-
-  /**
-   * Returns the columns of a CTE that come straight from a table. Among writes, only DELETE returns rows as WHERE saw
-   * them.
-   */
-  #outputsOf({ ctequery, aliascolnames }: CommonTableExpr): Outputs {
-    const [select, removal] = [
-      selectOf(ctequery),
-      ctequery && 'DeleteStmt' in ctequery ? ctequery.DeleteStmt : undefined,
-    ]
-    const scope = this.#scopes.get(select ?? removal)
-    const outputs = new Map<string, Column>()
-    if (scope === undefined || aliascolnames !== undefined) return outputs
-    for (const { name, val } of targetsOf(select?.targetList ?? removal?.returningClause?.exprs)) {
-      const column = columnOf(val, scope)
-      if (column !== undefined) outputs.set(name ?? column.name, column)
-    }
-    return outputs
   }
 
   #select(select: SelectStmt, outer: Scope, isLocked = false): void {
@@ -351,7 +332,7 @@ export class Walk {
     // ORDER BY and LIMIT of a UNION or of VALUES see its columns.
     const hasOwnColumns = larg !== undefined || rest.valuesLists !== undefined
     const scope = this.#fromAll(fromClause, { ...start, items: hasOwnColumns ? [unknownItem(undefined)] : [] }, locking)
-    this.#scopes.set(select, scope)
+    this.#conditions.scopes.set(select, scope)
     this.#filter(rest, scope)
   }
 
@@ -362,19 +343,38 @@ export class Walk {
     if (table !== undefined) this.#write(table, access, assigned(rest.targetList))
     const items = [this.#item(table && { table }, relation, 'written')]
     const scope = this.#fromAll(fromClause ?? usingClause, { ...start, items }, NO_LOCKS)
-    this.#scopes.set(statement, scope)
+    this.#conditions.scopes.set(statement, scope)
     this.#filter(rest, scope)
     this.#any(returningClause, this.#afterWrite(start, scope.items.length > 1))
   }
 
-  /** Walks a MERGE. None of its conditions is taken to confine the target table. */
-  #merge({ withClause, relation, sourceRelation, ...rest }: MergeStmt, outer: Scope): void {
+  #merge({ withClause, relation, sourceRelation, joinCondition, ...rest }: MergeStmt, outer: Scope): void {
     const start = this.#with(withClause, outer)
     const table = this.#target(relation)
     if (table !== undefined) for (const access of ['insert', 'update', 'delete'] as const) this.#access(table, access)
-    this.#item(table && { table }, relation, 'written')
-    if (sourceRelation !== undefined) this.#from(sourceRelation, start, NO_LOCKS)
+    const target = this.#item(table && { table }, relation, 'written')
+    const source = sourceRelation ? this.#from(sourceRelation, start, NO_LOCKS) : unknownItem(undefined)
+    const joined = { ...start, items: [target, source] }
+    this.#any(joinCondition, joined)
     this.#any(rest, { ...start, items: [unknownItem(undefined)] })
+    const actions = (rest.mergeWhenClauses ?? []).map((node) => ('MergeWhenClause' in node ? node.MergeWhenClause : {}))
+    // WHEN NOT MATCHED makes an outer join, which keeps the rows of one side whatever ON says.
+    const kinds = new Set(actions.map(({ matchKind }) => matchKind))
+    this.#conditions.require(joinCondition, joined, [
+      ...(kinds.has('MERGE_WHEN_NOT_MATCHED_BY_SOURCE') ? [] : target.uses),
+      ...(kinds.has('MERGE_WHEN_NOT_MATCHED_BY_TARGET') ? [] : source.uses),
+    ])
+    if (table === undefined) return
+    for (const { commandType, targetList, values = [], override } of actions) {
+      if (commandType === 'CMD_UPDATE') this.#found.setsTenant ||= assigned(targetList).includes(table.tenant ?? '')
+      if (commandType !== 'CMD_INSERT') continue
+      const use: Use = { table, insert: 'plain' }
+      this.#item(use, relation, 'written')
+      if (override === 'OVERRIDING_USER_VALUE' || values.some(isStar)) continue
+      const names = insertedColumns(targetList, table)
+      for (const name of notNullFirst(table))
+        this.#conditions.equal({ use, name }, values[names.indexOf(name)], { ...start, items: [source] })
+    }
   }
 
   #copy({ relation, is_from: isIn, ...rest }: CopyStmt, scope: Scope): void {
@@ -393,13 +393,9 @@ export class Walk {
     const table = this.#target(relation)
     this.#any(selectStmt, start)
     if (table === undefined) return this.#any(rest, { ...start, items: [unknownItem(undefined)] })
-    const names = rest.cols
-      ? targetsOf(rest.cols).map(({ name, indirection }) => (indirection ? undefined : name))
-      : [...table.columns.keys()]
+    const names = insertedColumns(rest.cols, table)
     const select = selectOf(selectStmt)
-    const rows = select?.valuesLists?.map((row) => ('List' in row ? (row.List.items ?? []) : [])) ?? [
-      targetsOf(select?.targetList).map(({ val }) => val),
-    ]
+    const rows = select?.valuesLists?.map(itemsOf) ?? [targetsOf(select?.targetList).map(({ val }) => val)]
     // `t.*` stands for any number of values.
     const isAligned = rest.override !== 'OVERRIDING_USER_VALUE' && !rows.some((row) => row.some(isStar))
     const valuesOf = (name: string): (Node | undefined)[] =>
@@ -417,13 +413,16 @@ export class Walk {
     if (insert !== 'plain' && this.#effects.origin !== 'fenced') this.#effects.searches.add(table.kind)
     this.#item(use, relation, 'written')
     this.#any(rest, this.#afterWrite(start, false))
-    const scope = (select?.valuesLists ? undefined : this.#scopes.get(select)) ?? start
-    // NOT NULL columns go first, because the first column that names a tenant counts, and NULL names none.
-    for (const { name } of table.stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull))) {
+    const scope = (select?.valuesLists ? undefined : this.#conditions.scopes.get(select)) ?? start
+    const outputs =
+      isAligned || rest.override === 'OVERRIDING_USER_VALUE' ? NO_OUTPUTS : this.#conditions.outputsOf(selectStmt)
+    for (const name of notNullFirst(table)) {
       spend(rows.length * SMALL_STEP)
       const items = valuesOf(name)
-      if (!items.every((each) => each !== undefined)) continue
-      this.#equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
+      if (items.every((each) => each !== undefined))
+        this.#conditions.equal({ use, name }, items.length === 1 ? items[0] : { List: { items } }, scope)
+      else if (names.includes(name))
+        this.#conditions.equalOrigins({ use, name }, outputs.at(names.indexOf(name)), [use])
     }
   }
 
@@ -478,7 +477,8 @@ export class Walk {
       const { schemaname, relname = '', alias } = node.RangeVar
       const name = alias?.aliasname ?? relname
       const outputs = schemaname === undefined ? scope.ctes.get(relname) : undefined
-      if (outputs !== undefined) return alias?.colnames ? unknownItem(name) : cteItem(outputs, name)
+      // A CTE may have other readers, so a condition on this reference filters none of its tables.
+      if (outputs !== undefined) return derivedItem(outputs, alias ?? { aliasname: name })
       const view = this.#view(node.RangeVar, locking(name))
       if (view !== undefined) return view
       const table = this.#table(node.RangeVar, false, locking(name))
@@ -492,10 +492,15 @@ export class Walk {
       return unknownItem(undefined)
     }
     const select = 'RangeSubselect' in node ? selectOf(node.RangeSubselect.subquery) : undefined
-    const { alias, lateral } = Object.values(node)[0] as { alias?: { aliasname?: string }; lateral?: boolean }
+    const { alias, lateral } = Object.values(node)[0] as { alias?: Alias; lateral?: boolean }
     if (select === undefined) this.#any(node, scope)
     else this.#select(select, lateral === true ? scope : { ...scope, items: [] }, locking(alias?.aliasname))
-    return unknownItem(alias?.aliasname)
+    const outputs = this.#conditions.outputsOf(select ? { SelectStmt: select } : node)
+    return derivedItem(
+      outputs,
+      alias,
+      select && filteredUses(select, this.#conditions.scopes.get(select), this.#catalog),
+    )
   }
 
   #join(join: JoinExpr, scope: Scope, locking: Locking): Item {
@@ -508,139 +513,35 @@ export class Walk {
     const uses = (filtered[jointype] ?? []).flatMap((side) => side.uses)
     const own = { ...scope, items: [left, right] }
     this.#any(quals, own)
-    this.#condition(quals, own, uses)
+    this.#conditions.require(quals, own, uses)
     const using = namesOf(join.usingClause).filter((name) => name !== undefined)
     for (const name of using) {
       const [a, b] = [left.column(name), right.column(name)]
-      if (a === undefined || b === undefined || a === UNCLEAR || b === UNCLEAR) continue
-      if (uses.includes(a.use)) this.#equalColumns(a, b)
-      if (uses.includes(b.use)) this.#equalColumns(b, a)
+      if (a === UNCLEAR || b === UNCLEAR) continue
+      this.#conditions.equalOrigins(a, b, uses)
+      this.#conditions.equalOrigins(b, a, uses)
     }
     if (alias !== undefined) return unknownItem(alias.aliasname)
-    const joined = joinItem(left, right, jointype, join.isNatural === true ? undefined : using)
+    const kept = jointype === 'JOIN_LEFT' ? left : jointype === 'JOIN_RIGHT' ? right : undefined
+    const outerJoins = [left, right].flatMap((side) => side.outerJoins ?? [])
+    if (kept !== undefined) outerJoins.unshift({ on: quals, scope: own, kept: kept.uses, optional: uses })
+    const joined = { ...joinItem(left, right, jointype, join.isNatural === true ? undefined : using), outerJoins }
     return usingAlias ? { ...joined, qualified: (...path) => joined.qualified(...path) ?? UNCLEAR } : joined
   }
 
   #filter(clauses: { readonly whereClause?: Node }, scope: Scope): void {
     this.#any(clauses, scope)
-    this.#condition(
-      clauses.whereClause,
-      scope,
-      scope.items.flatMap(({ uses }) => uses),
-    )
-  }
-
-  /**
-   * Records the equalities of a condition. Only those joined by AND count.
-   *
-   * @param filtered the uses whose rows matter only if the condition holds
-   */
-  #condition(node: Node | undefined, scope: Scope, filtered: readonly Use[]): void {
-    if (node === undefined) return
-    const confine = (target: Node | undefined, source: Node | undefined, isArray = false): void => {
-      // `(t, id) IN ((1, 2), (1, 3))` confines each column by itself.
-      for (const [at, field] of isArray ? [] : fieldsOf(target).entries()) confine(field, fieldAt(source, at))
-      const column = columnOf(target, scope)
-      if (column !== undefined && filtered.includes(column.use)) this.#equal(column, source, scope, isArray)
-    }
-    if ('BoolExpr' in node && node.BoolExpr.boolop === 'AND_EXPR')
-      for (const each of node.BoolExpr.args ?? []) this.#condition(each, scope, filtered)
-    if ('SubLink' in node && node.SubLink.subLinkType === 'ANY_SUBLINK') {
-      const { testexpr, operName } = node.SubLink
-      if (operName === undefined || isEquals(operName)) confine(testexpr, node)
-    }
-    if ('A_Expr' in node && isEquals(node.A_Expr.name)) {
-      const { kind, lexpr, rexpr } = node.A_Expr
-      if (kind === 'AEXPR_OP' || kind === 'AEXPR_IN') confine(lexpr, rexpr)
-      if (kind === 'AEXPR_OP') confine(rexpr, lexpr)
-      if (kind === 'AEXPR_OP_ANY') confine(lexpr, rexpr, true)
-    }
-  }
-
-  #equal(target: Column, source: Node | undefined, scope: Scope, isArray = false): void {
-    const { type, hasMixedEquality } = target.use.table.columns.get(target.name) ?? {}
-    if (!type || source === undefined) return
-    const value = this.#valueOf(source, scope, type, isArray)
-    if (value === undefined) {
-      if (!isArray && target.name === target.use.table.tenant) this.#equalSetting(target.use, source, type)
-    } else if ('use' in value) this.#equalColumns(target, value)
-    else {
-      const slots = hasMixedEquality === true ? value.map((slot) => ({ ...slot, needsOwnType: true })) : value
-      this.#found.equalities.push({ target, source: slots, type })
-    }
-  }
-
-  /** Returns the values of the client, or the column, from which an expression takes all its values. */
-  #valueOf(node: Node, scope: Scope, type: KeyType, isArray = false): Equality['source'] | undefined {
-    spend(SMALL_STEP)
-    const { constants, variables } = this.#source
-    if (variables !== undefined && !isArray) {
-      if ('ParamRef' in node) return variables.get(`$${node.ParamRef.number}`)?.(type)
-      // A trigger for several events writes `coalesce(new.tenant_id, old.tenant_id)`.
-      if ('CoalesceExpr' in node)
-        return sameColumn((node.CoalesceExpr.args ?? []).map((arg) => this.#valueOf(arg, scope, type)))
-      // A column hides a variable of the same name.
-      if ('ColumnRef' in node && meaningOf(node, scope) === undefined)
-        return variables.get(namesOf(node.ColumnRef.fields).join('.'))?.(type)
-    }
-    const slots = constants?.slotsOf(node, type, isArray)
-    // The parameters inside a PREPARE are not those of the client's Bind.
-    if (slots !== undefined)
-      return variables === undefined || slots.every((slot) => 'literal' in slot) ? slots : undefined
-    return 'SubLink' in node ? this.#outputOf(node.SubLink) : columnOf(node, scope)
-  }
-
-  /** Notes a condition such as `tenant_id = current_setting('app.tenant_id')::bigint`. */
-  #equalSetting(use: Use, source: Node, type: KeyType): void {
-    const { constants, query } = this.#source
-    const name = (query && settingIn(query, source, type)) ?? settingOfCall(source, type, this.#catalog)
-    const slots = name === undefined ? constants?.slotsOf(settingArgument(source, type), 'text') : []
-    if (slots === undefined || use.insert === 'blind') return
-    const setting = { ...(name !== undefined && { name }), condition: 'true' }
-    this.#found.settingPins.set(use, { slots, type, isInserted: false, setting })
-  }
-
-  #equalColumns(target: Column, source: Column): void {
-    const [type, other] = [target, source].map(({ use, name }) => use.table.columns.get(name)?.type)
-    if (type && type === other) this.#found.equalities.push({ target, source, type })
-  }
-
-  /** The column from which a subquery takes all its values. */
-  #outputOf({ subLinkType, subselect }: SubLink): Column | undefined {
-    const select = selectOf(subselect)
-    const [scope, [only, more]] = [this.#scopes.get(select), targetsOf(select?.targetList)]
-    const isPlain = subLinkType === 'ANY_SUBLINK' || subLinkType === 'EXPR_SUBLINK'
-    return isPlain && scope !== undefined && more === undefined ? columnOf(only?.val, scope) : undefined
+    this.#conditions.where(clauses.whereClause, scope)
   }
 }
 
-/** Returns the column from which all these values come, if there is one. */
-function sameColumn([first, ...others]: readonly (Equality['source'] | undefined)[]): Column | undefined {
-  if (first === undefined || !('use' in first)) return undefined
-  return others.every((each) => each && 'use' in each && each.use === first.use && each.name === first.name)
-    ? first
-    : undefined
-}
+/** Returns the column that each value of an INSERT goes to, or undefined where it fills only a part of one. */
+const insertedColumns = (list: readonly Node[] | undefined, table: Table): (string | undefined)[] =>
+  list ? targetsOf(list).map(({ name, indirection }) => (indirection ? undefined : name)) : [...table.columns.keys()]
 
-/** Returns the fields of a row constructor, or none if one of them is a `*`. */
-function fieldsOf(node: Node | undefined): Node[] {
-  const fields = node !== undefined && 'RowExpr' in node ? (node.RowExpr.args ?? []) : []
-  return fields.some(isStar) ? [] : fields
-}
-
-/** Returns one field of a row constructor, or the list of that field from a list of rows. */
-function fieldAt(node: Node | undefined, at: number): Node | undefined {
-  if (node === undefined || !('List' in node)) return fieldsOf(node)[at]
-  const items = (node.List.items ?? []).map((row) => fieldsOf(row)[at])
-  return items.every((each) => each !== undefined) ? { List: { items } } : undefined
-}
-
-function isStar(node: Node | undefined): boolean {
-  if (node === undefined) return false
-  const path =
-    'ColumnRef' in node ? node.ColumnRef.fields : 'A_Indirection' in node ? node.A_Indirection.indirection : []
-  return path?.some((each) => 'A_Star' in each) === true
-}
+/** Orders the columns for an INSERT. The first one that names a tenant counts, and NULL names none. */
+const notNullFirst = ({ stored }: Table): string[] =>
+  stored.columns.toSorted((a, b) => Number(b.notNull) - Number(a.notNull)).map(({ name }) => name)
 
 /**
  * Classifies an INSERT: `plain` has no ON CONFLICT, an `upsert` conflicts only within its tenant, and `blind` with any.
