@@ -21,7 +21,10 @@ export const CODE = { 1: '00000000-0000-4000-8000-000000000001', 57: '00000000-0
 export async function startReading(
   stack: AsyncDisposableStack,
   servers: readonly PostgresServer[],
-  { standbys, ...options }: Pick<RegionsOptions, 'database' | 'agent'> & { readonly standbys?: readonly Name[] } = {},
+  {
+    standbys,
+    ...options
+  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema'>> & { readonly standbys?: readonly Name[] } = {},
 ) {
   const { database = 'reads' } = options
   const tables = { tables: ['accounts', 'members'], global: ['people'], local: ['jobs'] }

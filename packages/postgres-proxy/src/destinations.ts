@@ -19,7 +19,8 @@ import { Link } from './meter/link.ts'
 import { TypeLists } from './oids/type-lists.ts'
 import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
-import type { Routes, ServedKeyspace } from './routes.ts'
+import { Receipts } from './reads/receipts.ts'
+import type { OwnerRegion, Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { ReplayStatistics } from './session/replay/statistics.ts'
 import { UnusedLeases } from './unused-leases.ts'
@@ -66,6 +67,7 @@ export class Destinations implements Disposable {
   readonly typeLists = new TypeLists()
   readonly catalog: SharedCatalog
   readonly replayStatistics = new ReplayStatistics()
+  readonly receipts: Receipts = new Receipts(this)
   readonly unused = new UnusedLeases()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
@@ -153,8 +155,21 @@ export class Destinations implements Disposable {
     return this.#watches.get(address)?.copy
   }
 
+  /** The regions that own tenants and have a database now, each with the address of that. */
+  get owners(): (OwnerRegion & { readonly address: string })[] {
+    return (this.#routes.owners?.(this.keyspace.name) ?? []).flatMap((owner) => {
+      const found = this.find(owner.key)
+      return typeof found === 'string' ? [] : { ...owner, address: found.clientAddress }
+    })
+  }
+
   isMoving(key: Key | undefined): boolean {
     return this.#routes.isMoving?.(this.keyspace.name, this.routedKey(key)) === true
+  }
+
+  /** Whether the map shows the database at `address` among the replicas of a key. */
+  hasCopyAt(key: Key, address: string): boolean {
+    return this.#routes.replicas(this.keyspace.name, key).some(({ clientAddress }) => clientAddress === address)
   }
 
   /** The addresses to which a transfer can lead. */
@@ -251,6 +266,7 @@ export class Destinations implements Disposable {
   [Symbol.dispose](): void {
     this.#unsubscribe()
     this.catalog.close()
+    this.receipts.close()
     this.closeWatches()
   }
 

@@ -189,6 +189,13 @@ export class FenceWatch {
     return this.#fence?.shards.map(({ start }) => start) ?? []
   }
 
+  /** The ranges that a recent poll has found open under a write lease. */
+  get owned(): KeyRange[] {
+    const nowMs = systemClock.nowMs()
+    const isRecent = nowMs - this.#sentAtMs < READ_LEASE.ms * SAFE_SHARE && this.hasWriteLeasesAt(nowMs)
+    return isRecent ? (this.#fence?.shards.filter(({ state }) => state === 'open') ?? []) : []
+  }
+
   /** Whether the first poll has neither a result nor an error yet. */
   get isUnread(): boolean {
     return this.#fence === undefined && this.failure === undefined
@@ -203,6 +210,14 @@ export class FenceWatch {
   isForced(key: Key): boolean {
     const shard = this.forced ? this.#shardOf(key) : undefined
     return shard?.state === 'open' && this.forced?.openings.includes(shard.opening) === true
+  }
+
+  /** Whether the last poll shows that the write leases of all shards last beyond `atMs`, so that none can have been taken over. */
+  hasWriteLeasesAt(atMs: number): boolean {
+    if (this.#fence === undefined) return false
+    const { shards, leases, nowMs } = this.#fence
+    const neededMs = nowMs + Math.max(0, atMs - this.#sentAtMs) / SAFE_SHARE
+    return shards.every(({ state, lease }) => state === 'closed' || (leases[lease] ?? 0) > neededMs)
   }
 
   leaseOf(key: Key): ReadLease | undefined {

@@ -21,12 +21,22 @@ export interface ServedKeyspace {
   readonly ownMembers?: readonly string[]
 }
 
+/** A region that owns tenants. */
+export interface OwnerRegion {
+  /** One of the keys that the region owns, by which a transaction can be routed there. */
+  readonly key: Key
+  /** The region is the owner or a standby of every range. */
+  readonly holdsAll: boolean
+}
+
 /** What the proxy needs of the map. */
 export interface Routes extends Pick<Router, 'route' | 'replicas'> {
   /** @param listener gets the first keys of the shards whose pages have changed. Undefined: any may have */
   subscribe(listener: (starts?: readonly Key[]) => void): () => void
   /** Sessions without a tenant go where this key is. */
   homeKey(keyspace: KeyspaceName): Key
+  /** Returns the regions that own ranges. Without this method, no statement is forwarded to a complete copy. */
+  owners?(keyspace: KeyspaceName): readonly OwnerRegion[]
   /** Whether the map has arrived. Without this method, it is assumed to have. */
   hasMap?(keyspace: KeyspaceName): boolean
   /** Whether a transfer of the key has begun. */
@@ -46,6 +56,7 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
   const isOwnedByRegion = (range?: RangeDescriptor): boolean => range?.owner === region && range?.status !== 'vacant'
   // The cached key for sessions without a tenant, and the list of ranges from which it was chosen.
   let defaultRoute: { readonly key: Key; readonly among?: readonly RangeDescriptor[] } = { key: EMPTY_KEY }
+  let cachedOwners: { readonly owners: OwnerRegion[]; readonly among: readonly RangeDescriptor[] } | undefined
   return {
     route: (keyspace, key) => {
       const found = router.route(keyspace, key)
@@ -62,6 +73,11 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
         defaultRoute = { key: among.find(isOwnedByRegion)?.start ?? EMPTY_KEY, among }
       return defaultRoute.key
     },
+    owners: (keyspace) => {
+      const among = global.ranges.list(keyspace)
+      if (cachedOwners?.among !== among) cachedOwners = { owners: ownersOf(among), among }
+      return cachedOwners.owners
+    },
     hasMap: (keyspace) => router.doubtAbout(keyspace) !== 'no-map',
     isMoving: (keyspace, key) => isInTransfer(global.ranges.find(keyspace, key)),
     moving: (keyspace) =>
@@ -77,6 +93,18 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
 }
 
 const isInTransfer = (range?: RangeDescriptor): boolean => range?.status === 'moving' || range?.status === 'frozen'
+
+function ownersOf(ranges: readonly RangeDescriptor[]): OwnerRegion[] {
+  const chosen = new Map<RegionId, RangeDescriptor>()
+  // A transaction fails if the key of its route moves, so a range that stays is preferred.
+  for (const range of ranges)
+    if (range.status !== 'vacant' && (!chosen.has(range.owner) || isInTransfer(chosen.get(range.owner))))
+      chosen.set(range.owner, range)
+  return Array.from(chosen, ([region, { start }]) => ({
+    key: start,
+    holdsAll: ranges.every(({ owner, standbys }) => owner === region || standbys.includes(region)),
+  }))
+}
 
 /**
  * Predicts a route whose page is missing. After a move, a split or a merge, the new page may still cross the WAN. It can

@@ -32,7 +32,7 @@ export { openShards, renewLeases } from './stored/fence/fence.ts'
 /** @internal */
 export { mirrorFence } from './stored/fence/mirror.ts'
 /** @internal */
-export { overlapping } from './db/key-sets.ts'
+export { holds, overlapping, union } from './db/key-sets.ts'
 /** @internal */
 export type { FenceMirror, ShardRow } from './stored/fence/mirror.ts'
 /** @internal */

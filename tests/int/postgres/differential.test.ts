@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { adviceStory, conditionStory } from '../../support/differential/advice.ts'
 import { checkSeed, newTally } from '../../support/differential/check.ts'
 import { play } from '../../support/differential/play.ts'
+import { restrictedStory } from '../../support/differential/restricted.ts'
 import { World } from '../../support/differential/world.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -33,6 +34,16 @@ it.each(['outage', 'restriction'] as const)(
     const tally = newTally()
     await play(world, conditionStory(condition), tally)
     expect(tally.answered).toBeGreaterThan(4)
+  },
+  400_000,
+)
+
+it.each(['us', 'eu'] as const)(
+  'requests that read any tenants and write one get the answers of one PostgreSQL during a restriction, in %s',
+  async (region) => {
+    const tally = newTally()
+    await play(world, restrictedStory(1, region, 60), tally)
+    expect(tally.answered).toBeGreaterThan(150)
   },
   400_000,
 )

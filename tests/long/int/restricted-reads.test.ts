@@ -6,7 +6,7 @@ import { sharedServers } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(2)
 
-it('a session without a tenant is refused what needs a restricted one, whose rows reach no forbidden log', async () => {
+it('a session without a tenant is served what needs a restricted one, whose rows reach no forbidden log', async () => {
   await using stack = new AsyncDisposableStack()
   const { regions, connect } = await startReading(stack, servers)
   await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
@@ -23,8 +23,12 @@ it('a session without a tenant is refused what needs a restricted one, whose row
   expect(await late).toMatch(/^40001 /)
 
   const cleanUp = 'delete from people p where not exists (select from members where person = p.id)'
+  expect((await app.query(cleanUp)).rowCount).toBe(0)
+  // Now there is a row to delete, which only the home can do.
+  await app.query('insert into people values (3)')
   expect(await failure(app, cleanUp)).toMatch(/^0A000 .* keeps no copy of some tenants.* members/)
-  expect(await failure(app, 'select from accounts where code = $1', [CODE[57]])).toMatch(/^0A000 .* lacks/)
+  expect(await one(app, 'select count(*)::int from people')).toBe(3)
+  expect(await one(app, 'select balance from accounts where code = $1', [CODE[57]])).toBe(1000)
   expect(await one(app, 'select count(*)::int from members where tenant = $1', [57])).toBe(1)
   expect(await one(app, 'select balance from accounts where code = $1', [CODE[1]])).toBe(0)
 

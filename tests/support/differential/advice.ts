@@ -26,6 +26,7 @@ const CLEAN_UP =
   'select pg_advisory_xact_lock(1); delete from users u where not exists (select from payments where amount = u.id)'
 const REPEATABLE = `begin isolation level repeatable read; select 1; ${TOTAL}; commit`
 const BALANCE = 'select sum(balance) from accounts where tenant = 21'
+const APART = /Confine each .* in a transaction of its own/
 const OWNED = `set meridian.rows = 'owned'; select count(*) from accounts where meridian.owns(tenant) and tenant < 21`
 
 /** Each refusal is followed by the remedies that its hint names. */
@@ -189,13 +190,24 @@ const CONDITIONS: Readonly<Record<Condition, readonly Script[]>> = {
   ],
   restriction: [
     { sql: pay(21) },
-    { sql: TOTAL, hint: /Confine each .* at the proxy of a region with a copy of every tenant/ },
-    { sql: TOTAL, login: 1, hint: /use a session without a tenant/ },
+    { sql: `${pay(1)}; ${TOTAL}; ${pay(1)}; ${REPEATABLE}` },
+    { sql: `${pay(1)}; ${TOTAL}; ${pay(1)}; ${REPEATABLE}`, login: 1 },
+    { sql: `begin; ${pay(1)}; ${TOTAL}; commit`, hint: APART },
+    { sql: `begin; with paid as (${pay(1)}) select; ${TOTAL}; commit`, hint: APART },
+    { sql: `begin; ${JOB}; ${TOTAL}; commit`, hint: APART },
+    { sql: `begin isolation level repeatable read; ${TOTAL}; ${pay(1)}; commit`, hint: APART },
+    { sql: `declare c cursor with hold for ${TOTAL}`, hint: APART },
+    { sql: `begin; declare c cursor for ${TOTAL}; fetch c; commit` },
+    { sql: `update accounts set balance = (${TOTAL}) where tenant = 1`, hint: APART },
+    { sql: 'update accounts set balance = 0 where tenant + 0 = 1', hint: APART },
+    { sql: 'update accounts set balance = 0 where tenant + 0 = 21' },
+    { sql: `create temp table kept (n int); ${TOTAL}`, hint: /Use another connection/ },
     { sql: `${BALANCE}; select take_checked(21)` },
     { sql: TOTAL, proxy: 'eu' },
-    { sql: `begin; ${pay(1)}; ${TOTAL}; commit`, proxy: 'eu', hint: /Confine each .* meridian.rows = 'owned'/ },
+    { sql: `begin; ${pay(1)}; ${TOTAL}; commit`, proxy: 'eu', hint: APART },
     { sql: `begin; ${pay(1)}; ${TOTAL} where tenant = 1; commit`, proxy: 'eu' },
     { sql: OWNED },
+    { sql: `begin; ${LOGIN}; ${BALANCE}; rollback`, login: 21, hint: /^Use two transactions/ },
     { sql: `begin; ${pay(1)}; ${BALANCE}; commit`, hint: /^Use two transactions/ },
     { sql: `${pay(1)}; ${BALANCE}` },
   ],

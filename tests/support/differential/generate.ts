@@ -9,7 +9,7 @@ const SET_TENANT = `nullif(current_setting('meridian.key', true), '')::bigint`
 const SETTINGS =
   `select coalesce(current_setting('app.who', true), ''), current_setting('timezone'), current_setting('work_mem'),
   current_setting('transaction_isolation'), ${SET_TENANT}`.replace('\n ', '')
-const PIPELINES: readonly Form[] = ['one query', 'pipelined queries', 'one sync', 'flushed', 'pipelined syncs']
+export const PIPELINES: readonly Form[] = ['one query', 'pipelined queries', 'one sync', 'flushed', 'pipelined syncs']
 
 /** `named`: it has a tenant in its login. `pool`: it names tenants as it goes. `unchanged`: it never names one. */
 type Style = 'named' | 'pool' | 'unchanged'
@@ -45,7 +45,7 @@ export function storyOf(seed: number, size: Size, oids: readonly number[]): Stor
   return { region, logins, steps }
 }
 
-const plain = (sql: string, ...values: NonNullable<Statement['values']>): Statement => ({ sql, values })
+export const plain = (sql: string, ...values: NonNullable<Statement['values']>): Statement => ({ sql, values })
 const optional = (statement: Statement): Statement => ({ ...statement, isOptional: true })
 
 /** Writes one piece of work, which begins and ends outside a transaction. */

@@ -26,6 +26,7 @@ const TABLES = `
   create table accounts (tenant bigint not null, id int, balance bigint not null, feeling mood, primary key (tenant, id));
   create table payments (tenant bigint not null, id bigserial, amount int not null, primary key (tenant, id));
   create table users (id int primary key, name text, logins bigint not null);
+  create table sites (tenant bigint not null, slug text primary key, visits int not null default 0);
   create table jobs (n int);
   create table teams (id int primary key);
   create table members (tenant bigint not null, id int, team int references teams on delete cascade, primary key (tenant, id));
@@ -49,6 +50,7 @@ const TABLES = `
 const ROWS = `select concat_ws(' ', 'account', tenant, id, balance, feeling) as line from accounts
   union all select concat_ws(' ', 'payment', tenant, amount) from payments
   union all select concat_ws(' ', 'member', tenant, id, team) from members
+  union all select concat_ws(' ', 'site', tenant, slug, visits) from sites
   union all select 'team ' || id from teams
   union all select concat_ws(' ', 'user', id, name, logins) from users`
 const JOBS = `select 'job ' || n as line from jobs`
@@ -89,7 +91,7 @@ export class World implements AsyncDisposable {
     const owns = `create schema meridian; grant usage on schema meridian to app;
       create function meridian.owns(bigint) returns boolean language sql return true;`
     const plain = await first.createDatabase(ORACLE, TABLES + owns)
-    const kinds = { tables: ['accounts', 'payments', 'members'], global: ['users', 'teams'], local: ['jobs'] }
+    const kinds = { tables: ['accounts', 'payments', 'members', 'sites'], global: ['users', 'teams'], local: ['jobs'] }
     const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', ...kinds })
     const fence = async (database: TestDatabase, at: number): Promise<void> => {
       await (
@@ -166,6 +168,7 @@ export class World implements AsyncDisposable {
       await write(
         tenant === 21 ? eu : us,
         `delete from payments where tenant = ${tenant}; delete from accounts where tenant = ${tenant};
+          delete from sites where tenant = ${tenant}; insert into sites values (${tenant}, 'site ${tenant}');
           insert into accounts select ${tenant}, id, 1000, 'sad' from generate_series(1, 3) id`,
       )
     await write(us, `delete from users; insert into users select id, 'user ' || id, 0 from generate_series(1, 3) id`)

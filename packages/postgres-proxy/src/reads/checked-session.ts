@@ -35,7 +35,10 @@ export interface CheckedSession {
     options: Readonly<{ login: ServerLogin; holdMs: number }>
   }>
   /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
-  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }>
+  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }> & {
+    /** Notes that a replay need not repeat the read that was just sent. */
+    mayLeaveOut(): void
+  }
   readonly transaction: {
     readonly hasSent: boolean
     readonly globalWrite: { readonly table: string | undefined }

@@ -50,6 +50,13 @@ export interface Demand {
   readonly floorMs: number
 }
 
+/** For each source database, by its node name: an LSN that covers all its commits from before `atMs`. */
+export interface ExpectedReceipts {
+  readonly atMs: number
+  readonly lsns: ReadonlyMap<string, number>
+}
+
+const EXPECTED_MAX = 256
 const NEVER = { completeAtMs: -Infinity, currentAtMs: -Infinity, leasedAtMs: -Infinity }
 /** The view of a database whose Meridian schema is too old to report on its copy. */
 const UNCHECKED: CopyView = {
@@ -69,7 +76,21 @@ export function isCurrent(view: CopyView, nowMs: number, { sinceMs, maxAgeMs, fl
   return nowMs < view.completeAtMs + POLL_VALID_MS && atMs >= Math.max(floorMs, sinceMs - maxAgeMs * SAFE_SHARE)
 }
 
-export function viewAfter(before: typeof NEVER, status: CopyStatus, sentAtMs: number): CopyView {
+/** Whether a database has a copy lease of the default age, so that it follows all other databases. */
+export function hasCopyLease(view: CopyView | undefined): boolean {
+  const nowMs = systemClock.nowMs()
+  return (
+    view !== undefined && isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs: COPY_LEASE.ageMs, floorMs: -Infinity })
+  )
+}
+
+/** Returns the view after a poll. @param expected receipts that may prove the copy newer than its heartbeats do, oldest first */
+export function viewAfter(
+  before: typeof NEVER,
+  status: CopyStatus,
+  sentAtMs: number,
+  expected: readonly ExpectedReceipts[] = [],
+): CopyView {
   const { isOn, state, isUnread, receipts, ageMs } = status
   const { completeAtMs, currentAtMs, leasedAtMs } = before
   const seen = {
@@ -82,7 +103,12 @@ export function viewAfter(before: typeof NEVER, status: CopyStatus, sentAtMs: nu
   }
   // An incomplete copy has no age.
   if (ageMs === null) return { ...seen, completeAtMs, currentAtMs, leasedAtMs }
-  const atMs = sentAtMs - ageMs
+  // Receipts count only if every database that the copy follows has given one.
+  const sources = Object.entries(receipts)
+  const applied = expected.findLast(
+    ({ lsns }) => sources.length > 0 && sources.every(([node, lsn = 0]) => lsn >= (lsns.get(node) ?? Infinity)),
+  )
+  const atMs = Math.max(sentAtMs - ageMs, Math.min(sentAtMs, applied?.atMs ?? -Infinity))
   return {
     ...seen,
     completeAtMs: sentAtMs,
@@ -101,6 +127,7 @@ export class CopyWatch {
   era: Era = { untilMs: -Infinity, isOver: false }
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
+  #expected: readonly ExpectedReceipts[] = []
   #isInstalled = false
   #unchecked = 0
   #hasWriter = false
@@ -139,6 +166,12 @@ export class CopyWatch {
       this.#isInstalled = true
       this.#poll(true)
     })
+  }
+
+  /** Lets the next polls look for these receipts. Not for the reading database, whose writers know only of the heartbeats. */
+  expect(receipts: ExpectedReceipts): void {
+    this.#expected = [...this.#expected.slice(1 - EXPECTED_MAX), receipts]
+    if (this.#isInstalled) this.#poll(false)
   }
 
   /** Counts a statement that ran only because the read checks are off. The next poll reports the count to the database. */
@@ -212,7 +245,9 @@ export class CopyWatch {
     }
     this.#purges = status.purges
     this.era.untilMs = sentAtMs + POLL_VALID_MS
-    this.#publish(viewAfter((isSame && this.view) || NEVER, status, sentAtMs))
+    const view = viewAfter((isSame && this.view) || NEVER, status, sentAtMs, this.#expected)
+    this.#expected = this.#expected.filter(({ atMs }) => atMs > view.currentAtMs)
+    this.#publish(view)
   }
 
   #publish(view: CopyView): void {

@@ -138,6 +138,27 @@ describe('the decision', () => {
     expect(copies.map((copy) => outcome(STATEMENTS[name], { ...situation, copy }))).toEqual(wanted)
   })
 
+  it.each<[keyof typeof STATEMENTS, Partial<Situation>, string]>([
+    ['open read', {}, 'forward'],
+    ['open read', { hasTenant: true }, 'forward'],
+    ['open read', { completeCopy: 'late' }, 'forward'],
+    ['open read', { completeCopy: 'late', isOverdue: true }, '57P03'],
+    ['open read', stays, NO],
+    ['open read', { regional: 'uses NOTIFY' }, NO],
+    ['open read', { isSerializable: true }, NO],
+    ['open write', {}, 'forward'],
+    ['open lock', {}, NO],
+    ['dynamic SQL', { hasTenant: true }, NO],
+    ['clean-up', { keepsToOwned: true }, NO],
+    ['lock', { owner: 'missing' }, 'forward'],
+    ['read', { owner: 'missing' }, 'forward'],
+    ['read', here, 'run'],
+    ['read', elsewhere, GO],
+    ['copy', { isGuarded: true }, 'run'],
+  ])('%s, %j: %s if only another owner has a complete copy', (name, situation, wanted) => {
+    expect(outcome(STATEMENTS[name], { copy: 'absent', completeCopy: 'current', ...situation })).toBe(wanted)
+  })
+
   it('never runs on rows of another owner without a current copy, never locks them, and never waits for ever', () => {
     const flags = [
       'hasPolled',
@@ -270,6 +291,16 @@ describe('a copy lease', () => {
     ['nor without a recent poll of a complete copy', moving, 12_000, 3_600_000, -Infinity, false],
   ])('%s', (_, view, nowMs, maxAgeMs, floorMs, wanted) => {
     expect(isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs, floorMs })).toBe(wanted)
+  })
+
+  it.each([
+    ['is renewed by the receipts of all sources', { us: 7, ap: 9 }, 500, 9_900],
+    ['but not before the last one is applied', { us: 7, ap: 8 }, 500, 9_500],
+    ['nor if a source has given none', { us: 7, ap: 9, sa: 1 }, 500, 9_500],
+    ['nor while the copy is incomplete', { us: 7, ap: 9 }, null, -Infinity],
+  ])('%s', (_, receipts, ageMs, wanted) => {
+    const expected = [{ atMs: 9_900, lsns: new Map(Object.entries({ us: 7, ap: 9 })) }]
+    expect(viewAfter(NEVER, { ...polled, receipts, ageMs }, 10_000, expected).leasedAtMs).toBe(wanted)
   })
 })
 

@@ -27,6 +27,12 @@ export interface Situation {
   readonly owner: Owner
   /** The state of this database's copy of other owners' tenants. `absent`: no complete copy is planned here. */
   readonly copy: 'current' | 'late' | 'absent'
+  /** The state of another owner's copy of all tenants, if this database has none. Undefined if there is no such copy. */
+  readonly completeCopy?: 'current' | 'late' | undefined
+  /** The transaction was forwarded to this complete copy, which will have the latest commits in a moment. */
+  readonly staysOnCopy?: boolean
+  /** The statement is a COPY FROM that will store no row of a tenant that this database may not hold. */
+  readonly isGuarded?: boolean
   /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
   readonly hasLatest: boolean
   /** No recent poll shows that the database is up to date with the home. */
@@ -56,7 +62,7 @@ export interface Situation {
 }
 
 export type Decision =
-  | { readonly kind: 'run' | 'look-up' | 'wait' | 'go-to-owner' | 'go-home' | 'go-back' }
+  | { readonly kind: 'run' | 'look-up' | 'wait' | 'forward' | 'go-to-owner' | 'go-home' | 'go-back' }
   | { readonly kind: 'refuse'; readonly error: SqlError }
 
 export type Judged = Pick<
@@ -72,6 +78,8 @@ export type Judged = Pick<
   | 'needsLatest'
   | 'searchesGlobal'
   | 'onlyInserts'
+  | 'opensCursor'
+  | 'targetPins'
 > & {
   readonly pins: readonly unknown[]
 }
@@ -108,6 +116,8 @@ function reasonForOwner({ locks, ownerOnly, unproven, reach }: Judged, at: Situa
   return unproven === undefined || isChosen ? undefined : RUNS_UNPROVEN
 }
 
+const needsHome = ({ locks, homeOnly }: Judged): boolean => locks.has('global') || homeOnly !== undefined
+
 /** Whether the statement must not miss a row that its owner has committed a moment ago. */
 export const needsLatest = (statement: Judged, at: Situation): boolean =>
   statement.needsLatest === true ||
@@ -118,7 +128,7 @@ export const needsLatest = (statement: Judged, at: Situation): boolean =>
  * answers such as `DELETE 0` from a copy that does not have the row yet. The function is pure.
  */
 export function decide(statement: Judged, at: Situation): Decision {
-  const { reach, writes, locks, homeOnly } = statement
+  const { reach, writes } = statement
   const forHome = at.isAtHome ? undefined : decideHome(statement, at)
   if (forHome !== undefined) return forHome
   // A statement that is tied to its region, as by NOTIFY or a local table, must go back to the session's own database.
@@ -135,19 +145,20 @@ export function decide(statement: Judged, at: Situation): Decision {
   // The fence refuses each new row of a tenant that is not here.
   if (at.hasTenant && !at.isAway && statement.onlyInserts === true && at.owner === 'unknown') return RUN
   if (reason !== undefined) return atOwner(statement, at, reason)
+  if (at.isGuarded === true) return RUN
   // From here on, a copy may serve the statement. A write goes to its owner if it can. A read uses a current copy, else goes
   // to its owner, and else waits or fails. Going to the owner of a `frozen` tenant means waiting for the fence to open.
-  const needsHome = locks.has('global') || homeOnly !== undefined
-  const mayGo = at.mayLeave && at.regional === undefined && !needsHome
+  const mayGo = at.mayLeave && at.regional === undefined && !needsHome(statement)
   if (at.owner === 'unasked' && (writes.has('tenant') || needsLatest(statement, at))) return { kind: 'look-up' }
   if (writes.has('tenant') && at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (writes.has('tenant') && at.owner === 'elsewhere') {
     if (at.regional !== undefined) return refuseRegional(at.regional)
     if (mayGo) return { kind: 'go-to-owner' }
     // The transaction cannot leave. With a copy, the write may still run here: it matches no row, or the fence refuses it.
-    if (at.copy === 'absent' || needsHome) return refuseTwoOwners('writes rows')
+    if (at.copy === 'absent' || needsHome(statement)) return refuseTwoOwners('writes rows')
   }
   if (at.copy === 'current' && !at.hasOldSnapshot) return onCopy(statement, at)
+  if (at.staysOnCopy === true && at.copy === 'late' && !at.isOverdue) return WAIT
   if (at.owner === 'unasked') return { kind: 'look-up' }
   // Leaving costs a replay of the transaction. A copy that seems `late` is polled first, because it may be current after all.
   if ((at.owner === 'elsewhere' || at.owner === 'frozen') && mayGo && (at.hasPolled || at.copy !== 'late'))
@@ -187,8 +198,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   if (at.owner === 'frozen') return at.mayLeave ? { kind: 'go-to-owner' } : RUN
   if (at.owner === 'elsewhere') {
     if (at.regional !== undefined) return refuseRegional(at.regional)
-    const needsHome = statement.locks.has('global') || statement.homeOnly !== undefined
-    return at.mayLeave && !needsHome ? { kind: 'go-to-owner' } : refuseTwoOwners(reason)
+    return at.mayLeave && !needsHome(statement) ? { kind: 'go-to-owner' } : refuseTwoOwners(reason)
   }
   // The statement's key has no row, so there is nothing to lock.
   if (at.owner === 'missing') return onCopy(statement, at)
@@ -205,7 +215,18 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   )
 }
 
-/** Waits or refuses for a statement that needs a copy, when that is absent or late, or the transaction's snapshot is too old. */
+/** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
+function whyNotForwarded(statement: Judged, at: Situation): string | undefined {
+  if (at.completeCopy === undefined) return 'no other owner has them all'
+  if (!at.mayLeave) return 'the transaction must stay here for what it writes or locks'
+  if (at.regional !== undefined) return `the transaction must stay here because it ${at.regional}`
+  if (statement.opensCursor === 'held') return 'a cursor WITH HOLD must stay here'
+  const hasOwnTargets = statement.reach === 'open' && (statement.targetPins ?? statement.unproven) !== undefined
+  const mustStay = hasOwnTargets || needsHome(statement) || at.keepsToOwned
+  return mustStay ? 'the statement must stay here for what it writes or locks' : undefined
+}
+
+/** Forwards, waits or refuses for a statement that needs a copy, when that is absent or late, or the transaction's snapshot is too old. */
 function withoutCopy(statement: Judged, at: Situation): Decision {
   const cause = `it ${causeOf(statement, at)}`
   // A statement whose tenant is known is confined already. Its transaction keeps it from the owner.
@@ -218,16 +239,22 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
       ? refuseForGood(message, `${remedy}, or use READ COMMITTED.`)
       : refuse(SQLSTATE.tryAgain, message, 'Run the transaction again.')
   }
-  if (at.copy === 'absent' && at.hasPolled && at.isAway)
-    return refuseForGood(
-      `the database that owns what this transaction writes or locks keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${remedy}. ${IN_EACH}`,
-    )
-  if (at.copy === 'absent' && at.hasPolled)
-    return refuseForGood(
-      `this database keeps no copy of some tenants, and this statement needs all: ${cause}`,
-      `${remedy}. Or use a session without a tenant, at the proxy of a region with a copy of every tenant, if there is one: see meridian tenant list.`,
-    )
+  if (at.copy === 'absent') {
+    const obstacle = whyNotForwarded(statement, at)
+    if (obstacle === undefined)
+      return at.completeCopy === 'current' || !at.isOverdue
+        ? { kind: 'forward' }
+        : refuse(
+            SQLSTATE.notNow,
+            `the region with a copy of every tenant is unreachable or behind, and this statement needs that copy: ${cause}`,
+            `See meridian status. ${remedy}.`,
+          )
+    if (at.hasPolled)
+      return refuseForGood(
+        `this database keeps no copy of some tenants, and ${obstacle}. This statement needs all: ${cause}`,
+        `${remedy}. ${at.completeCopy === undefined ? IN_EACH : 'Or read the rows with a plain SELECT, in a transaction of its own.'}`,
+      )
+  }
   if (!at.isOverdue) return WAIT
   return refuse(
     SQLSTATE.notNow,

@@ -3,7 +3,7 @@
 // row's tenant.
 
 import { isAscii } from 'node:buffer'
-import type { Bound, Named } from '@meridian/postgres/statements'
+import type { Bound, Named, StatementAnalysis } from '@meridian/postgres/statements'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import type { Row } from '../server-connection.ts'
@@ -16,17 +16,18 @@ const LOOK_UPS_MAX = 1_000
 /** The tenant that each look-up has found. Undefined: it has found no row. */
 export type Found = ReadonlyMap<string, string | undefined>
 
-/** Returns where a statement's tenants are owned, seen from the database at `address`. `key` is the key of one of them. */
-export function ownerOf(
-  named: Named | undefined,
-  found: Found,
-  address: string,
-  destinations: Destinations,
-): { owner: Owner; key?: Key } {
+/** Where a statement's tenants are owned, and a key that routes a transaction there. */
+export interface Owned {
+  readonly owner: Owner
+  readonly key?: Key
+}
+
+/** Returns where a statement's tenants are owned, seen from the database at `address`. */
+export function ownerOf(named: Named | undefined, found: Found, address: string, destinations: Destinations): Owned {
   if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
   if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
   const tenants = [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
-  let place: { owner: Owner; key?: Key } = { owner: 'here' }
+  let place: Owned = { owner: 'here' }
   let only: string | undefined
   for (const tenant of tenants) {
     if (tenant === undefined) continue
@@ -44,6 +45,9 @@ export function ownerOf(
   if (!tenants.includes(undefined)) return place
   return { owner: place.owner === 'here' ? 'missing' : 'unknown' }
 }
+
+/** Whether a statement names a row by a value that can pass to another tenant, so that no earlier look-up may stand for it. */
+export const hasReusableKey = ({ pins }: StatementAnalysis): boolean => pins.some(({ key }) => key?.isReusable === true)
 
 /** The parameters that lie in `start`, the beginning of a Bind. @param isUtf8 otherwise only ASCII is read as text */
 export function boundOf(start: Buffer, types: readonly number[], isUtf8: boolean): Bound[] {

@@ -9,7 +9,7 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import { namedBy, partsOf, usesOf } from '@meridian/postgres/statements'
-import type { AnalyzedText, Named, PerDatabase } from '@meridian/postgres/statements'
+import type { AnalyzedText, Named, PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { statement as question } from '../server-connection.ts'
@@ -24,22 +24,26 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { HOME_IS_BEHIND, RUN } from './admission.ts'
 import type { Admission } from './admission.ts'
 import { isCatalogFresh, isUtf8 } from './catalog.ts'
+import { CheckedTransaction } from './check-state.ts'
+import type { Facts, Pending } from './check-state.ts'
 import type { CheckedSession } from './checked-session.ts'
-import { COPY_EVERY_MS, isCurrent } from './copy-watch.ts'
+import { COPY_EVERY_MS, hasCopyLease, isCurrent } from './copy-watch.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide, needsLatest } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { firstStatement } from './first-statement.ts'
+import { awaitCommits, completeCopyFor, isPlainRead } from './forwarding.ts'
+import { guardedCopy } from './guarded-copy.ts'
 import { OpenPortals, settingChanged } from './open-portals.ts'
 import type { Reliance } from './open-portals.ts'
-import { boundOf, lookUpList, namesOnly, ownerOf, tenantIn } from './owners.ts'
-import type { Found } from './owners.ts'
+import { OwnerSearch } from './owner-search.ts'
+import { boundOf, hasReusableKey, lookUpList, namesOnly, ownerOf, tenantIn } from './owners.ts'
+import type { Found, Owned } from './owners.ts'
 import { decideUses } from './per-database.ts'
 import { RemoteWrite } from './remote-write.ts'
 import { SettingValues } from './setting-values.ts'
 import { ReadSettings, SETTINGS_SQL } from './settings.ts'
 import { SqlPrepared } from './sql-prepared.ts'
-import { StatementCounter } from './statement-counter.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
@@ -72,70 +76,6 @@ function firstSeenMs({ verdict: analysis }: AnalyzedText, arrivedAtMs: number): 
   return FIRST_SEEN_MS.get(analysis) ?? arrivedAtMs
 }
 
-/** Whether a database has a copy lease of the default age, so that it follows all other databases. */
-function hasCopyLease(view: CopyView | undefined): boolean {
-  const nowMs = systemClock.nowMs()
-  return (
-    view !== undefined && isCurrent(view, nowMs, { sinceMs: nowMs, maxAgeMs: COPY_LEASE.ageMs, floorMs: -Infinity })
-  )
-}
-
-/** What the checks know of a transaction. */
-class CheckedTransaction {
-  /** The address of the transaction's database. */
-  address: string | undefined
-  hops = 0
-  regional: string | undefined
-  hasLocked = false
-  /** The state of the copy when the transaction's first statement may have taken a snapshot. */
-  snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
-  /** The results of look-ups in a current copy, which need not be repeated at the owner. */
-  found: Map<string, string | undefined> | undefined
-  /** For each write that is not answered: its only look-up, if that alone names its tenant. */
-  writing: (string | undefined)[] = []
-  /** When the transaction began to use its database. */
-  sinceMs = -Infinity
-  /** When the client's last statement arrived. A replay keeps this time. */
-  arrivedAtMs: number | undefined
-  /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
-  isSnapshotFinal = false
-  /** The proxy has replayed the transaction at the home for a global write, before the fence could ask for that. */
-  wasSentHome = false
-  portals: OpenPortals | undefined
-  readonly counter = new StatementCounter()
-}
-
-/** The statement that is being judged. */
-interface Pending {
-  readonly sinceMs: number
-  found?: Found | undefined
-  /** The copy had every earlier commit when `found` was looked up. */
-  isFoundLatest?: boolean
-  /** The home has what the present database has committed. */
-  isHomeCurrent?: boolean
-  /** The statement uses no other tenant than the one that its session has named. */
-  isOwn?: boolean
-  analyzed?: AnalyzedText | undefined
-  named?: Named | undefined
-  /** The analysis under the session's settings, if the statement may be read later, and may run here only because of them. */
-  narrowed?: AnalyzedText | undefined
-  /** The name of the portal, if the statement is a Bind. */
-  portal?: string | undefined
-  /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
-  perDatabase?: AnalyzedText | undefined
-  /** What keeps the session in its database. */
-  obstacles?: readonly string[]
-  /** The checks are off, and would have stepped in. */
-  isUnchecked?: boolean
-}
-
-interface Facts {
-  readonly statement: Statement
-  readonly copy: CopyWatch
-  readonly view: CopyView
-  readonly pending: Pending
-}
-
 /** Gathers what `decide` needs to know about the statements of one session, and lets its writes wait for the reading database. */
 export class ReadCheck {
   readonly #session: CheckedSession
@@ -165,6 +105,11 @@ export class ReadCheck {
     if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
     return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
+  }
+
+  /** The Query that must be sent in place of the statement that has just been admitted, if any. */
+  get guardedQuery(): Buffer | undefined {
+    return this.#pending?.guardedQuery
   }
 
   /** Decides what becomes of the client's current statement. The session calls this again after each wait. */
@@ -298,6 +243,9 @@ export class ReadCheck {
     const [session, transaction, pending] = [this.#session, this.#transaction, this.#pending]
     this.#pending = undefined
     const analysis = pending?.analyzed?.verdict
+    transaction.search?.end(pending?.named)
+    // Reads of different owners may alternate, so only the hops for one statement are limited.
+    if (transaction.isForwarded && !session.isReplaying) transaction.hops = 0
     if (analysis?.hasUnknownName === true) this.#values.forgetMissing()
     if (!isRefused) {
       this.#notePortals(statement, pending)
@@ -318,6 +266,7 @@ export class ReadCheck {
     if (statement.shape.isAtomic || analysis.reach !== 'none') this.#noteSnapshot(copy.view)
     transaction.isSnapshotFinal ||= statement.shape.isAtomic || analysis.reach !== 'none'
     transaction.regional ??= analysis.regional
+    transaction.mayHaveWritten ||= analysis.writes.has('tenant')
     transaction.hasLocked ||= analysis.locks.size > 0
     if (this.#write.note(analysis)) {
       const { tenants, lookUps } = pending?.named ?? {}
@@ -325,6 +274,7 @@ export class ReadCheck {
     }
     if (analysis.reach !== 'none' && this.#isOn(copy.view) && pending?.isOwn !== true)
       session.transaction.permit?.reads(copy.era)
+    if (pending?.mayLeaveOut === true) session.recorder.mayLeaveOut()
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */
@@ -373,6 +323,7 @@ export class ReadCheck {
     const nowMs = systemClock.nowMs()
     const pending = (this.#pending ??= { sinceMs: nowMs })
     this.#arrive(pending)
+    pending.mayLeaveOut = false
     pending.portal = session.client.reader.type === CLIENT.bind ? this.#portalName() : undefined
     const { view } = copy
     const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
@@ -427,15 +378,18 @@ export class ReadCheck {
     pending: Pending,
     view: CopyView | undefined,
   ): Admission | undefined {
-    const { tenancy, destinations, recorder, isReplaying } = this.#session
+    const { tenancy, destinations, recorder, isReplaying, server } = this.#session
     pending.isOwn = false
     if (tenancy.current === undefined || this.#mayNeedHome(analyzed, view)) return undefined
     if (tenancy.isVisiting) {
       // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
-      const { writes, ownerOnly, unproven } = analyzed.verdict
+      const { reach, writes, ownerOnly, unproven } = analyzed.verdict
       const wasRerouted = (recorder.reroutes > 0 || this.#transaction.wasSentHome) && this.#isAtHome
       const isWriting = isReplaying || this.#session.transaction.globalWrite.table !== undefined
       if (!wasRerouted || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
+      // The check at the commit would come too late for a read that has found none of a restricted tenant's rows.
+      const hasAllRows = view?.state === 'complete' || view?.state === 'coming'
+      if (reach !== 'none' && !hasAllRows && !destinations.hasCopyAt(tenancy.current, server.address)) return undefined
     }
     const named = this.#namedBy(statement, analyzed)
     if (named === 'incomplete') return { kind: 'incomplete' }
@@ -466,7 +420,7 @@ export class ReadCheck {
   /** Decides for one part of a statement. It gathers costly facts only when needed: settings, then owners, then obstacles. */
   #check(analyzed: AnalyzedText, facts: Facts): Admission {
     const session = this.#session
-    const { destinations, server, exchange } = session
+    const { exchange } = session
     const [{ verdict: analysis }, { statement, view, pending }] = [analyzed, facts]
     const isOn = this.#isOn(view)
     const needsSettings =
@@ -476,25 +430,34 @@ export class ReadCheck {
     const { maxAgeMs, isKnown } = this.#settings
     if (!isKnown && isOn && needsSettings && !session.hasFailed) return this.#askSettings(view)
     if (maxAgeMs instanceof SqlError && isOn && analysis.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
+    const { copyTenant } = analysis
+    const isGuarded = copyTenant !== undefined && session.client.reader.type === CLIENT.query
     const general = this.#situation(analyzed, facts)
+    pending.guardedQuery =
+      isGuarded && isOn && view.state !== 'complete' ? guardedCopy(statement.sql ?? '', copyTenant) : undefined
     // Most reads run whoever owns their rows.
     const onlyReads = !analysis.writes.has('tenant') && analysis.unproven === undefined && analysis.needsLatest !== true
-    if (onlyReads && decide(analysis, general).kind === 'run') return RUN
+    const runsAnywhere = onlyReads && decide(analysis, general).kind === 'run'
+    pending.mayLeaveOut = isOn && this.#mayLeaveOut(analysis, facts)
+    // A read from a copy that may be stale is repeated at its owner, where a different result prevents a lost update.
+    const mayBeStale = runsAnywhere && pending.mayLeaveOut && !this.#transaction.isForwarded
+    if (runsAnywhere && !mayBeStale) return RUN
     const named = this.#namedBy(statement, analyzed)
     if (named === 'incomplete') return { kind: 'incomplete' }
     pending.named = named
-    // A row that an earlier look-up missed may have arrived since.
-    if (
-      general.hasLatest &&
-      pending.isFoundLatest === false &&
-      pending.found?.values().some((tenant) => tenant === undefined)
-    )
-      pending.found = undefined
-    const found = pending.found ?? (general.isReading ? undefined : this.#transaction.found)
-    const { owner, key } = ownerOf(named, found ?? NONE, server.address, destinations)
+    const owned = this.#ownerOf(analysis, general, facts)
+    if ('kind' in owned) return owned
+    const { owner, key } = owned
+    if (mayBeStale) {
+      pending.mayLeaveOut = owner !== 'elsewhere'
+      return owner === 'unasked' ? this.#carryOut({ kind: 'look-up' }, facts, key, true) : RUN
+    }
     const situation: Situation = {
       ...general,
       owner: owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owner,
+      completeCopy: pending.completeCopy?.state,
+      mayLeave: general.mayLeave && !(pending.completeCopy !== undefined && this.#transaction.mayHaveWritten),
+      isGuarded,
     }
     const decision = decide(analysis, situation)
     if (!isOn) {
@@ -511,7 +474,10 @@ export class ReadCheck {
     // Earlier responses may end the transaction, or show that it has written.
     if (!exchange.isAnswered) return AGAIN
     const hasLease = situation.copy === 'current'
-    const leaves = decision.kind === 'go-home' || (decision.kind === 'go-to-owner' && owner === 'elsewhere')
+    const leaves =
+      decision.kind === 'go-home' ||
+      decision.kind === 'forward' ||
+      (decision.kind === 'go-to-owner' && owner === 'elsewhere')
     if (!leaves || !session.watch.mayHaveObstacle || session.hasFailed)
       return this.#carryOut(decision, facts, key, hasLease)
     // Obstacles are session state that cannot move to another database, such as temporary tables.
@@ -523,6 +489,42 @@ export class ReadCheck {
     const staying = decide(analysis, { ...situation, mayLeave: false })
     if (staying.kind === 'refuse') return { kind: 'refuse', error: cannotLeave(obstacles) }
     return this.#carryOut(staying, facts, key, hasLease)
+  }
+
+  /** Finds the owner of a statement's rows, and a complete copy if this database lacks one. It may first have to ask the database. */
+  #ownerOf(analysis: StatementAnalysis, at: Situation, { view, pending }: Facts): Owned | Admission {
+    const [session, transaction, { named }] = [this.#session, this.#transaction, pending]
+    // A row that an earlier look-up missed may have arrived since.
+    if (
+      at.hasLatest &&
+      pending.isFoundLatest === false &&
+      pending.found?.values().some((tenant) => tenant === undefined)
+    )
+      pending.found = undefined
+    const isReusable = hasReusableKey(analysis)
+    const found = pending.found ?? (at.isReading || isReusable ? undefined : transaction.found) ?? NONE
+    const owned = ownerOf(named, found, session.server.address, session.destinations)
+    const lacksRows = this.#isOn(view) && at.copy === 'absent' && owned.owner !== 'here' && owned.owner !== 'unasked'
+    pending.completeCopy = lacksRows ? completeCopyFor(session, pending.sinceMs) : undefined
+    if (owned.owner !== 'missing' || named === undefined || session.hasFailed) return owned
+    // An application that chooses its own keys may insert a row before its parent, if the foreign key is deferred.
+    if (isReusable && at.hasTenant && analysis.onlyInserts === true) return { owner: 'unknown' }
+    if (pending.visible === undefined) return this.#askVisibility(analysis, view, pending)
+    // A view or a SECURITY DEFINER function may reach a row that the session itself cannot read.
+    if (pending.visible === 'none') return { owner: 'unknown' }
+    if (!lacksRows || pending.completeCopy !== undefined || at.keepsToOwned) return owned
+    if (!at.mayLeave || at.regional !== undefined) return owned
+    return (transaction.search ??= new OwnerSearch()).next(session, analysis, named, found, pending.visible === 'all')
+  }
+
+  /** Whether a statement is a read that a replay can leave out, in a transaction whose next database may lack its rows. */
+  #mayLeaveOut(analysis: StatementAnalysis, { statement, view }: Facts): boolean {
+    const { exchange, recorder, destinations, hasFailed } = this.#session
+    const { keepsSnapshot, keepsToOwned } = this.#settings
+    if (exchange.isIdle || hasFailed || recorder.hasWritten || keepsSnapshot || keepsToOwned) return false
+    if (!statement.shape.isAtomic || analysis.targetPins !== undefined || !isPlainRead(analysis)) return false
+    if (view.state === 'absent') return !analysis.touches.has('global') || this.#isAtHome
+    return destinations.owners.some(({ holdsAll }) => !holdsAll)
   }
 
   /**
@@ -558,18 +560,29 @@ export class ReadCheck {
 
   /** Turns a decision into an admission for the session. @param key the key of a tenant that the statement names */
   #carryOut(decision: Decision, { copy, view, pending }: Facts, key: Key | undefined, hasLease: boolean): Admission {
-    const { destinations, tenancy } = this.#session
+    const [session, transaction] = [this.#session, this.#transaction]
+    const { destinations, tenancy } = session
     switch (decision.kind) {
       case 'run':
         return RUN
       case 'refuse':
         return decision
       case 'wait':
-        return this.#wait(copy, pending)
+        return transaction.isForwarded
+          ? awaitCommits(session, session.server.address, pending.sinceMs)
+          : this.#wait(copy, pending)
+      case 'forward': {
+        const { completeCopy } = pending
+        if (completeCopy === undefined) throw new Error('a statement is forwarded without a complete copy')
+        if (completeCopy.state === 'late') return awaitCommits(session, completeCopy.address, pending.sinceMs)
+        transaction.isForwarded = true
+        return { kind: 'route', key: completeCopy.key, otherwise: cannotGo() }
+      }
       case 'go-home':
         return this.#goHome(pending)
       case 'go-back':
       case 'go-to-owner':
+        transaction.isForwarded ||= view.state === 'absent'
         return {
           kind: 'route',
           key: destinations.routedKey(decision.kind === 'go-back' ? tenancy.current : key),
@@ -600,10 +613,10 @@ export class ReadCheck {
     if (isFirst) transaction.sinceMs = pending.sinceMs
     else if (tenancy.current === undefined || tenancy.isVisiting) transaction.hops++
     transaction.address = server.address
-    transaction.hasLocked = false
+    transaction.hasLocked = transaction.mayHaveWritten = false
     transaction.portals = undefined
     transaction.snapshot = undefined
-    pending.found = undefined
+    pending.found = pending.visible = undefined
   }
 
   #hasLatest({ currentAtMs }: CopyView): boolean {
@@ -629,6 +642,7 @@ export class ReadCheck {
       hasTenant: tenancy.current !== undefined,
       isReading: server.address === destinations.reading.address,
       copy: this.#isCurrent(view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late',
+      staysOnCopy: transaction.isForwarded && hasCopyLease(view),
       hasPolled: view.polledAtMs >= sinceMs,
       mayOwnAll: view.state === 'owner',
       isOverdue: nowMs - sinceMs > upstream.options.holdMs,
@@ -648,19 +662,22 @@ export class ReadCheck {
 
   /**
    * Whether the copy is recent enough for this session. Writers wait only for the reading database. So any other must be
-   * newer than the transaction, unless a named session allows old rows.
+   * newer than the transaction, unless a named session allows old rows. A forwarded transaction under READ COMMITTED reads
+   * even its own region's tenants from the copy, which must therefore be newer than each statement.
    */
   #isCurrent(view: CopyView, nowMs: number, sinceMs: number): boolean {
     const { destinations, server, tenancy } = this.#session
     const { reading } = destinations
-    const { maxAgeMs, allowsOld } = this.#settings
+    const { maxAgeMs, allowsOld, keepsSnapshot } = this.#settings
+    const { isForwarded, arrivedAtMs = sinceMs, sinceMs: beganAtMs } = this.#transaction
+    const neededAtMs = isForwarded && !keepsSnapshot ? arrivedAtMs : beganAtMs
     const acceptsOldRows = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
     const floorMs =
       server.address === reading.address
         ? Math.max(this.#write.floorMs, reading.sinceMs)
         : acceptsOldRows
           ? this.#write.lastCommitOutside(server.address)
-          : this.#transaction.sinceMs
+          : neededAtMs
     return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })
   }
 
@@ -708,6 +725,14 @@ export class ReadCheck {
   #askValues(view: CopyView, queries: readonly string[]): Admission {
     return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(queries)], (rows) => {
       for (const [at, sql] of queries.entries()) this.#values.answers.set(sql, tenantIn(rows[at]))
+    })
+  }
+
+  #askVisibility({ pins }: StatementAnalysis, view: CopyView, pending: Pending): Admission {
+    const queries = [...new Set(pins.flatMap(({ key }) => key?.mayHideSql ?? []))]
+    return this.#ask(view, COPY_LEASE.lookUpSql, [lookUpList(queries)], (rows) => {
+      const mayHide = rows.map((row) => tenantIn(row))
+      pending.visible = mayHide.includes(undefined) ? 'none' : mayHide.includes('true') ? 'some' : 'all'
     })
   }
 

@@ -17,6 +17,7 @@ import { admissionOf } from './admission.ts'
 import { CANCELED, cancellationOf, failHeld, unlessCanceled } from './cancel.ts'
 import { holdCommit } from './commit.ts'
 import type { SessionContext } from './context.ts'
+import { countRefusal } from './count-refusal.ts'
 import { prepareMissing } from './missing-statements.ts'
 import { findTenant, followTenant, isRepeated, leadTo, nameTenant } from './naming.ts'
 import type { Scope } from './naming.ts'
@@ -151,6 +152,7 @@ function whilePassing(session: SessionContext): boolean {
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
   if (isSent && statement !== undefined) session.reads.sent(statement, refusal !== undefined)
+  if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   return isSent
 }
 
@@ -267,7 +269,8 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
-  if (translated !== undefined) return sendInPlace(session, translated)
+  const replacement = translated ?? session.reads.guardedQuery
+  if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true
 }
@@ -299,6 +302,7 @@ function refuse(session: SessionContext, error: SqlError): true {
   session.transaction.dropReportedTenant()
   session.tenancy.takeBack()
   if (session.watch.statement?.effect !== undefined) session.transaction.boundaries.refused()
+  countRefusal(session, error, session.watch.statement)
   return sendInPlace(session, session.refusals.standIn(session.client.reader, error, begins))
 }
 

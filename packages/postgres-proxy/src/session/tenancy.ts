@@ -74,9 +74,18 @@ export class Tenancy {
     return this.#visitOrigin !== undefined && this.isAwayFrom(this.#visitOrigin.key)
   }
 
+  /** Whether routing the transaction by this key would end its visit, and bring it back to where it began. */
+  returnsBy(key: Key): boolean {
+    return this.#visitOrigin !== undefined && !this.#areApart(this.#visitOrigin.key, key)
+  }
+
   /** Whether the transaction is placed in another database than that of this key. */
   isAwayFrom(key: Key | undefined): boolean {
-    const [there, here] = [this.#destinations.find(key), this.#destinations.find(this.#upstream.key)]
+    return this.#areApart(key, this.#upstream.key)
+  }
+
+  #areApart(key: Key | undefined, other: Key | undefined): boolean {
+    const [there, here] = [this.#destinations.find(key), this.#destinations.find(other)]
     // `find` returns a string, the reason, for a key that has no database at the moment.
     return typeof there === 'string' || typeof here === 'string' || there.clientAddress !== here.clientAddress
   }

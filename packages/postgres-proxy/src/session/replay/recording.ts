@@ -4,6 +4,7 @@ import type { MessageReader } from '../../wire/message-reader.ts'
 import { CLIENT, Fields, IDLE, messagesOf, SERVER } from '../../wire/messages.ts'
 import { Outbox } from '../../wire/outbox.ts'
 import { endsBatch } from '../exchange.ts'
+import { withoutFinishedReads } from './finished-reads.ts'
 
 /** Limit for the messages of a transaction in both directions, bytes. */
 export const RECORDING_BYTES_MAX = 1024 * 1024
@@ -39,6 +40,9 @@ export class Recorder {
   readonly #received = new Outbox()
   /** How many more bytes may be recorded. 0 means that the recording is dropped. */
   #room = 0
+  #sentCount = 0
+  /** The positions of the messages for which {@link mayLeaveOut} was called. */
+  #reads: number[] | undefined
   #readyCount = 0
   #hasEnded = false
   #firstTag: string | undefined
@@ -75,16 +79,24 @@ export class Recorder {
   forget(): void {
     this.#sent.clear()
     this.#received.clear()
-    this.#room = 0
+    this.#room = this.#sentCount = 0
+    this.#reads = undefined
   }
 
   /** Records the client's current message, which is going to the database. */
   sending(reader: MessageReader): void {
+    this.#sentCount++
     if (!this.#reserve(reader.size) || !reader.share(this.#sent)) this.forget()
   }
 
   sent(whole: Buffer): void {
+    this.#sentCount++
     if (this.#reserve(whole.length)) this.#sent.add(whole)
+  }
+
+  /** Notes that the Query or Bind that was just sent is a read that a replay need not repeat, once the client has its result. */
+  mayLeaveOut(): void {
+    if (this.isKept) (this.#reads ??= []).push(this.#sentCount - 1)
   }
 
   received(bytes: Buffer): void {
@@ -124,11 +136,11 @@ export class Recorder {
     return received.length === 0 && !isSilent ? undefined : { sent, received }
   }
 
-  /** Returns the recording like `read`, and forgets it. */
+  /** Returns the recording like `read`, but without the reads that need not be repeated, and forgets it. */
   take(): Recording | undefined {
-    const recording = this.read()
+    const [recording, reads = []] = [this.read(), this.#reads]
     this.forget()
-    return recording
+    return recording && withoutFinishedReads(recording, reads)
   }
 
   get #isBlock(): boolean {

@@ -18,6 +18,7 @@ import { abort } from '../abort.ts'
 import { AbortedTransaction } from '../aborted-transaction.ts'
 import { CANCELED, unlessCanceled } from '../cancel.ts'
 import type { SessionContext } from '../context.ts'
+import { countRefusal } from '../count-refusal.ts'
 import { askOwn, ROLLBACK } from '../own-queries.ts'
 import { PASSING } from '../phase.ts'
 import type { Reroute, Resumed } from '../phase.ts'
@@ -26,7 +27,7 @@ import { namedTooLate } from '../tenancy.ts'
 import { usesLocal } from '../visit.ts'
 import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
-import { failedReplay, Replay, withSetting } from './replay.ts'
+import { failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { kindOf } from './statistics.ts'
 
@@ -93,6 +94,7 @@ export function reroute(session: SessionContext, { key, isGlobal, error }: Rerou
   visited.push(key)
   const obstacle = isCircle ? permanentRefusal(false) : relocate(session, key, isGlobal ? 'global' : 'rows', error)
   if (obstacle === undefined || !session.upstream.isOwnedElsewhere(key)) return
+  countRefusal(session, obstacle, session.refusals.suspect)
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
 }
 
@@ -118,7 +120,9 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const { recorder, tenancy, watch, server, exchange } = session
   const { unnamed } = recorder
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
-  const taken = session.client.reader.isInMessage ? undefined : recorder.take()
+  const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
+  // A transaction that returns to its session's database may use local tables again.
+  const taken = recorded && withoutSetting(recorded, GLOBAL_WRITES.relocated, 'on')
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
   // A driver that waits for a description has prepared its first statement before the recording began.
   const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
@@ -142,7 +146,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const use = statements
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
     .find(Boolean)
-  if (use !== undefined && isOwnedElsewhere) return usesLocal(use)
+  if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)
 
   const { isSkipping } = exchange
   // No ReadyForQuery has reported a BEGIN in the open batch yet.
@@ -158,6 +162,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
 
   /** Gives the replay up after the rollback: the client sees its transaction fail with this error. */
   const failWith = (error: SqlError): Resumed => {
+    countRefusal(session, error, refusal === undefined ? watch.statement : session.refusals.suspect)
     session.toClient.add(replaced(heldBack, refusal, error))
     const aborted = AbortedTransaction.after(error, status, isSkipping)
     // Without a refusal to replace, the error answers the next message of the client.
@@ -221,6 +226,7 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
         'it gets other answers there each time, as from now(), nextval(), or a write that ROLLBACK TO has undone',
       )
     : ((wasChecking ? replay.refusal : undefined) ?? failedReplay(why, wasChecking))
+  countRefusal(session, error, undefined)
   session.enter(PASSING)
   if (!wasChecking || replay.hasPrepared || session.exchange.isSkipping) return session.events.onEnd(error)
   // The replayed BEGIN has failed too. The client is in a block all the same, so what it sends next must not run by itself.

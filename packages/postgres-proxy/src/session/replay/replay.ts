@@ -60,6 +60,18 @@ export function withSetting({ sent, received }: Recording, name: string, value: 
   return { sent: [...messagesOf(statement(set, [])), ...sent], received: [...answers, ...received] }
 }
 
+/** Undoes {@link withSetting}, if an earlier replay has put that setting before the transaction. */
+export function withoutSetting(recording: Recording, name: string, value: string): Recording {
+  const [{ sent, received }, set] = [recording, `set local ${name} = '${value}'`]
+  const text = sent[0]?.[0] === CLIENT.query ? new Fields(sent[0]).string() : ''
+  if (text.startsWith(`${set}; `))
+    return { sent: sent.with(0, message(CLIENT.query, text.slice(`${set}; `.length))), received: received.slice(1) }
+  // Each of these messages has one response.
+  const added = messagesOf(statement(set, []))
+  const isAdded = added.every((whole, at) => sent[at]?.equals(whole) === true)
+  return isAdded ? { sent: sent.slice(added.length), received: received.slice(added.length) } : recording
+}
+
 /** Returns the error that ends a session whose replay cannot go on. @param wasChecking nothing was sent that could commit */
 export const failedReplay = (why: string, wasChecking: boolean): SqlError =>
   wasChecking

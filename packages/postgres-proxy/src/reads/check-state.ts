@@ -1,0 +1,80 @@
+// The state that `ReadCheck` keeps while it decides in which database a transaction's statements may run. A look-up is a
+// query for the tenant of a row that a statement names by its key. The home is the database that owns the global tables.
+
+import type { AnalyzedText, Named } from '@meridian/postgres/statements'
+import type { Statement } from '../sql/statements.ts'
+import type { CopyView, CopyWatch } from './copy-watch.ts'
+import type { CompleteCopy } from './forwarding.ts'
+import type { OpenPortals } from './open-portals.ts'
+import type { OwnerSearch } from './owner-search.ts'
+import type { Found } from './owners.ts'
+import { StatementCounter } from './statement-counter.ts'
+
+/** What the checks know of a transaction. */
+export class CheckedTransaction {
+  /** The address of the transaction's database. */
+  address: string | undefined
+  hops = 0
+  regional: string | undefined
+  hasLocked = false
+  /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
+  mayHaveWritten = false
+  /** The state of the copy when the transaction's first statement may have taken a snapshot. */
+  snapshot: { readonly view: CopyView; readonly atMs: number } | undefined
+  /** The results of look-ups in a current copy, which need not be repeated at the owner. */
+  found: Map<string, string | undefined> | undefined
+  /** For each write that is not answered: its only look-up, if that alone names its tenant. */
+  writing: (string | undefined)[] = []
+  /** When the transaction began to use its database. */
+  sinceMs = -Infinity
+  /** When the client's last statement arrived. A replay keeps this time. */
+  arrivedAtMs: number | undefined
+  /** A statement of the client has used the snapshot, or the proxy has renewed the snapshot. */
+  isSnapshotFinal = false
+  /** The proxy has replayed the transaction at the home for a global write, before the fence could ask for that. */
+  wasSentHome = false
+  /** The transaction has left a database that lacks some tenants. */
+  isForwarded = false
+  search: OwnerSearch | undefined
+  portals: OpenPortals | undefined
+  readonly counter = new StatementCounter()
+}
+
+/** The statement that is being judged. */
+export interface Pending {
+  readonly sinceMs: number
+  found?: Found | undefined
+  /** Which rows the look-ups can see: `all`, `some` under row-level security, or `none` for lack of a privilege. */
+  visible?: 'all' | 'some' | 'none' | undefined
+  /** The copy had every earlier commit when `found` was looked up. */
+  isFoundLatest?: boolean
+  /** The home has what the present database has committed. */
+  isHomeCurrent?: boolean
+  /** The statement uses no other tenant than the one that its session has named. */
+  isOwn?: boolean
+  analyzed?: AnalyzedText | undefined
+  named?: Named | undefined
+  /** The analysis under the session's settings, if the statement may be read later, and may run here only because of them. */
+  narrowed?: AnalyzedText | undefined
+  /** The name of the portal, if the statement is a Bind. */
+  portal?: string | undefined
+  /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
+  perDatabase?: AnalyzedText | undefined
+  /** The database to which the statement can be forwarded. */
+  completeCopy?: CompleteCopy | undefined
+  /** A replay of the transaction need not repeat the statement. */
+  mayLeaveOut?: boolean
+  /** The Query to send in place of the client's COPY FROM. */
+  guardedQuery?: Buffer | undefined
+  /** What keeps the session in its database. */
+  obstacles?: readonly string[]
+  /** The checks are off, and would have stepped in. */
+  isUnchecked?: boolean
+}
+
+export interface Facts {
+  readonly statement: Statement
+  readonly copy: CopyWatch
+  readonly view: CopyView
+  readonly pending: Pending
+}

@@ -1,0 +1,60 @@
+// After a tenant is restricted to eu-west, the database of us-east lacks its rows, and cannot answer
+// `SELECT count(*) FROM accounts`. If another owner keeps a copy of every tenant, the transaction is forwarded there.
+//
+// The statement waits in the proxy until that copy has every commit from before it arrived, and only then leaves. So even
+// a REPEATABLE READ snapshot has those commits, and an outage of the other region fails the statement, but not its session.
+
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import type { Key } from '@meridian/topology'
+import type { Admission } from './admission.ts'
+import type { CheckedSession } from './checked-session.ts'
+import { COPY_EVERY_MS, hasCopyLease, isCurrent } from './copy-watch.ts'
+
+/** Another database that has the rows of all tenants. */
+export interface CompleteCopy {
+  readonly address: string
+  /** A key that routes a transaction to the database. */
+  readonly key: Key
+  /** Whether the database has every commit from before the statement arrived. */
+  readonly state: 'current' | 'late'
+}
+
+/** Chooses the nearest complete copy that follows all owners, or else any. @param sinceMs when the statement arrived */
+export function completeCopyFor(session: CheckedSession, sinceMs: number): CompleteCopy | undefined {
+  const { destinations, server, upstream } = session
+  const candidates = destinations.owners
+    .filter(({ holdsAll, address }) => holdsAll && address !== server.address)
+    .map(({ address, key }) => ({ address, key, view: destinations.watch(address, upstream.options.login).copy.view }))
+    .toSorted((a, b) => destinations.link(a.address).distanceMs - destinations.link(b.address).distanceMs)
+  const chosen = candidates.find(({ view }) => hasCopyLease(view)) ?? candidates[0]
+  if (chosen === undefined) return undefined
+  const { address, key, view } = chosen
+  const demand = { sinceMs, floorMs: sinceMs, maxAgeMs: COPY_LEASE.ageMs }
+  return {
+    address,
+    key,
+    state: view !== undefined && isCurrent(view, systemClock.nowMs(), demand) ? 'current' : 'late',
+  }
+}
+
+/** Makes a statement wait for the next poll of a copy that must have every commit from before `sinceMs`. */
+export function awaitCommits({ destinations, upstream }: CheckedSession, address: string, sinceMs: number): Admission {
+  const until = (signal: AbortSignal): Promise<void> => {
+    const { login } = upstream.options
+    const { copy } = destinations.watch(address, login)
+    if (address !== destinations.reading.address && hasCopyLease(copy.view))
+      destinations.receipts.request(address, sinceMs, login)
+    return copy.next('reader', sinceMs, COPY_EVERY_MS, signal)
+  }
+  return { kind: 'wait', until }
+}
+
+/** Whether a statement reads rows of tenants, and leaves nothing behind on which the rest of its transaction could depend. */
+export function isPlainRead(analysis: StatementAnalysis): boolean {
+  const { reach, writes, locks, perDatabase, regional, unproven, ownerOnly, homeOnly, opensCursor } = analysis
+  if (reach === 'none' || analysis.isOpaque || analysis.changesSettings || analysis.readsCursor) return false
+  if (writes.size + locks.size + perDatabase.length > 0) return false
+  return (regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
+}

@@ -1,0 +1,57 @@
+// A replay normally repeats every statement of its transaction. That fails for `BEGIN; SELECT count(*) FROM accounts;
+// UPDATE accounts ...` if only eu-west can answer the SELECT, and only us-east can run the UPDATE. Under READ COMMITTED,
+// each statement has its own snapshot, so a read whose result the client already has can be left out of the replay.
+
+import { portalName } from '../../wire/bind.ts'
+import { CLIENT, Fields, HEADER_BYTES, SERVER } from '../../wire/messages.ts'
+import { Exchange } from '../exchange.ts'
+import type { Recording } from './recording.ts'
+
+/** Returns the responses to each message that has been answered in full. A Flush has none. */
+function responsesByMessage({ sent, received }: Recording): Map<number, Buffer[]> {
+  const exchange = new Exchange()
+  const answerable = [...sent.keys()].filter((at) => sent[at]?.[0] !== CLIENT.flush)
+  for (const whole of sent) exchange.sent(whole.readUInt8())
+  const byMessage = new Map<number, Buffer[]>()
+  let responses: Buffer[] = []
+  for (const whole of received) {
+    const { unanswered } = exchange
+    exchange.received(whole.readUInt8(), whole[0] === SERVER.ready ? whole.toString('latin1', HEADER_BYTES) : '')
+    responses.push(whole)
+    if (exchange.unanswered === unanswered) continue
+    byMessage.set(answerable.at(-unanswered) ?? -1, responses)
+    responses = []
+  }
+  return exchange.isLost ? new Map() : byMessage
+}
+
+/** Returns the positions of a Query, or of a Bind with the Describe and the Execute of its portal, if those follow at once. */
+function messagesOfRead(sent: readonly Buffer[], start: number): number[] {
+  const first = sent[start]
+  if (first?.[0] !== CLIENT.bind) return first?.[0] === CLIENT.query ? [start] : []
+  const [portal, positions] = [portalName(first), [start]]
+  for (let at = start + 1, whole = sent[at]; whole !== undefined; whole = sent[++at]) {
+    if (whole[0] === CLIENT.execute && portalName(whole) === portal) return [...positions, at]
+    if (whole[0] === CLIENT.describe && new Fields(whole).string() === `P${portal}`) positions.push(at)
+    else if (whole[0] !== CLIENT.flush) break
+  }
+  return []
+}
+
+/**
+ * Removes reads and their responses from a recording. A read stays if it has failed, or its portal has more rows.
+ *
+ * @param reads the positions in `sent` of the Query or Bind of each read that may be left out
+ */
+export function withoutFinishedReads(recording: Recording, reads: readonly number[]): Recording {
+  if (reads.length === 0) return recording
+  const { sent, received } = recording
+  const byMessage = responsesByMessage(recording)
+  const responsesTo = (positions: readonly number[]): Buffer[] => positions.flatMap((at) => byMessage.get(at) ?? [])
+  const finished = reads
+    .map((start) => messagesOfRead(sent, start))
+    .filter((positions) => responsesTo(positions).some(([type]) => type === SERVER.commandComplete))
+    .flat()
+  const [leftOut, responses] = [new Set(finished), new Set(responsesTo(finished))]
+  return { sent: sent.filter((_, at) => !leftOut.has(at)), received: received.filter((whole) => !responses.has(whole)) }
+}
