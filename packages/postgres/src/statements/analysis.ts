@@ -1,7 +1,9 @@
 import { loadModule, parseSync } from 'libpg-query'
+import type { RawStmt } from 'libpg-query'
 import { quoteName, quoteText } from '../db/quoting.ts'
 import type { Catalog, TableKind } from './catalog.ts'
 import { Constants } from './constants.ts'
+import { copyTenantOf } from './copy-tenant.ts'
 import { Effects } from './effects.ts'
 import type { PerDatabase } from './effects.ts'
 import { Findings } from './findings.ts'
@@ -62,6 +64,8 @@ export interface StatementAnalysis extends Confinement {
   readonly searchesGlobal?: boolean
   /** The statement uses tenant tables only as the targets of INSERT or COPY, so the fence sees each of its rows. */
   readonly onlyInserts?: boolean
+  /** The tenant column of a COPY FROM STDIN to which a WHERE clause can be added. */
+  readonly copyTenant?: string | undefined
   /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
   readonly localNames?: readonly string[]
   /** The statement may change a setting or the role of its session. */
@@ -194,8 +198,9 @@ function hasSessionSettings(
 export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | undefined): StatementAnalysis {
   const { shape } = shaped
   const [effects, found] = [new Effects(catalog), new Findings()]
+  let statements: RawStmt[]
   try {
-    const statements = shape.trim() === '' ? [] : (parseSync(shape).stmts ?? [])
+    statements = shape.trim() === '' ? [] : (parseSync(shape).stmts ?? [])
     const walk = new Walk(catalog, effects, found, { constants: new Constants(shaped, statements), hasPolicies: true })
     for (const [at, { stmt }] of statements.entries())
       if (stmt !== undefined) walk.statement(stmt, at === statements.length - 1)
@@ -238,6 +243,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
       ? { ...found.confinement(codeDoubt, found.settingPins), conditions, unproven, needsLatest }
       : undefined,
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
+    copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,
   }
