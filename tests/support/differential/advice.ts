@@ -197,6 +197,8 @@ const CONDITIONS: Readonly<Record<Condition, readonly Script[]>> = {
     { sql: `begin; ${JOB}; ${TOTAL}; commit`, hint: APART },
     { sql: `begin isolation level repeatable read; ${TOTAL}; ${pay(1)}; commit`, hint: APART },
     { sql: `declare c cursor with hold for ${TOTAL}`, hint: APART },
+    { sql: `declare c cursor with hold for ${BALANCE}`, hint: /in a transaction of its own/ },
+    { sql: `begin; ${TOTAL}; declare c cursor with hold for ${TOTAL} where tenant = 1; commit; fetch c` },
     { sql: `begin; declare c cursor for ${TOTAL}; fetch c; commit` },
     { sql: `update accounts set balance = (${TOTAL}) where tenant = 1`, hint: APART },
     { sql: 'update accounts set balance = 0 where tenant + 0 = 1', hint: APART },

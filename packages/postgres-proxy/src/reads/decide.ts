@@ -78,7 +78,6 @@ export type Judged = Pick<
   | 'needsLatest'
   | 'searchesGlobal'
   | 'onlyInserts'
-  | 'opensCursor'
   | 'targetPins'
 > & {
   readonly pins: readonly unknown[]
@@ -218,9 +217,8 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
 /** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
 function whyNotForwarded(statement: Judged, at: Situation): string | undefined {
   if (at.completeCopy === undefined) return 'no other owner has them all'
-  if (!at.mayLeave) return 'the transaction must stay here for what it writes or locks'
+  if (!at.mayLeave) return 'the transaction cannot leave after a write or a lock'
   if (at.regional !== undefined) return `the transaction must stay here because it ${at.regional}`
-  if (statement.opensCursor === 'held') return 'a cursor WITH HOLD must stay here'
   const hasOwnTargets = statement.reach === 'open' && (statement.targetPins ?? statement.unproven) !== undefined
   const mustStay = hasOwnTargets || needsHome(statement) || at.keepsToOwned
   return mustStay ? 'the statement must stay here for what it writes or locks' : undefined
@@ -249,9 +247,11 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
             `the region with a copy of every tenant is unreachable or behind, and this statement needs that copy: ${cause}`,
             `See meridian status. ${remedy}.`,
           )
+    const database =
+      at.isAway && !at.mayLeave ? 'the database that owns what this transaction writes or locks' : 'this database'
     if (at.hasPolled)
       return refuseForGood(
-        `this database keeps no copy of some tenants, and ${obstacle}. This statement needs all: ${cause}`,
+        `${database} keeps no copy of some tenants, and ${obstacle}. This statement needs all: ${cause}`,
         `${remedy}. ${at.completeCopy === undefined ? IN_EACH : 'Or read the rows with a plain SELECT, in a transaction of its own.'}`,
       )
   }

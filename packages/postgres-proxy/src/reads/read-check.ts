@@ -513,7 +513,7 @@ export class ReadCheck {
     // A view or a SECURITY DEFINER function may reach a row that the session itself cannot read.
     if (pending.visible === 'none') return { owner: 'unknown' }
     if (!lacksRows || pending.completeCopy !== undefined || at.keepsToOwned) return owned
-    if (!at.mayLeave || at.regional !== undefined) return owned
+    if (!at.mayLeave || at.regional !== undefined || session.destinations.owners.length === 0) return owned
     return (transaction.search ??= new OwnerSearch()).next(session, analysis, named, found, pending.visible === 'all')
   }
 

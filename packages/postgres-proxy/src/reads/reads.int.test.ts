@@ -196,7 +196,7 @@ describe('without a complete copy, a session without a tenant', () => {
     ['select count(*) from notes', [], /^0A000 .* keeps no copy of some tenants/],
     ['delete from people where not exists (select from notes where body = name)', [], /^0A000 .* confine notes/],
     ['insert into notes select unnest($1::int[]), 4', [[100]], /^0A000 /],
-    ['copy notes from stdin', [], /^0A000 /],
+    ['copy notes from stdin where id > 0', [], /^0A000 /],
   ])('gets for %s, with %j: %s', async (sql, values, wanted) => {
     const app = await connect()
     if (typeof wanted === 'string') expect(await one(app, sql, values)).toBe(wanted)

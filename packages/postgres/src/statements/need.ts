@@ -104,10 +104,10 @@ export function needsOf(
 
 function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
   if (need !== 'complete-copy' && need !== 'row-in-copy') return undefined
-  const { regional, perDatabase, unproven, opensCursor, targetPins, writes, bySettings } = analysis
+  const { regional, perDatabase, unproven, targetPins, writes, bySettings } = analysis
   if (need === 'complete-copy' && (targetPins !== undefined || writes.has('tenant'))) return 'owner'
   const mayUseTemporaryTable = (bySettings?.conditions?.length ?? 0) > 0
-  const isBound = (regional ?? unproven) !== undefined || perDatabase.length > 0 || opensCursor === 'held'
+  const isBound = (regional ?? unproven) !== undefined || perDatabase.length > 0
   return isBound || mayUseTemporaryTable || needsOwnerOf(analysis, 'global') ? undefined : 'forwarded'
 }
 

@@ -107,6 +107,7 @@ export class Walk {
     effects.readsCursor ||= 'FetchStmt' in node
     if ('DeclareCursorStmt' in node && effects.opensCursor !== 'held')
       effects.opensCursor = ((node.DeclareCursorStmt.options ?? 0) & CURSOR_OPT_HOLD) === 0 ? 'plain' : 'held'
+    if (effects.opensCursor === 'held') effects.regional ??= 'declares a cursor WITH HOLD'
     switch (kind) {
       case 'session': {
         if ('PrepareStmt' in node) this.#prepared.push(node.PrepareStmt)
