@@ -144,6 +144,16 @@ describe('schema run', () => {
       await rowsReadBy(`create table parts (tenant bigint not null, big uuid, foreign key (tenant, big) references big);
         create table tags (name text primary key)`),
     ).toBe(0)
+    await migrate(`create table decks (id int primary key, card bigint not null references cards);
+      insert into decks select tenant, min(id) from cards group by tenant`)
+    await trips.during('insert into meridian.migration', () =>
+      migrate(
+        `create table slots (id serial primary key, deck int not null references decks, owner int references users)`,
+      ),
+    )
+    expect(trips.count).toBeLessThan(14)
+    await migrate('insert into slots (deck) values (1), (11)')
+    expect(await shop.everywhere('select count(*) from slots where tenant = deck')).toEqual(['2', '2'])
     // Each database chooses other rows, so the whole table is compared.
     expect(await rowsReadBy(`update big set note = 'chosen' where random() < 0.01`)).toBeGreaterThan(20_000)
     await session.close()

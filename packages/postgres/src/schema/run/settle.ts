@@ -91,10 +91,8 @@ const refusal = (table: QualifiedName, message: string): MeridianError =>
 /** What {@link settle} has found out and done in one database. */
 export interface Settled {
   readonly installation: Installation
-  /**
-   * The statements that were run. They name no OID, so other databases can reuse them. Undefined if each must derive its own.
-   */
-  readonly statements: readonly string[] | undefined
+  /** The statements that were run. They name no OID, so other databases can reuse them. */
+  readonly statements: readonly string[]
   readonly altersSequences: boolean
 }
 
@@ -138,14 +136,14 @@ export async function settle(
   )
   const tables = redefined.map((table) => ({ ...tenantTables.find((each) => isSame(each, table)), ...table }))
   const children = tables.filter(({ via, isFenced }) => via !== undefined && !isFenced)
-  if (children.length > 0) await fillChildren(db, tenantTables, children)
+  if (children.length > 0) await fillChildren(db, tenantTables, children, run)
   if (tables.length > 0) await ensureReplicaIdentity(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
   const altersSequences = await returnSequences(db, before, offset)
   // Nothing else has changed the list of tables since it was read.
   const settled: Installation = gainsTombstones ? { ...installation, hasTombstones: true } : installation
   await republish(db, before, settled)
-  return { installation: settled, statements: children.length > 0 ? undefined : statements, altersSequences }
+  return { installation: settled, statements, altersSequences }
 }
 
 /**
@@ -163,7 +161,6 @@ export async function settleLike<T>(
   first: Settled,
   read: () => Promise<T>,
 ): Promise<T> {
-  if (first.statements === undefined) return settle(db, before, decisions, offset).then(read)
   const [, found] = await together([
     db.query([beginSql(before, decisions), ...first.statements].join(';\n')),
     read(),
@@ -232,12 +229,31 @@ async function fillChildren(
   db: Database,
   all: readonly ShardedTable[],
   children: readonly QualifiedName[],
+  run: (sql: string) => Promise<void>,
 ): Promise<void> {
-  await db.query(CHILD_SQL)
-  for (const { table, steps } of await childPlans(db, all))
+  await run(CHILD_SQL)
+  for (const { table, steps } of await childPlans(db, await withAncestors(db, all, children)))
     if (children.some((each) => isSame(each, table)))
-      for (const { sql } of steps)
-        await db.query(`${withoutConcurrently(sql)}; set local session_replication_role = origin`)
+      for (const { sql } of steps) await run(`${withoutConcurrently(sql)}; set local session_replication_role = origin`)
+}
+
+/** Returns the children and the tables from which they get their tenant. Planning any other child would only add round trips. */
+async function withAncestors(
+  db: Database,
+  all: readonly ShardedTable[],
+  children: readonly QualifiedName[],
+): Promise<ShardedTable[]> {
+  const found = await rows<QualifiedName>(
+    db,
+    `with recursive link as materialized (
+       select child, coalesce(pg_partition_root(confrelid), confrelid::regclass) as parent
+       from unnest($2::regclass[], $3::name[]) listed (child, via) join pg_attribute on attrelid = child and attname = via
+         join pg_constraint on conrelid = child and contype = 'f' and attnum = any(conkey)
+     ), needed (relation) as (select unnest($1::regclass[]) union select parent from needed join link on child = relation)
+     select nspname as schema, relname as name from needed join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace`,
+    [children.map(quoteTable), all.map(quoteTable), all.map(({ via }) => via ?? null)],
+  )
+  return all.filter((table) => found.some((each) => isSame(each, table)))
 }
 
 /** Gives the tables the replica identity that `postgres check` would ask for. */
