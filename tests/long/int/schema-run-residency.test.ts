@@ -1,13 +1,39 @@
+import { systemClock } from '@meridian/loop'
+import { MigrationLogin, splitStatements } from '@meridian/postgres/migrations'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { errorIn, queryOf } from '../../../packages/postgres/src/schema/run/wire.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { restrictTenants } from '../../support/restricted-tenants.ts'
 
+type Shop = Awaited<ReturnType<typeof startLoginRegions>>
+
+/** A global table whose name does not reveal that it is the history of a migration tool. */
+const RELEASES = `create table releases (id serial primary key, name text, at timestamptz default now(),
+  local_at timestamp(0) default now(), exact_at timestamp default clock_timestamp())`
+
+/** Adds columns, fills them in a statement that also reads a tenant table, and records its version. */
+const migrationSql = (name: string): string => `alter table notes add ${name} text, add ${name}_at timestamptz;
+  update notes set ${name} = old.text, ${name}_at = now() from notes old where old.id = notes.id;
+  insert into releases (name) values ('${name}') returning id;`
+
+async function expectMigrated({ everywhere }: Shop, name: string): Promise<void> {
+  for (const rows of [`releases t where name = '${name}'`, 'notes t where tenant in (1, 11)']) {
+    const [us, eu] = await everywhere(`select json_agg(t order by id) from ${rows}`)
+    expect(us).not.toBeNull()
+    expect(eu).toEqual(us)
+  }
+  expect(await everywhere(`select bool_and(${name} = text and ${name}_at is not null) from notes`)).toEqual([
+    true,
+    true,
+  ])
+}
+
 // One cluster goes through all cases, under writes. Both databases hold the tenants 1 and 11.
 describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () => {
   const servers = sharedServers(2)
-  let shop: Awaited<ReturnType<typeof startLoginRegions>>
+  let shop: Shop
   const SECRETS = ['secret-of-us', 'secret-of-eu']
 
   async function expectRefusal(sql: string, why: RegExp): Promise<string> {
@@ -55,6 +81,11 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
     expect(eu).toEqual(us)
     const sizes = `select string_agg(tenant || ':' || size, ' ' order by tenant, size) from notes where changed is not null`
     expect(await shop.everywhere(sizes)).toEqual(['1:3 2:12 11:6', '1:3 11:6 12:4 12:12'])
+  })
+
+  it('adds a column, fills it and records its version in one transaction', async () => {
+    await shop.migrate(`${RELEASES}; begin; ${migrationSql('title')} commit`)
+    await expectMigrated(shop, 'title')
   })
 
   it('counts the rows of the database that has changed most, so that a loop of batches ends late enough', async () => {
@@ -132,7 +163,7 @@ describe('schema run, with tenant 2 restricted to us and tenant 12 to eu', () =>
 
 describe('schema run --rows, with tenant 12 restricted to eu', () => {
   const servers = sharedServers(2, { settings: { log_statement: 'mod' } })
-  let shop: Awaited<ReturnType<typeof startLoginRegions>>
+  let shop: Shop
   const SECRET = 'secret-of-eu'
   const texts = (column: string): Promise<unknown[]> =>
     shop.everywhere(`select string_agg(${column}::text, ' ' order by tenant) from notes`)
@@ -217,5 +248,62 @@ describe('schema run --rows, with tenant 12 restricted to eu', () => {
     expect(report.stderr).toContain('deleted 2')
     await shop.regions.until('both have one note', async () => (await texts('text')).join() === 'eleven,eleven')
     expect(servers.map((server) => server.logs().includes(SECRET))).toEqual([false, true])
+  })
+
+  it('without --rows, adds a column, fills it and records its version in one transaction, in any time zone', async () => {
+    await shop.regions.us.sql(`insert into notes (tenant, text) values (1, 'one')`)
+    await shop.regions.eu.sql('insert into notes (tenant, text) values (12, $1)', [SECRET])
+    await shop.migrate(`${RELEASES}; begin; ${migrationSql('title')} commit;
+      set timezone = 'Asia/Tokyo'; begin; ${migrationSql('label')} update notes set title_at = now(); commit`)
+    await expectMigrated(shop, 'title')
+    await expectMigrated(shop, 'label')
+  })
+
+  it('copies no restricted value with the present time, nor into the history of a migration tool', async () => {
+    await shop.regions.eu.sql(`update notes set title_at = '1990-01-01' where tenant = 12`)
+    for (const sql of [
+      'insert into schema_migrations select max(text) from notes',
+      'insert into releases (name) select max(text) from notes',
+      'insert into releases (at) select min(title_at) from notes',
+      'update notes set label_at = now(), label = (select max(text) from notes) where tenant = 1',
+    ]) {
+      const report = await shop.psql(sql)
+      expect(report, sql).toMatchObject({ exit: 3, pauses: [{ outcome: 'rolled back' }] })
+      expect(report.stderr).toMatch(/may (come from|depend on other tenants' rows in) notes.*transaction of its own/)
+    }
+  })
+
+  it('repeats such a migration with the same times in a database that has missed the commit', async () => {
+    const { us, eu, until } = shop.regions
+    const replays = us.count('migration replay')
+    let journals: unknown[] = []
+    {
+      using login = await MigrationLogin.open({
+        keyspace: 'shop',
+        addresses: [us.address, eu.address],
+        pauseMs: 150_000,
+        chosenKinds: {},
+        clock: systemClock,
+        note: () => {},
+        beforeChanges: (hold) => hold(),
+        async onStep(step) {
+          if (step !== 'finished') return
+          journals = await shop.everywhere(`select journal ->> 'patches' from meridian.migration`, [us])
+          login.databases.members[1]?.follower?.close()
+        },
+      })
+      const session = await login.session(new Map())
+      const child = 'create table pins (id int primary key, note int not null references notes on delete cascade);'
+      for (const statement of splitStatements(child + migrationSql('slug')))
+        expect(errorIn(await session.run(statement, queryOf, true))).toBeUndefined()
+      expect(errorIn(await session.sync())).toBeUndefined()
+      await session.close()
+    }
+    await until('us has repeated it', () => us.count('migration replay') > replays)
+    await until('us takes writes', () => us.sql('insert into pins (id, note) select 1, id from notes where tenant = 1'))
+    await until('eu has the row', async () => (await eu.sql('select from pins where tenant = 1')).length === 1)
+    await expectMigrated(shop, 'slug')
+    expect(journals.join()).toContain('eleven')
+    expect(journals.join()).not.toContain(SECRET)
   })
 })

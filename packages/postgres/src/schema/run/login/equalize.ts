@@ -4,6 +4,7 @@ import type { Database } from '../../../db/connection.ts'
 import { common, minus, union } from '../../../db/key-sets.ts'
 import { NO_TENANT, rangesCondition } from '../../../db/keys.ts'
 import { formatTable, quoteTable, quoteText } from '../../../db/quoting.ts'
+import { readSpan, timelessDigestSql } from './clock-readings.ts'
 import { heldBy } from './databases.ts'
 import type { Databases, Member } from './databases.ts'
 import { addedSql, formerSql, hashesSql, removedSql } from './noted.ts'
@@ -24,10 +25,12 @@ export interface Comparing {
   readonly databases: Pick<Databases, 'members' | 'keyType'>
   /** Runs `work` inside the migration's open transaction in each of these databases. */
   readonly inEach: <T>(members: readonly Member[], work: (db: Database, member: Member) => Promise<T>) => Promise<T[]>
-  /** Why one database's rows of this table must not replace those of the others. */
+  /** Why one database's rows of this table must not replace those of the others, if more than the clock differs. */
   readonly doubtAbout: (table: Written) => string | undefined
   /** Whether the table is new, or its rows were found equal before the transaction changed them. */
   readonly wasEqual: (table: Written) => boolean
+  /** The time zone of the tool's session. */
+  readonly timeZone: string
   /** How many more bytes of patches fit into the journal, from which the transaction is replayed after a crash. */
   readonly bytesLeft: () => number
   /** Adds a patch to the journals of `holders`. No other database may get its rows. */
@@ -112,11 +115,13 @@ export async function equalize(comparing: Comparing, table: Written): Promise<Co
     const [first = '', ...others] = found[at] ?? []
     if (others.every((other) => other === first)) continue
     const objection = comparing.doubtAbout(table)
-    if (objection !== undefined) throw differs(table, objection)
+    const condition = removedSameRows ? added(part.condition) : part.condition
+    if (objection !== undefined && !(await differsOnlyByClock(comparing, table, { ...part, condition })))
+      throw differs(table, objection)
     // A replay may change other rows, as with LIMIT. The patch would then lose rows, so it applies only if the same were
     // removed.
     const guard = `(${removed(part.condition)}) = ${quoteText(removedIn(first))}`
-    const rows = removedSameRows ? { where: added(part.condition), guard } : await differingRows(comparing, table, part)
+    const rows = removedSameRows ? { where: condition, guard } : await differingRows(comparing, table, part)
     await patch(comparing, table, part, rows)
     ;[found[at] = []] = await digestsOf(comparing, [part], digest)
     if (!areAllEqual(found[at]))
@@ -136,6 +141,13 @@ const digestsOf = ({ inEach }: Comparing, parts: readonly Part[], digest: Digest
       inEach(holders, async (db) => (await value<string>(db, digest(condition))) ?? ''),
     ),
   )
+
+/** Whether the holders of a part have equal rows, except for timestamps that lie within the transaction. */
+async function differsOnlyByClock(comparing: Comparing, table: Written, part: Part): Promise<boolean> {
+  const spans = (await comparing.inEach(part.holders, readSpan)).filter((span) => span !== undefined)
+  const digest: Digest = (condition) => timelessDigestSql(table, condition, spans, comparing.timeZone)
+  return (await digestsOf(comparing, [part], digest)).every(areAllEqual)
+}
 
 async function assertHeld(
   { databases, inEach }: Comparing,

@@ -166,15 +166,14 @@ export class Sources {
     const partial = await this.unequal(used)
     const doubtAbout = (table: Written): string | undefined => {
       if (different.has(table.oid)) return 'They differed before. See: meridian postgres verify'
-      if (isHistory(table)) return undefined
       const [other] = different.values()
-      if (other !== undefined)
+      if (other !== undefined && !isHistory(table))
         return `They may come from ${other}, which differs by region. Use that table in a transaction of its own`
       // A tenant's rows go only to those who hold it, but any other row goes everywhere.
       const source = partial.find(({ isRead }) => isRead || !table.column)?.name
       if (source === undefined) return undefined
       return table.column
-        ? `${SPLIT}, and they may depend on other tenants' rows in ${source}. Set times and random values in a ` +
+        ? `${SPLIT}, and they may depend on other tenants' rows in ${source}. Set random values and computed times in a ` +
             'transaction of its own that reads no tenant table, or tenant by tenant through the proxy'
         : `${SPLIT}, and they may come from ${source}, whose rows must stay in their regions. Use that table in a transaction of its own`
     }

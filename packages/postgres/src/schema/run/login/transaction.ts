@@ -284,6 +284,7 @@ export class Transaction {
       sequenceFloors,
     })
     const [lead] = members
+    const timeZone = this.#wireOf(lead).parameters.get('TimeZone') ?? 'UTC'
     const used = databases.isWhole ? [] : await this.#wireOf(lead).ask<Used[]>(USED)
     const usedSequences = databases.isLeadWhole
       ? []
@@ -302,7 +303,8 @@ export class Transaction {
       assertOwnIds(usedSequences[members.indexOf(member)] ?? [], written)
       return { written, tables }
     })
-    return { decisions, compared: await this.#compare(found, await this.#sources.doubts(beforeOf(lead), used)) }
+    const doubts = await this.#sources.doubts(beforeOf(lead), used)
+    return { decisions, compared: await this.#compare(found, { ...doubts, timeZone }) }
   }
 
   async #prepare(decisions: readonly Decision[], compared: readonly Compared[]): Promise<void> {
@@ -333,7 +335,7 @@ export class Transaction {
 
   async #compare(
     found: readonly { written: readonly Written[]; tables: TableDigests }[],
-    patchRules: Pick<Comparing, 'doubtAbout' | 'wasEqual'>,
+    patchRules: Pick<Comparing, 'doubtAbout' | 'wasEqual' | 'timeZone'>,
   ): Promise<Compared[]> {
     const { databases } = this.#options
     const [first, ...others] = found
