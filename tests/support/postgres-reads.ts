@@ -24,7 +24,9 @@ export async function startReading(
   {
     standbys,
     ...options
-  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema'>> & { readonly standbys?: readonly Name[] } = {},
+  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema' | 'tables'>> & {
+    readonly standbys?: readonly Name[]
+  } = {},
 ) {
   const { database = 'reads' } = options
   const tables = { tables: ['accounts', 'members'], global: ['people'], local: ['jobs'] }

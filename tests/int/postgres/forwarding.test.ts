@@ -24,8 +24,13 @@ async function restrict(tenant: number, to: string, lacking): Promise<void> {
 
 beforeAll(async () => {
   const schema = `${SCHEMA}; create unique index on accounts (note);
+    create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
-  ;({ regions, connect } = await startReading(stack, servers, { database: 'forwarding', schema }))
+  ;({ regions, connect } = await startReading(stack, servers, {
+    database: 'forwarding',
+    schema,
+    tables: ['accounts', 'members', 'mails'],
+  }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
   // This role reaches the accounts only through the view, so the proxy's look-ups find nothing.
@@ -69,6 +74,13 @@ it('runs a statement with a key or a unique value at the owner of its row', asyn
   const viewer = await connect('shop', '-crole=viewer')
   expect(await one(viewer, `select tenant::int from shown where note = 'of 57'`)).toBe(57)
   expect(await failure(viewer, `select from shown where note = 'of 1' for update`)).toMatch(/^0A000 .* locks rows/)
+})
+
+it('inserts a row without a tenant at the home', async () => {
+  const app = await connect()
+  expect(await one(app, 'insert into mails values (1, null) returning inet_server_port()')).toBe(us)
+  expect(await one(app, 'insert into mails values (2, $1) returning inet_server_port()', [null])).toBe(us)
+  expect(await one(app, 'insert into mails values (3, $1) returning inet_server_port()', [57])).toBe(eu)
 })
 
 it('copies rows of a local tenant, and stores no row of the restricted one', async () => {

@@ -10,7 +10,7 @@ import type { KeyType } from '../db/keys.ts'
 import type { Catalog } from './catalog.ts'
 import type { Constants } from './constants.ts'
 import type { Findings } from './findings.ts'
-import { isStar, itemsOf, selectOf } from './nodes.ts'
+import { isNull, isStar, itemsOf, selectOf } from './nodes.ts'
 import { originOf, outputsOfFunction, outputsOfTargets, outputsOfValues } from './outputs.ts'
 import { useOf } from './pins.ts'
 import type { Condition, Equality } from './pins.ts'
@@ -158,7 +158,7 @@ export class Conditions {
     if ('A_Const' in node) return node.A_Const.boolval !== undefined && node.A_Const.boolval.boolval !== true
     if (!('A_Expr' in node) || !isEquals(node.A_Expr.name)) return false
     const { kind, lexpr, rexpr } = node.A_Expr
-    if (kind === 'AEXPR_IN' && itemsOf(rexpr).every((each) => 'A_Const' in each && each.A_Const.isnull)) {
+    if (kind === 'AEXPR_IN' && itemsOf(rexpr).every(isNull)) {
       const column = originOf(lexpr, scope)
       return column !== undefined && 'use' in column && Boolean(typeOf(column))
     }

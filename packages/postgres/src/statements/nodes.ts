@@ -28,3 +28,6 @@ export function isConstant(node: Node | undefined): boolean {
   const inner = withoutCasts(node)
   return inner !== undefined && ('A_Const' in inner || 'ParamRef' in inner)
 }
+
+export const isNull = (node: Node | undefined): boolean =>
+  node !== undefined && 'A_Const' in node && node.A_Const.isnull === true

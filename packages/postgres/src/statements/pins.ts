@@ -95,7 +95,13 @@ function sharesTenant(a: Column, b: Column): boolean {
 function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: number): Pin | undefined {
   const pin = { slots, type, isInserted: target.use.insert !== undefined }
   for (const { table, column } of originsOf(target)) {
-    if (column === table.tenant) return pin
+    if (column === table.tenant) {
+      // A plain INSERT of a NULL tenant makes a global row, which any database may try to store.
+      const isOptional = table.columns.get(column)?.notNull === false && !table.stored.followsParent
+      return isOptional && table === target.use.table && target.use.insert === 'plain'
+        ? { ...pin, isInserted: false }
+        : pin
+    }
     const isNewRow = pin.isInserted && table === target.use.table && column === target.name
     // An inserted NULL names no tenant, so a nullable column must not win over a reusable key that is NOT NULL.
     const mayBeNull = pin.isInserted && target.use.table.columns.get(target.name)?.notNull !== true

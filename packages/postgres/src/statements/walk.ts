@@ -22,7 +22,7 @@ import { Conditions } from './conditions.ts'
 import type { Bindings } from './conditions.ts'
 import type { Effects, HookWalker } from './effects.ts'
 import type { Findings } from './findings.ts'
-import { isStar, itemsOf, selectOf, targetsOf } from './nodes.ts'
+import { isNull, isStar, itemsOf, selectOf, targetsOf } from './nodes.ts'
 import { bodyOf, queryOf } from './routine-body.ts'
 import type { Query } from './routine-body.ts'
 import {
@@ -405,8 +405,9 @@ export class Walk {
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
     const insert = conflictsOf(statement, table, isLeftOut)
     const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
-    // A sign-up leaves the tenant column to its default, which is a new id or NULL.
-    const isSignUp = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
+    // A sign-up leaves the tenant column to its default, which is a new id or NULL. A row with NULL is a global row.
+    const isDefault = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
+    const isSignUp = isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull))
     const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
