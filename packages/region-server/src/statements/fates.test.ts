@@ -11,6 +11,7 @@ it.each([
   ['a first restriction', 'eu', ['us eu'], 'eu', 'complete-copy forwarded', undefined],
   ['a first restriction', 'eu', ['us eu'], 'eu', 'complete-copy owner', 'refused'],
   ['an opposite restriction', 'us', ['us eu', 'eu'], 'us', 'complete-copy forwarded', 'refused'],
+  ['an opposite restriction', 'eu', ['us eu', 'eu'], 'us', 'row-in-copy forwarded', 'forwarded'],
   ['a complete copy without an owner', 'us', ['us eu'], 'ap eu', 'complete-copy forwarded', 'refused'],
   ['a move', 'us', ['us eu'], 'eu us', 'complete-copy owner', undefined],
   ['a move', 'us', ['us eu'], 'eu us', 'tenant-with-home', 'refused'],

@@ -46,6 +46,9 @@ export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region
         return lost.has('owner-at-home') ? refused(`for tenants that ${home.owner} would not own`) : undefined
       const effect = lost.get(need)
       if (route !== 'forwarded') return refused(route === 'owner' ? (effect ?? atOwner) : effect)
+      // Without a complete copy, the proxy asks one owner after the other for the row.
+      if (need === 'row-in-copy' && after.complete.length === 0)
+        return effect === undefined ? undefined : { kind: 'forwarded', effect: `to the other owners ${effect}` }
       if (endsForwarding) return refused('because no owner would have a copy of all tenants')
       if (effect === undefined || after.complete.length === 0) return refused(effect)
       return { kind: 'forwarded', effect: `to ${after.complete.join(' or ')} ${effect}` }
