@@ -10,6 +10,7 @@ const PERMANENT: ReadonlySet<string> = new Set([SQLSTATE.notSupported, SQLSTATE.
 const PREFIX = 'meridian: '
 /** Matches where the fence's messages name tenants. These are values of rows, which may have to stay in their region. */
 const TENANTS = /(?<=cannot pass from ).*(?=, because)|(?<= for tenant ).*(?=, which)/s
+const ADDED_BY_REPLAY = /^(?:set local meridian\.(?:relocated|visitor) = \?; )+/
 const CAUSE_CHARS_MAX = 300
 
 /** Counts an error for `meridian status`, if it is a permanent refusal by the proxy or the fence. */
@@ -23,7 +24,7 @@ export function countRefusal(
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
   const cause = message.slice(PREFIX.length).replace(TENANTS, message.includes('cannot pass from') ? '? to ?' : '?')
   catalog.seen.refused.note({
-    text: shownText(analyzed?.verdict.shape ?? ''),
+    text: shownText(analyzed?.verdict.shape ?? '').replace(ADDED_BY_REPLAY, ''),
     sqlstate: code,
     cause: cutText(cause, CAUSE_CHARS_MAX),
   })
