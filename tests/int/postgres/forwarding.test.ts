@@ -76,6 +76,16 @@ it('runs a statement with a key or a unique value at the owner of its row', asyn
   expect(await failure(viewer, `select from shown where note = 'of 1' for update`)).toMatch(/^0A000 .* locks rows/)
 })
 
+it.each([`rollback; ${TOTAL}`, `rollback to s; ${TOTAL}`, `rollback to s; ${TOTAL} where tenant = 57`])(
+  'refuses what a failed transaction cannot take to another region: %s',
+  async (sql) => {
+    const app = await connect()
+    expect(await failure(app, 'begin; savepoint s; select 1 / 0')).toMatch(/^22012/)
+    expect(await failure(app, sql)).toMatch(/^0A000 /)
+    await app.query('rollback')
+  },
+)
+
 it('inserts a row without a tenant at the home', async () => {
   const app = await connect()
   expect(await one(app, 'insert into mails values (1, null) returning inet_server_port()')).toBe(us)

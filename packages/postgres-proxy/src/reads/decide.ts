@@ -217,7 +217,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
 /** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
 function whyNotForwarded(statement: Judged, at: Situation): string | undefined {
   if (at.completeCopy === undefined) return 'no other owner has them all'
-  if (!at.mayLeave) return 'the transaction cannot leave after a write or a lock'
+  if (!at.mayLeave) return 'the transaction cannot leave after a write, a lock or an error'
   if (at.regional !== undefined) return `the transaction must stay here because it ${at.regional}`
   const hasOwnTargets = statement.reach === 'open' && (statement.targetPins ?? statement.unproven) !== undefined
   const mustStay = hasOwnTargets || needsHome(statement) || at.keepsToOwned

@@ -511,7 +511,7 @@ export class ReadCheck {
     if (isReusable && at.hasTenant && analysis.onlyInserts === true) return { owner: 'unknown' }
     if (pending.visible === undefined) return this.#askVisibility(analysis, view, pending)
     // A view or a SECURITY DEFINER function may reach a row that the session itself cannot read.
-    if (pending.visible === 'none') return { owner: 'unknown' }
+    if (pending.visible === 'none' && analysis.onlyInserts !== true) return { owner: 'unknown' }
     if (!lacksRows || pending.completeCopy !== undefined || at.keepsToOwned) return owned
     if (!at.mayLeave || at.regional !== undefined || session.destinations.owners.length === 0) return owned
     return (transaction.search ??= new OwnerSearch()).next(session, analysis, named, found, pending.visible === 'all')
@@ -633,6 +633,9 @@ export class ReadCheck {
       transaction.hasLocked ||
       (this.#session.transaction.hasSent && recorder.hasWritten) ||
       this.#session.transaction.globalWrite.table !== undefined
+    // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
+    const resumesHere =
+      this.#session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
     const { isSerializable, keepsToOwned } = settings.during(statement)
     const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
     return {
@@ -649,7 +652,11 @@ export class ReadCheck {
       isAtHome: usesHome && this.#isAtHome,
       isAway: tenancy.isVisiting,
       mayLeave:
-        !hasWrittenOrLocked && !wasRerouted && !(isReplaying && tenancy.isDiverted) && transaction.hops < HOPS_MAX,
+        !hasWrittenOrLocked &&
+        !resumesHere &&
+        !wasRerouted &&
+        !(isReplaying && tenancy.isDiverted) &&
+        transaction.hops < HOPS_MAX,
       regional: transaction.regional ?? analysis.regional,
       isSerializable,
       hasOldSnapshot:
