@@ -209,6 +209,7 @@ const CONDITIONS: Readonly<Record<Condition, readonly Script[]>> = {
     { sql: `begin; ${pay(1)}; ${TOTAL}; commit`, proxy: 'eu', hint: APART },
     { sql: `begin; ${pay(1)}; ${TOTAL} where tenant = 1; commit`, proxy: 'eu' },
     { sql: OWNED },
+    { sql: `begin isolation level repeatable read; ${BALANCE}; ${TOTAL}; commit` },
     { sql: `begin; ${LOGIN}; ${BALANCE}; rollback`, login: 21, hint: /^Use two transactions/ },
     { sql: `begin; ${pay(1)}; ${BALANCE}; commit`, hint: /^Use two transactions/ },
     { sql: `${pay(1)}; ${BALANCE}` },

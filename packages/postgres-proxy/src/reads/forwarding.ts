@@ -39,6 +39,17 @@ export function completeCopyFor(session: CheckedSession, sinceMs: number): Compl
   }
 }
 
+/** Whether the owner of `key` is this complete copy, and will have the latest commits in a moment. */
+export function isCatchingUp(
+  { destinations }: CheckedSession,
+  copy: CompleteCopy | undefined,
+  key: Key | undefined,
+): copy is CompleteCopy {
+  if (copy?.state !== 'late' || !hasCopyLease(destinations.copyAt(copy.address)?.view)) return false
+  const owner = destinations.find(key)
+  return typeof owner !== 'string' && owner.clientAddress === copy.address
+}
+
 /** Makes a statement wait for the next poll of a copy that must have every commit from before `sinceMs`. */
 export function awaitCommits({ destinations, upstream }: CheckedSession, address: string, sinceMs: number): Admission {
   const until = (signal: AbortSignal): Promise<void> => {

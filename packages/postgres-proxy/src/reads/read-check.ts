@@ -32,7 +32,7 @@ import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide, needsLatest } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { firstStatement } from './first-statement.ts'
-import { awaitCommits, completeCopyFor, isPlainRead } from './forwarding.ts'
+import { awaitCommits, completeCopyFor, isCatchingUp, isPlainRead } from './forwarding.ts'
 import { guardedCopy } from './guarded-copy.ts'
 import { OpenPortals, settingChanged } from './open-portals.ts'
 import type { Reliance } from './open-portals.ts'
@@ -582,6 +582,13 @@ export class ReadCheck {
         return this.#goHome(pending)
       case 'go-back':
       case 'go-to-owner':
+        // A snapshot that is taken on the complete copy may have to serve a later read of all tenants too.
+        if (
+          this.#settings.keepsSnapshot &&
+          !session.exchange.isIdle &&
+          isCatchingUp(session, pending.completeCopy, key)
+        )
+          return awaitCommits(session, pending.completeCopy.address, pending.sinceMs)
         transaction.isForwarded ||= view.state === 'absent'
         return {
           kind: 'route',
