@@ -204,7 +204,8 @@ class Pair {
       (isCanceled || REFUSALS.includes(error.text) || this.#hint?.test(error.hint ?? '') === true)
     const sleeps = batch.statements.findIndex(({ sql }) => sql === SLEEP)
     // The oracle never sleeps: if it gets that far, the proxy should have too.
-    const failsAt = isRefused ? done : sleeps
+    // In a failed transaction it cannot, and the error depends on whether the statement was prepared.
+    const failsAt = isRefused ? done : sleeps === 0 && this.#status === 'E' ? -1 : sleeps
     this.#oracle.send(failsAt < 0 ? Buffer.concat(batch.pieces.map(({ bytes }) => bytes)) : batch.failingAt(failsAt))
     const wanted = await this.#oracle.until('Z')
     const essence = (answers: readonly Answer[]): string[] => {
