@@ -31,6 +31,8 @@ export interface Situation {
   readonly completeCopy?: 'current' | 'late' | undefined
   /** The transaction was forwarded to this complete copy, which will have the latest commits in a moment. */
   readonly staysOnCopy?: boolean
+  /** The statement calls `meridian.owns`, whose result would change if it were forwarded. */
+  readonly asksOwnership?: boolean
   /** The statement is a COPY FROM that will store no row of a tenant that this database may not hold. */
   readonly isGuarded?: boolean
   /** The copy has every commit from before the statement arrived, and not only those older than `meridian.max_age`. */
@@ -216,6 +218,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
 
 /** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */
 function whyNotForwarded(statement: Judged, at: Situation): string | undefined {
+  if (at.asksOwnership === true) return 'a call of meridian.owns is not forwarded'
   if (at.completeCopy === undefined) return 'no other owner has them all'
   if (!at.mayLeave) return 'the transaction cannot leave after a write, a lock or an error'
   if (at.regional !== undefined) return `the transaction must stay here because it ${at.regional}`
@@ -252,7 +255,7 @@ function withoutCopy(statement: Judged, at: Situation): Decision {
     if (at.hasPolled)
       return refuseForGood(
         `${database} keeps no copy of some tenants, and ${obstacle}. This statement needs all: ${cause}`,
-        `${remedy}. ${at.completeCopy === undefined ? IN_EACH : 'Or read the rows with a plain SELECT, in a transaction of its own.'}`,
+        `${remedy}. ${at.completeCopy === undefined || at.asksOwnership === true ? IN_EACH : 'Or read the rows with a plain SELECT, in a transaction of its own.'}`,
       )
   }
   if (!at.isOverdue) return WAIT

@@ -62,6 +62,9 @@ export function awaitCommits({ destinations, upstream }: CheckedSession, address
   return { kind: 'wait', until }
 }
 
+/** Whether a statement's text calls `meridian.owns`, which describes the database that runs it. */
+export const callsOwns = ({ shape }: StatementAnalysis): boolean => /\bmeridian"?\s*\.\s*"?owns\b/i.test(shape)
+
 /** Whether a statement reads rows of tenants, and leaves nothing behind on which the rest of its transaction could depend. */
 export function isPlainRead(analysis: StatementAnalysis): boolean {
   const { reach, writes, locks, perDatabase, regional, unproven, ownerOnly, homeOnly, opensCursor } = analysis

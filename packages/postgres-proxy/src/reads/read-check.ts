@@ -32,7 +32,7 @@ import type { CopyView, CopyWatch } from './copy-watch.ts'
 import { decide, needsLatest } from './decide.ts'
 import type { Decision, Situation } from './decide.ts'
 import { firstStatement } from './first-statement.ts'
-import { awaitCommits, completeCopyFor, isCatchingUp, isPlainRead } from './forwarding.ts'
+import { awaitCommits, callsOwns, completeCopyFor, isCatchingUp, isPlainRead } from './forwarding.ts'
 import { guardedCopy } from './guarded-copy.ts'
 import { OpenPortals, settingChanged } from './open-portals.ts'
 import type { Reliance } from './open-portals.ts'
@@ -645,13 +645,16 @@ export class ReadCheck {
       this.#session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
     const { isSerializable, keepsToOwned } = settings.during(statement)
     const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
+    const asksOwnership = (transaction.isForwarded || view.state === 'absent') && callsOwns(analysis)
+    const copy = this.#isCurrent(view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late'
     return {
       owner: 'unknown',
       hasLatest: this.#hasLatest(view),
       mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic,
       hasTenant: tenancy.current !== undefined,
       isReading: server.address === destinations.reading.address,
-      copy: this.#isCurrent(view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late',
+      copy: asksOwnership ? 'absent' : copy,
+      asksOwnership,
       staysOnCopy: transaction.isForwarded && hasCopyLease(view),
       hasPolled: view.polledAtMs >= sinceMs,
       mayOwnAll: view.state === 'owner',
