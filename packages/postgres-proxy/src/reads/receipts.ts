@@ -10,7 +10,8 @@ import { ownLogin } from '../fence-watch.ts'
 import { ServerConnection, statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
 
-const RECEIPT = statement(COPY_LEASE.receiptSql, [])
+/** Asks a database for its node name, and for an LSN that covers all its commits so far. */
+export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
 /** An unused connection is closed after this time, before the database's `idle_session_timeout` would end it, ms. */
 const IDLE_MS = 3_000
 

@@ -2,8 +2,8 @@
 // region. For example, a user who was just inserted into a global table (which every region copies) must be visible to the
 // next request, wherever that runs.
 
-import { COPY_LEASE } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
+import { RECEIPT } from '../reads/receipts.ts'
 import { statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
 import { errorResponse } from '../wire/messages.ts'
@@ -54,8 +54,6 @@ export async function isHomeCurrent(session: SessionContext, key: Key, interrupt
   if (found.clientAddress === session.server.address) return true
   return (await session.step((signal) => awaitReaders(session.server, signal, { reader: found.leader }))) !== undefined
 }
-
-const RECEIPT = statement(COPY_LEASE.receiptSql, [])
 
 /**
  * Asks the database for its node name and an LSN that covers the last commit. A failure gives an empty row; the commit

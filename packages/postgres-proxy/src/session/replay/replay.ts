@@ -44,9 +44,11 @@ export const begunBy = (query: Buffer, tag: string): Recording => ({
   received: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
 })
 
+const setLocalSql = (name: string, value: string): string => `set local ${name} = '${value}'`
+
 /** Puts a `SET LOCAL` before the transaction, if it can. That takes no snapshot, so `BEGIN` can still choose the isolation level. */
 export function withSetting({ sent, received }: Recording, name: string, value: string): Recording | undefined {
-  const [set, done] = [`set local ${name} = '${value}'`, message(SERVER.commandComplete, 'SET')]
+  const [set, done] = [setLocalSql(name, value), message(SERVER.commandComplete, 'SET')]
   const [first] = sent
   if (first?.[0] === CLIENT.query)
     return {
@@ -62,7 +64,7 @@ export function withSetting({ sent, received }: Recording, name: string, value: 
 
 /** Undoes {@link withSetting}, if an earlier replay has put that setting before the transaction. */
 export function withoutSetting(recording: Recording, name: string, value: string): Recording {
-  const [{ sent, received }, set] = [recording, `set local ${name} = '${value}'`]
+  const [{ sent, received }, set] = [recording, setLocalSql(name, value)]
   const text = sent[0]?.[0] === CLIENT.query ? new Fields(sent[0]).string() : ''
   if (text.startsWith(`${set}; `))
     return { sent: sent.with(0, message(CLIENT.query, text.slice(`${set}; `.length))), received: received.slice(1) }
