@@ -3,12 +3,30 @@
 
 import type { AnalyzedText, Named } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
+import type { CheckedSession } from './checked-session.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
 import type { CompleteCopy } from './forwarding.ts'
 import type { OpenPortals } from './open-portals.ts'
 import type { OwnerSearch } from './owner-search.ts'
 import type { Found } from './owners.ts'
+import { RemoteWrite } from './remote-write.ts'
+import { SettingValues } from './setting-values.ts'
+import { ReadSettings } from './settings.ts'
 import { StatementCounter } from './statement-counter.ts'
+
+/** What the checks know of a session. */
+export class CheckState {
+  readonly session: CheckedSession
+  readonly settings = new ReadSettings()
+  readonly values = new SettingValues()
+  readonly write = new RemoteWrite()
+  transaction = new CheckedTransaction()
+  pending: Pending | undefined
+
+  constructor(session: CheckedSession) {
+    this.session = session
+  }
+}
 
 /** What the checks know of a transaction. */
 export class CheckedTransaction {

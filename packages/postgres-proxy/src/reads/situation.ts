@@ -1,0 +1,115 @@
+// Describes a statement's session, transaction and database for `decide`. The home is the database that owns the global
+// tables, and the reading database is where this proxy's sessions without a tenant run.
+
+import { systemClock } from '@meridian/loop'
+import type { AnalyzedText } from '@meridian/postgres/statements'
+import type { CheckState, Facts } from './check-state.ts'
+import { hasCopyLease, isCurrent } from './copy-watch.ts'
+import type { CopyView } from './copy-watch.ts'
+import type { Situation } from './decide.ts'
+import { callsOwns } from './forwarding.ts'
+
+/** A transaction changes its database at most so often. */
+const HOPS_MAX = 3
+
+/** Returns the situation of a statement as long as the owner of its rows is not known. */
+export function situationOf(
+  state: CheckState,
+  { verdict: analysis }: AnalyzedText,
+  { statement, view, pending: { sinceMs } }: Facts,
+): Situation {
+  const { destinations, server, tenancy, recorder, isReplaying, upstream } = state.session
+  const [transaction, settings, nowMs] = [state.transaction, state.settings, systemClock.nowMs()]
+  const { snapshot } = transaction
+  const wasRerouted = recorder.reroutes > 0 && tenancy.isDiverted
+  const hasWrittenOrLocked =
+    transaction.hasLocked ||
+    (state.session.transaction.hasSent && recorder.hasWritten) ||
+    state.session.transaction.globalWrite.table !== undefined
+  // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
+  const resumesHere =
+    state.session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
+  const { isSerializable, keepsToOwned } = settings.during(statement)
+  const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
+  const asksOwnership = (transaction.isForwarded || view.state === 'absent') && callsOwns(analysis)
+  const copy = isCopyCurrent(state, view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late'
+  return {
+    owner: 'unknown',
+    hasLatest: hasLatest(state, view),
+    mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic,
+    hasTenant: tenancy.current !== undefined,
+    isReading: server.address === destinations.reading.address,
+    copy: asksOwnership ? 'absent' : copy,
+    asksOwnership,
+    staysOnCopy: transaction.isForwarded && hasCopyLease(view),
+    hasPolled: view.polledAtMs >= sinceMs,
+    mayOwnAll: view.state === 'owner',
+    isOverdue: nowMs - sinceMs > upstream.options.holdMs,
+    isAtHome: usesHome && isAtHome(state),
+    isAway: tenancy.isVisiting,
+    mayLeave:
+      !hasWrittenOrLocked &&
+      !resumesHere &&
+      !wasRerouted &&
+      !(isReplaying && tenancy.isDiverted) &&
+      transaction.hops < HOPS_MAX,
+    regional: transaction.regional ?? analysis.regional,
+    isSerializable,
+    hasOldSnapshot:
+      settings.keepsSnapshot &&
+      snapshot !== undefined &&
+      !isCopyCurrent(state, snapshot.view, snapshot.atMs, snapshot.atMs),
+    keepsToOwned,
+  }
+}
+
+/** Whether the checks apply to this session. Otherwise its statements are only counted. */
+export function areChecksOn(state: CheckState, view: CopyView): boolean {
+  return state.session.tenancy.current === undefined ? view.isOn : view.checksNamed === true
+}
+
+export function isAtHome(state: CheckState): boolean {
+  const { destinations, server } = state.session
+  const home = destinations.find(destinations.homeKey)
+  return typeof home !== 'string' && home.clientAddress === server.address
+}
+
+/** Whether a statement may have to go to the home, although it locks nothing. */
+export function mayNeedHome(
+  state: CheckState,
+  { verdict: analysis }: AnalyzedText,
+  view: CopyView | undefined,
+): boolean {
+  return (
+    (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !isAtHome(state)
+  )
+}
+
+export function hasLatest(state: CheckState, { currentAtMs }: CopyView): boolean {
+  return currentAtMs >= (state.transaction.arrivedAtMs ?? Infinity)
+}
+
+/**
+ * Whether the copy is recent enough for this session. Writers wait only for the reading database. So any other must be
+ * newer than the transaction, unless a named session allows old rows. A forwarded transaction under READ COMMITTED reads
+ * even its own region's tenants from the copy, which must therefore be newer than each statement.
+ */
+export function isCopyCurrent(state: CheckState, view: CopyView, nowMs: number, sinceMs: number): boolean {
+  const { destinations, server, tenancy } = state.session
+  const { reading } = destinations
+  const { maxAgeMs, allowsOld, keepsSnapshot } = state.settings
+  const { isForwarded, arrivedAtMs = sinceMs, sinceMs: beganAtMs } = state.transaction
+  const neededAtMs = isForwarded && !keepsSnapshot ? arrivedAtMs : beganAtMs
+  const acceptsOldRows = allowsOld && tenancy.current !== undefined && !tenancy.isVisiting
+  const floorMs =
+    server.address === reading.address
+      ? Math.max(state.write.floorMs, reading.sinceMs)
+      : acceptsOldRows
+        ? state.write.lastCommitOutside(server.address)
+        : neededAtMs
+  return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })
+}
+
+export function noteSnapshot(state: CheckState, view: CopyView): void {
+  state.transaction.snapshot ??= { view, atMs: systemClock.nowMs() }
+}
