@@ -55,13 +55,24 @@ CREATE FUNCTION meridian.admit_global(relation regclass) RETURNS boolean
     AS $$
 declare
   entry text := concat(' ', relation::oid, ';');
+  is_first boolean := (current_setting('meridian.global', true) <> '') is not true;
+  obstacle text;
 begin
   if (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true then return true; end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
-  if current_setting('meridian.global', true) <> '' then return false; end if;
-  perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
-  perform meridian.admit('0'::bigint);
+  if is_first then
+    perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
+    if meridian.stays_for_tenant(relation) then perform set_config('meridian.tentative', 'on', true);
+    else perform meridian.admit('0'::bigint); end if;
+  end if;
+  if current_setting('meridian.tentative', true) <> '' then obstacle := meridian.mixed_obstacle(relation); end if;
+  if obstacle is not null then
+    raise exception using errcode = '0A000', table = relation::text,
+      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.';
+  end if;
+  if not is_first then return false; end if;
   if current_setting('meridian.watched', true) = 'on' then
     raise info using errcode = 'MD002', message = 'meridian: this transaction writes global rows',
       table = current_setting('meridian.global');
@@ -137,6 +148,38 @@ CREATE FUNCTION meridian.application_path() RETURNS text
     union select 'public', 4
     union select relnamespace::regnamespace::text, 5 from listed
     union select extnamespace::regnamespace::text, 6 from pg_extension) paths (path, rank) $_$;
+
+CREATE FUNCTION meridian.apply_changes(changes jsonb, is_backwards boolean) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  former_role text := current_setting('session_replication_role');
+  c record;
+  target record;
+  list record;
+begin
+  set local session_replication_role = replica;
+  for c in select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass as root,
+        nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
+        nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
+      from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
+    select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
+      from jsonb_each_text(c.becomes) where c.becomes -> key is distinct from c.was -> key
+        and not exists (select from pg_attribute where attrelid = c.root and attname = key::name and attgenerated <> '');
+    if c.was is null then
+      execute format('insert into %s (%s) overriding system value values (%s)', c.root, list.columns, list.constants);
+      continue;
+    end if;
+    execute format('select tableoid as part, ctid as place from %s r where %s and %s = $1 limit 1 for no key update',
+      c.root, coalesce(meridian.key_condition(c.root, c.was), 'true'), meridian.image_sql(c.root, 'r')) into target using c.was;
+    if target.place is null then perform meridian.raise_conflict(format('a global row of %s', c.root)); end if;
+    continue when c.becomes is not null and list.columns is null;
+    execute case when c.becomes is null then format('delete from %s', c.root)
+      else format('update %s set (%s) = row(%s)', c.root, list.columns, list.constants) end
+      || ' where tableoid = $1 and ctid = $2' using target.part, target.place;
+  end loop;
+  execute format('set local session_replication_role = %L', former_role);
+end $_$;
 
 
 SET default_tablespace = '';
@@ -342,6 +385,29 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.at_commit_turn() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  scheduled_at bigint := (select cmin::text from meridian.commit_turn where ctid = new.ctid);
+  command bigint;
+begin
+  if scheduled_at is null or tg_relid <> 'meridian.commit_turn'::regclass then return null; end if;
+  if pg_trigger_depth() > new.depth then
+    -- This is no commit, but SET CONSTRAINTS ALL IMMEDIATE.
+    set constraints meridian.at_commit_turn deferred;
+    insert into meridian.commit_turn values (null);
+    return null;
+  end if;
+  insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text into command;
+  if new.depth is null or command > scheduled_at + 1 then return null; end if;
+  delete from meridian.commit_turn;
+  perform meridian.commit_mixed();
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  return null;
+end $$;
+
 CREATE FUNCTION meridian.at_freeze() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -369,7 +435,7 @@ begin
   if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
     and meridian.has_origin() then perform meridian.refuse_origin(); end if;
   -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
-  if current_setting('meridian.globals', true) <> '' and held like '%; %' then
+  if current_setting('meridian.globals', true) <> '' and held like '%; %' and (current_setting('meridian.tentative', true) <> '') is not true then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;
@@ -440,6 +506,21 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.await_mixed(request uuid) RETURNS text
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + 1000;
+  result text;
+begin
+  loop
+    select outcome into result from meridian.mixed_request where id = request;
+    if result is not null or meridian.now_ms() > end_ms then return result; end if;
+    perform pg_sleep(0.002);
+  end loop;
+end $$;
+
 CREATE FUNCTION meridian.await_news(own text, m meridian.mark, news jsonb) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -504,6 +585,37 @@ begin
     perform pg_sleep(0.01);
   end loop;
   return new;
+end $$;
+
+CREATE FUNCTION meridian.await_vote(request uuid) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + 10000;
+  votes bigint := -1;
+  vote text;
+  refusal jsonb;
+begin
+  while vote is null and meridian.now_ms() < end_ms loop
+    perform pg_sleep(0.002);
+    continue when votes is not distinct from pg_sequence_last_value('meridian.mixed_votes');
+    votes := pg_sequence_last_value('meridian.mixed_votes');
+    select each into vote from unnest('{yes,retry,no}'::text[]) each where meridian.has_vote(request, each) limit 1;
+  end loop;
+  if vote = 'yes' then return; end if;
+  select r.refusal into refusal from meridian.mixed_request r where id = request;
+  if refusal is not null then
+    raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
+      hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
+      table = concat(refusal ->> 'table'), constraint = concat(refusal ->> 'constraint');
+  elsif vote = 'no' then
+    raise exception using errcode = '0A000', message = 'meridian: the home has refused the global rows of this transaction',
+      hint = 'Run it under READ COMMITTED to see the reason.';
+  elsif vote = 'retry' then
+    perform meridian.raise_conflict('global rows');
+  end if;
+  raise exception using errcode = '57P03', message = 'meridian: the home has not accepted the global rows of this transaction in time',
+    hint = 'Nothing has committed. See: meridian status';
 end $$;
 
 CREATE FUNCTION meridian.awaited(own text, item jsonb) RETURNS text
@@ -819,6 +931,56 @@ begin
     where c.relation = target);
 end $_$;
 
+CREATE FUNCTION meridian.commit_mixed() RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  id uuid := gen_random_uuid();
+  tenant text := substring(current_setting('meridian.gates', true) from '/([^/;*]*);');
+  changes jsonb := meridian.net_changes();
+  body bytea;
+  request bytea;
+begin
+  delete from meridian.tentative_image;
+  perform set_config('meridian.tentative', 'withdrawn', true);
+  if changes = '[]' then return; end if;
+  body := convert_to(jsonb_build_object('tenant', tenant, 'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+  if length(body) > 4194304 then
+    raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
+      message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
+  end if;
+  begin
+    perform meridian.apply_changes(changes, true);
+  exception when unique_violation or exclusion_violation or generated_always then
+    raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
+      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
+  end;
+  insert into meridian.mixed_decision values (id, tenant);
+  perform pg_advisory_xact_lock(1296388716, hashtext(id::text));
+  body := meridian.mixed_cipher(id, body);
+  request := meridian.mixed_signature(id, body) || body;
+  for place in 1..length(request) by 16000 loop
+    raise info using errcode = 'MD003', message = encode(substr(request, place, 16000), 'hex'),
+      column = case when place + 16000 > length(request) then id::text else '' end,
+      table = concat(jsonb_path_query_first(changes, '$[*] ? (@.schema != "meridian").table') #>> '{}');
+  end loop;
+  perform meridian.await_vote(id);
+  -- The home commits on the word of the decision row, so that row must survive a crash whatever the session has set.
+  if current_setting('synchronous_commit') <> 'remote_apply' then perform meridian.durable(); end if;
+end $_$;
+
 CREATE FUNCTION meridian.compile_child(target regclass) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -910,6 +1072,15 @@ begin
     'streams', array(select distinct stream from spans where counts and stream is not null),
     'leases', array(select distinct lease from spans where counts and lease is not null)) into known;
   return set_config('meridian.coverage', known::text, false);
+end $$;
+
+CREATE FUNCTION meridian.decision_for(request uuid, prepared text) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not pg_try_advisory_xact_lock_shared(1296388716, hashtext(request::text)) then return null; end if;
+  perform from meridian.mixed_decision join meridian.mixed_request using (id) where id = request and gid = prepared;
+  return case when found then 'commit' else 'rollback' end;
 end $$;
 
 CREATE FUNCTION meridian.doubt(own text, doubt jsonb) RETURNS void
@@ -1372,6 +1543,20 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.has_vote(request uuid, vote text) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if current_setting('transaction_isolation') <> 'repeatable read' then
+    return exists (select from meridian.mixed_request where ballot = request || has_vote.vote);
+  end if;
+  insert into meridian.mixed_request (id, ballot) values (gen_random_uuid(), request || vote);
+  raise sqlstate 'MD010';
+exception
+  when unique_violation then return true;
+  when sqlstate 'MD010' then return false;
+end $$;
+
 CREATE FUNCTION meridian.holds_all(part regclass) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -1447,6 +1632,15 @@ begin
                       where t.relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '') join pg_attribute on attrelid = confrelid and attnum = any(confkey)) referred);
 end $_$;
 
+CREATE FUNCTION meridian.image_sql(root regclass, alias text) RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $_$
+begin
+  return (select format('jsonb_object(%L::text[], array[%s])', array_agg(attname),
+      string_agg(format('case when num_nulls(%1$s.%2$I) = 0 then concat(%1$s.%2$I) collate "C" end', alias, attname), ', '))
+    from pg_attribute where attrelid = root and attnum > 0 and not attisdropped and attgenerated <> 'v');
+end $_$;
+
 CREATE FUNCTION meridian.is_sound(stream text, tables text) RETURNS boolean
     LANGUAGE sql
     AS $_$
@@ -1476,6 +1670,58 @@ begin
     raise exception using errcode = 'MD001', message = 'meridian: a migration keeps the writes paused';
   end if;
   return new;
+end $$;
+
+CREATE FUNCTION meridian.keep_generated() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+declare
+  noted text := coalesce(nullif(current_setting('meridian.generated', true), ''), '[]');
+  earlier jsonb := convert_from(decode(nullif(substr(current_setting('meridian.replayed', true), 2), ''), 'hex'), 'UTF8');
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  query text;
+  digest text;
+  generated jsonb;
+  place integer;
+begin
+  if noted = 'too many' then return new; end if;
+  select format('select row(%s)::text, (select to_jsonb(g) from (select %s) g)',
+      string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
+    from (select attname, format('($1).%I', attname) as field, atttypid = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
+      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random\w*|uuid\w*)\(|current_timestamp|localtimestamp')
+      and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select') as is_generated
+      from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
+      where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
+    having bool_or(is_generated);
+  if query is null then return new; end if;
+  execute query into digest, generated using new;
+  digest := left(encode(sha256(convert_to(root::text || digest, 'UTF8')), 'base64'), 16);
+  select min(n) - 1 into place from jsonb_array_elements(earlier) with ordinality e (entry, n) where entry ->> 0 = digest;
+  if place is not null then
+    select jsonb_object_agg(key, coalesce(earlier -> place -> 1 -> key, value)) into generated from jsonb_each(generated);
+    new := jsonb_populate_record(new, generated);
+    perform set_config('meridian.replayed', 'x' || encode(convert_to((earlier - place)::text, 'UTF8'), 'hex'), true);
+    -- currval and lastval would return an id that no row has. Now they fail instead.
+    discard sequences;
+  end if;
+  noted := noted::jsonb || jsonb_build_array(jsonb_build_array(digest, generated, extract(epoch from statement_timestamp())));
+  perform set_config('meridian.generated', case when octet_length(noted) > 8000 then 'too many' else noted end, true);
+  return new;
+end $_$;
+
+CREATE FUNCTION meridian.key_condition(root regclass, image jsonb) RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return (select string_agg(format('r.%I operator(%s.%s) %L::%s', attname, oprnamespace::regnamespace, oprname, image ->> attname,
+      format_type(atttypid, atttypmod)), ' and ' order by n)
+    from (select indkey, indclass from pg_index where indrelid = root and (indisprimary or indisreplident) and not indisexclusion
+          order by indisprimary desc limit 1) i
+      cross join unnest(indkey::int2[], indclass::oid[]) with ordinality k (number, class, n)
+      join pg_attribute on attrelid = root and attnum = number join pg_opclass c on c.oid = class
+      join pg_amop on (amopfamily, amoplefttype, amoprighttype, amopstrategy) = (opcfamily, opcintype, opcintype, 3)
+      join pg_operator o on o.oid = amopopr);
 end $$;
 
 CREATE FUNCTION meridian.key_of_any_tenant(part regclass) RETURNS name
@@ -1725,6 +1971,50 @@ CREATE FUNCTION meridian.mark_cascade(begins boolean) RETURNS text
     LANGUAGE sql
     RETURN CASE WHEN begins THEN set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true) ELSE (set_config('meridian.cascaded'::text, concat(current_setting('meridian.cascaded'::text, true), substr(current_setting('meridian.gates'::text, true), ((current_setting('meridian.cascade_at'::text))::integer + 1))), true) || set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true)) END;
 
+CREATE FUNCTION meridian.mixed_cipher(id uuid, body bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  pad bytea := (select string_agg(sha256(secret || 'count' || uuid_send(id) || int4send(n)), '' order by n)
+    from meridian.mixed_secret, generate_series(0, length(body) / 32) n);
+begin
+  return substr(varbit_send(('x' || encode(body, 'hex'))::varbit # ('x' || encode(substr(pad, 1, length(body)), 'hex'))::varbit), 5);
+end $$;
+
+CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  root regclass := coalesce(pg_partition_root(part), part);
+begin
+  return case
+    when current_setting('max_prepared_transactions') = '0' then 'Set max_prepared_transactions above 0 in every database, and restart them.'
+    when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'Switch synchronous mode off.'
+    when current_setting('transaction_isolation') = 'serializable' then 'Use a lower isolation level than SERIALIZABLE.'
+    when not exists (select from meridian.mixed_secret) then 'Upgrade all agents.'
+    when part is null then null
+    when not exists (select from pg_trigger where tgrelid = part and tgname = 'meridian_written' and tgenabled = 'O')
+      then 'Run meridian postgres install again.'
+    when exists (select from pg_index where indrelid = part and not indimmediate)
+      then format('Make the unique and exclusion constraints of %s NOT DEFERRABLE.', root)
+    when exists (select from pg_trigger join pg_proc p on p.oid = tgfoid
+                 where tgrelid in (part, root) and tgenabled in ('A', 'R') and pronamespace <> 'meridian'::regnamespace)
+      or exists (select from pg_rewrite where ev_class in (part, root) and ev_enabled in ('A', 'R'))
+      then format('Use no ENABLE ALWAYS or ENABLE REPLICA on %s.', root)
+    when exists (select from pg_trigger join pg_constraint k on k.oid = tgconstraint and contype = 'f' and conparentid = 0
+                 where (tgrelid = part or tgrelid = any(array(select pg_partition_ancestors(part)::oid)))
+                   and (tgrelid <> root or exists (select from pg_index where indexrelid = k.conindid and indisexclusion)))
+      then format('Use no foreign key with a period, or of a single partition, on %s.', root) end;
+end $$;
+
+CREATE FUNCTION meridian.mixed_signature(id uuid, body bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return (select sha256(secret || 'outer' || sha256(secret || 'inner' || uuid_send(id) || body)) from meridian.mixed_secret);
+end $$;
+
 CREATE FUNCTION meridian.names_of(child regclass, parent regclass, objects oid[]) RETURNS bigint
     LANGUAGE sql IMMUTABLE
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1733,6 +2023,36 @@ CREATE FUNCTION meridian.names_of(child regclass, parent regclass, objects oid[]
   select hashtextextended(array_agg(identity order by n)::text, 0)
   from generate_subscripts(objects, 1) n, pg_identify_object(objects[n][1], objects[n][2], objects[n][3]::integer)
 $$;
+
+CREATE FUNCTION meridian.net_changes() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  r record;
+  changes jsonb[] := '{}';
+begin
+  for r in
+    with summed as (
+      select relation, image, sum(sign) as net, max(cmin::text::bigint) as command, meridian.key_condition(relation, image) as key
+      from meridian.tentative_image group by 1, 2
+    ), paired as (
+      select relation, key, jsonb_agg(image) filter (where net < 0) -> 0 as old_image, jsonb_agg(image) filter (where net > 0) -> 0 as new_image,
+        max(command) as command from summed where key is not null group by 1, 2
+      union all select relation, key, case when net < 0 then image end, case when net > 0 then image end, command
+        from summed, generate_series(1, abs(net)) where key is null
+    )
+    select paired.*, nspname, relname from paired join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+    order by new_image is not null, old_image is null, command
+  loop
+    if coalesce(r.old_image, r.new_image) is null then
+      execute format('select %s from %s r where %s', meridian.image_sql(r.relation, 'r'), r.relation, r.key) into r.old_image;
+      continue when r.old_image is null or r.old_image ->> (select tenant_column from meridian.listed_table where relation = r.relation) is not null;
+      r.new_image := r.old_image;
+    end if;
+    changes := changes || jsonb_build_object('schema', r.nspname, 'table', r.relname, 'old', r.old_image, 'new', r.new_image);
+  end loop;
+  return to_jsonb(changes);
+end $$;
 
 CREATE FUNCTION meridian.next_mark(changes jsonb) RETURNS meridian.mark
     LANGUAGE plpgsql
@@ -1865,6 +2185,31 @@ begin
     order by root = child.parent desc, cardinality(conkey), conname limit 1;
 end $_$;
 
+CREATE FUNCTION meridian.parent_queries(changes jsonb) RETURNS SETOF text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  query text;
+  is_there boolean;
+begin
+  for query in
+    select distinct format('select true from %s p where %s%s for key share', confrelid::regclass, refers,
+        ' and p.' || quote_ident(nullif(tenant_column, '')) || ' is null')
+    from jsonb_array_elements(changes) change
+      join pg_constraint fk on conrelid = format('%I.%I', change ->> 'schema', change ->> 'table')::regclass and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
+      join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null,
+      lateral (select string_agg(format('p.%I operator(%s.%s) %L::%s', p.attname, oprnamespace::regnamespace, oprname,
+            change -> 'new' ->> a.attname, format_type(a.atttypid, a.atttypmod)), ' and ') as refers
+        from unnest(conkey, confkey, conpfeqop) u (own, theirs, equals) join pg_operator o on o.oid = equals
+          join pg_attribute a on (a.attrelid, a.attnum) = (conrelid, own) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
+        having every(change -> 'new' ->> a.attname is not null)
+          and bool_or(change -> 'new' -> a.attname is distinct from change -> 'old' -> a.attname)) columns
+  loop
+    execute query into is_there;
+    if is_there then return next query; end if;
+  end loop;
+end $$;
+
 CREATE FUNCTION meridian.passes_over(tenant bigint) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -1874,12 +2219,60 @@ begin
   if wanted = 'owned' then
     return pg_trigger_depth() = 0 and not meridian.owns(tenant);
   elsif starts_with(wanted, 'cascade ') then
-    return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and not meridian.owns(tenant);
+    -- A transaction that may delete one global row may write the others too, if only tentatively.
+    return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and tenant is not null and not meridian.owns(tenant);
   elsif wanted not in ('all', 'unfenced') then
     raise exception using errcode = '22023', message = format('meridian: meridian.rows cannot be %L', wanted),
       hint = 'Set it to ''owned'' or ''all''.';
   end if;
   return false;
+end $$;
+
+CREATE FUNCTION meridian.prepare_mixed(id uuid, document jsonb) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $$
+declare
+  obstacle text := meridian.mixed_obstacle(null);
+  removed jsonb := meridian.removed_keys(document -> 'changes');
+  query text;
+  is_there boolean;
+  r record;
+begin
+  -- If the BEGIN before this call had failed, the rows would commit at once.
+  assert current_setting('meridian.will_prepare', true) = 'on';
+  if obstacle is not null then
+    raise exception using errcode = '0A000', hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.',
+      message = 'meridian: the home cannot commit global rows together with a tenant of another region';
+  end if;
+  perform meridian.admit('0'::bigint);
+  insert into meridian.mixed_receipt values (id);
+  perform meridian.apply_changes(document -> 'changes', false);
+  for query in select jsonb_array_elements_text(document -> 'parents') loop
+    execute query into is_there;
+    if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
+  end loop;
+  -- The origin has dealt with the referring rows that it had. Tombstones among the changes lead to the actions on all others.
+  for r in select * from meridian.referrers(removed) where removed is not null and meridian.owns(tenant) loop
+    if not r.acts then
+      raise exception using errcode = '23503', constraint = r.name,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
+    elsif r.tenant is null and exists (select from meridian.listed_table where relation = r.child::regclass and tenant_column is not null) then
+      perform meridian.raise_conflict(format('the global rows of %s', r.child));
+    end if;
+  end loop;
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
 end $$;
 
 CREATE FUNCTION meridian.present_graves(graves jsonb) RETURNS jsonb
@@ -1949,6 +2342,49 @@ begin
   delete from meridian.copy where start_key >= a and start_key < meridian.bound(b);
   insert into meridian.copy values (a, copy, copy ->> 'stream', next);
 end $$;
+
+CREATE FUNCTION meridian.raise_conflict(what text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise exception using errcode = '40001', hint = 'Run the transaction again.',
+    message = format('meridian: another transaction has changed %s in the meantime', what);
+end $$;
+
+CREATE FUNCTION meridian.record_tentative() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  tenant_column name := (select t.tenant_column from meridian.listed_table t where relation = root);
+  old_image jsonb;
+  new_image jsonb;
+begin
+  -- Anybody can put this trigger on a table of their own.
+  if tenant_column is null or tg_when <> 'AFTER' then return null; end if;
+  if tg_op <> 'INSERT' then execute 'select ' || meridian.image_sql(root, '($1)') into old_image using old; end if;
+  if tg_op <> 'DELETE' then execute 'select ' || meridian.image_sql(root, '($1)') into new_image using new; end if;
+  -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
+  if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
+  if current_setting('meridian.tentative') = 'withdrawn' then
+    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
+  end if;
+  insert into meridian.tentative_image select root, * from (values (old_image, -1), (new_image, 1)) v (image, sign) where image is not null;
+  if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
+  return null;
+end $_$;
 
 CREATE FUNCTION meridian.referable_keys(part regclass, image jsonb) RETURNS TABLE(relation text, key jsonb, action "char")
     LANGUAGE plpgsql STABLE
@@ -2041,11 +2477,21 @@ declare
   detail text := format(case code when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
     when 'NOT_LEADER' then 'This database does not own tenant %s.' else 'The lease for tenant %s has ended.' end, tenant);
   deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
+  replay text;
 begin
-  if has_written and code = 'NOT_LEADER' and relation <> '' then
+  if code = 'NOT_LEADER' and relation <> '' and tenant <> '0' then
+    replay := meridian.replay_value();
+  end if;
+  if current_setting('meridian.tentative', true) <> '' then relation := ''; end if;
+  if replay is not null then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
+      hint = case code when 'NO_REGION_LEASE'
+  then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
+  else 'Run the transaction again, in the region that owns the tenant.' end;
+  elsif has_written and code = 'NOT_LEADER' and relation <> '' then
     raise exception using errcode = '0A000', table = relation,
       message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+      hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting);
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('meridian.visitor', true) <> '' then
     raise exception using errcode = '0A000', hint = 'Write them in two transactions, or move the tenant to the home.',
       message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
@@ -2064,6 +2510,16 @@ begin
     hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
+end $$;
+
+CREATE FUNCTION meridian.removed_keys(changes jsonb) RETURNS jsonb
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return (select jsonb_agg(jsonb_build_object('relation', format('%I.%I', change ->> 'schema', change ->> 'table')::regclass::text, 'key', change -> 'old'))
+    from jsonb_array_elements(changes) change where change -> 'old' <> 'null' and exists (
+      select from pg_constraint join pg_attribute on attrelid = confrelid and attnum = any(confkey)
+      where confrelid = format('%I.%I', change ->> 'schema', change ->> 'table')::regclass and change -> 'new' -> attname is distinct from change -> 'old' -> attname));
 end $$;
 
 CREATE FUNCTION meridian.replay(target regclass, operation text, tenants text[]) RETURNS void
@@ -2110,6 +2566,19 @@ begin
     alter table pg_temp.meridian_replay enable always trigger constraints, enable always trigger fence;
   end if;
   insert into pg_temp.meridian_replay select target, operation, tenants except table pg_temp.meridian_replay;
+end $$;
+
+CREATE FUNCTION meridian.replay_value() RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  -- At the home, the global rows have a gate of their own.
+  own_gates integer := case when current_setting('meridian.tentative', true) <> '' then 0 else 1 end;
+begin
+  if regexp_count(current_setting('meridian.gates', true), ';') > own_gates or meridian.transaction_obstacle() is not null then return null; end if;
+  return (select 'x' || encode(convert_to(coalesce(jsonb_agg(entry), '[]')::text, 'UTF8'), 'hex')
+    from jsonb_array_elements(nullif(nullif(current_setting('meridian.generated', true), ''), 'too many')::jsonb) entry
+    where entry -> 2 <> to_jsonb(extract(epoch from statement_timestamp())));
 end $$;
 
 CREATE FUNCTION meridian.replayed() RETURNS trigger
@@ -2214,6 +2683,37 @@ CREATE FUNCTION meridian.stamp_of(publication text) RETURNS text
   select concat(p.xmin, ' ', (select sum(oid::bigint) from pg_publication_rel where prpubid = p.oid))
   from pg_publication p where pubname = publication $$;
 
+CREATE FUNCTION meridian.stays_for_tenant(part regclass) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if (current_setting('meridian.relayed', true) = 'on') is not true then return false; end if;
+  if meridian.owns(null) then return false; end if;
+  if current_setting('meridian.replayed', true) <> '' then return true; end if;
+  if meridian.mixed_obstacle(part) is not null then return false; end if;
+  if current_setting('meridian.gates', true) <> '' then return true; end if;
+  return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
+      join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull
+    where pid = pg_backend_pid() and mode in ('RowShareLock', 'RowExclusiveLock'));
+end $$;
+
+CREATE FUNCTION meridian.submit_mixed(id uuid, request text, refusal text) RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  body bytea := decode(substr(request, 65), 'hex');
+begin
+  if sha256(decode(left(request, 64), 'hex')) is distinct from sha256(meridian.mixed_signature(id, body)) then
+    raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
+  end if;
+  -- A crash would also end the transaction that waits for this request.
+  set local synchronous_commit = off;
+  insert into meridian.mixed_request (id, document, refusal)
+    values (id, convert_from(meridian.mixed_cipher(id, body), 'UTF8')::jsonb, nullif(refusal, '')::jsonb) on conflict do nothing;
+  notify meridian_mixed;
+end $$;
+
 CREATE FUNCTION meridian.sweep(graves jsonb, tenant bigint) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -2307,6 +2807,14 @@ begin
   raise exception using errcode = '40001', message = 'meridian: SCHEMA_NOT_ACTIVE',
     detail = format('%s of %I belongs to a schema version that is not active yet.', tg_argv[0], tg_table_name),
     hint = 'Wait for the version. See: meridian schema status';
+end $$;
+
+CREATE FUNCTION meridian.transaction_obstacle() RETURNS text
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  if (current_setting('meridian.relayed', true) = 'on') is not true then return 'Connect through a proxy of this version.'; end if;
+  return (select min(meridian.mixed_obstacle(entry[1]::oid)) from regexp_matches(current_setting('meridian.globals', true), '[0-9]+', 'g') entry);
 end $$;
 
 CREATE FUNCTION meridian.try_cascade(graves jsonb) RETURNS void
@@ -2491,6 +2999,11 @@ CREATE TABLE meridian.child_table (
     parent_column name NOT NULL,
     is_composite boolean NOT NULL
 );
+
+CREATE UNLOGGED TABLE meridian.commit_turn (
+    depth integer
+)
+WITH (vacuum_truncate='false');
 
 CREATE TABLE meridian.copy (
     start_key bytea NOT NULL,
@@ -2885,11 +3398,45 @@ CREATE UNLOGGED TABLE meridian.mixed_count (
     last_ms bigint NOT NULL
 );
 
+CREATE TABLE meridian.mixed_decision (
+    id uuid NOT NULL,
+    tenant text
+);
+
+CREATE TABLE meridian.mixed_receipt (
+    id uuid NOT NULL
+);
+
+CREATE TABLE meridian.mixed_request (
+    id uuid NOT NULL,
+    at_ms bigint DEFAULT meridian.now_ms() NOT NULL,
+    document jsonb,
+    vote text,
+    refusal jsonb,
+    home text,
+    gid text,
+    outcome text,
+    ballot text
+);
+
+CREATE TABLE meridian.mixed_secret (
+    single boolean DEFAULT true NOT NULL,
+    secret bytea NOT NULL,
+    CONSTRAINT mixed_secret_single_check CHECK (single)
+);
+
 CREATE UNLOGGED TABLE meridian.mixed_since (
     single boolean DEFAULT true NOT NULL,
     since_ms bigint NOT NULL,
     CONSTRAINT mixed_since_single_check CHECK (single)
 );
+
+CREATE UNLOGGED SEQUENCE meridian.mixed_votes
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE UNLOGGED TABLE meridian.mixed_write (
     xid xid8 NOT NULL,
@@ -3100,6 +3647,13 @@ CREATE TABLE meridian.tenant_setting (
     name text NOT NULL
 );
 
+CREATE UNLOGGED TABLE meridian.tentative_image (
+    relation regclass NOT NULL,
+    image jsonb NOT NULL,
+    sign integer NOT NULL
+)
+WITH (vacuum_truncate='false');
+
 CREATE TABLE meridian.tombstone (
     relation text NOT NULL COLLATE pg_catalog."C",
     key jsonb NOT NULL
@@ -3204,6 +3758,21 @@ ALTER TABLE ONLY meridian.migration
 ALTER TABLE ONLY meridian.mixed_count
     ADD CONSTRAINT mixed_count_pkey PRIMARY KEY (tenant, relation);
 
+ALTER TABLE ONLY meridian.mixed_decision
+    ADD CONSTRAINT mixed_decision_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.mixed_receipt
+    ADD CONSTRAINT mixed_receipt_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.mixed_request
+    ADD CONSTRAINT mixed_request_ballot_key UNIQUE (ballot);
+
+ALTER TABLE ONLY meridian.mixed_request
+    ADD CONSTRAINT mixed_request_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY meridian.mixed_secret
+    ADD CONSTRAINT mixed_secret_pkey PRIMARY KEY (single);
+
 ALTER TABLE ONLY meridian.mixed_since
     ADD CONSTRAINT mixed_since_pkey PRIMARY KEY (single);
 
@@ -3289,6 +3858,10 @@ ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_change;
 
 CREATE CONSTRAINT TRIGGER at_commit AFTER INSERT ON meridian.tenant_change DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_global_commit();
 
+CREATE CONSTRAINT TRIGGER at_commit_turn AFTER INSERT ON meridian.commit_turn DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_commit_turn();
+
+ALTER TABLE meridian.commit_turn ENABLE ALWAYS TRIGGER at_commit_turn;
+
 CREATE TRIGGER at_freeze BEFORE INSERT OR UPDATE ON meridian.mark FOR EACH ROW EXECUTE FUNCTION meridian.at_freeze();
 
 ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER at_freeze;
@@ -3328,6 +3901,8 @@ ALTER TABLE meridian.tombstone ENABLE REPLICA TRIGGER meridian_guard_write;
 CREATE TRIGGER meridian_truncate BEFORE TRUNCATE ON meridian.tombstone FOR EACH STATEMENT EXECUTE FUNCTION meridian.forbid('TRUNCATE', 'Use DELETE.');
 
 CREATE CONSTRAINT TRIGGER meridian_write AFTER INSERT OR UPDATE ON meridian.tombstone DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (meridian.admit_global((new.tableoid)::regclass)) EXECUTE FUNCTION meridian.at_global_commit();
+
+CREATE TRIGGER meridian_written AFTER INSERT OR DELETE OR UPDATE ON meridian.tombstone FOR EACH ROW WHEN ((current_setting('meridian.tentative'::text, true) <> ''::text)) EXECUTE FUNCTION meridian.record_tentative();
 
 ALTER TABLE ONLY meridian.schema_step
     ADD CONSTRAINT schema_step_version_fkey FOREIGN KEY (version) REFERENCES meridian.schema_version(version) ON DELETE CASCADE;

@@ -24,7 +24,7 @@ export async function startReading(
   {
     standbys,
     ...options
-  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema' | 'tables'>> & {
+  }: Partial<Pick<RegionsOptions, 'database' | 'agent' | 'schema' | 'tables' | 'global'>> & {
     readonly standbys?: readonly Name[]
   } = {},
 ) {

@@ -17,6 +17,7 @@ import { keyNamesOf } from './login/key-names.ts'
 import type { KeyNames } from './login/key-names.ts'
 import { Link } from './meter/link.ts'
 import { TypeLists } from './oids/type-lists.ts'
+import { OwnConnections } from './own-connections.ts'
 import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
 import { Receipts } from './reads/receipts.ts'
@@ -68,6 +69,8 @@ export class Destinations implements Disposable {
   readonly catalog: SharedCatalog
   readonly replayStatistics = new ReplayStatistics()
   readonly receipts: Receipts = new Receipts(this)
+  /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
+  readonly commitConnections = new OwnConnections('meridian commits', 60_000)
   readonly unused = new UnusedLeases()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
@@ -267,6 +270,7 @@ export class Destinations implements Disposable {
     this.#unsubscribe()
     this.catalog.close()
     this.receipts.close()
+    this.commitConnections.close()
     this.closeWatches()
   }
 

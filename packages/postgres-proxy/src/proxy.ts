@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
-import { GLOBAL_WRITES } from '@meridian/postgres'
+import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import type { SeenStatements } from '@meridian/postgres/statements'
 import { formatMs, quoted } from '@meridian/topology'
 import { Cancels } from './cancels.ts'
@@ -212,7 +212,10 @@ export class PostgresProxy implements AsyncDisposable {
       throw new SqlError(SQLSTATE.tooManyConnections, `the proxy has its limit of ${connections} connections`)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
     // `watched` makes the database send a notice when a transaction writes a global table, which every region copies.
-    const parameters = new Map(startup.parameters).set('database', asBytes(database)).set(GLOBAL_WRITES.watched, 'on')
+    const parameters = new Map(startup.parameters)
+      .set('database', asBytes(database))
+      .set(GLOBAL_WRITES.watched, 'on')
+      .set(MIXED.relayed, 'on')
     if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
     const login = { parameters, keysFor, wayTo }
     // Pools give up and connect again. Their earlier logins must not keep the places, nor reach the database.

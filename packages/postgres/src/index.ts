@@ -20,6 +20,10 @@ export type { DrainOptions, FencedShard, LeaseLeft } from './stored/fence/fence.
 /** @internal */
 export { DRAINED_LOCKS, PROXY_LOCKS, WAITER_LOCKS } from './stored/fence/locks.ts'
 /** @internal */
+export { MIXED } from './stored/mixed/protocol.ts'
+/** @internal */
+export type { MixedRefusal } from './stored/mixed/protocol.ts'
+/** @internal */
 export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */
 export { COPY_LEASE } from './stored/sql/copy-lease-sql.ts'

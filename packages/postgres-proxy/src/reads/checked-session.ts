@@ -41,7 +41,7 @@ export interface CheckedSession {
   }
   readonly transaction: {
     readonly hasSent: boolean
-    readonly globalWrite: { readonly table: string | undefined }
+    readonly globalWrite: { readonly table: string | undefined; readonly mayBeReplayed: boolean }
     readonly permit: { reads(era: Era | undefined): void } | undefined
   }
   /** Runs one round trip to the database under a time limit. */

@@ -139,7 +139,7 @@ export class ReadCheck {
 
   /** Whether the response to the transaction's commit may have to wait for the reading database. */
   get mayCommitWait(): boolean {
-    return this.#state.write.mayWait(this.#state.session)
+    return this.#state.write.mayWait(this.#state.session) || this.#state.write.mayBeMixed
   }
 
   /** Returns what the last responses of an ended transaction wait for, if it has written outside the reading database. */

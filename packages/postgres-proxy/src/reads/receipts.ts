@@ -6,13 +6,13 @@
 import { systemClock, withTimeLimit } from '@meridian/loop'
 import { COPY_LEASE } from '@meridian/postgres'
 import type { Destinations } from '../destinations.ts'
-import { ownLogin } from '../fence-watch.ts'
-import { ServerConnection, statement } from '../server-connection.ts'
+import { OwnConnections } from '../own-connections.ts'
+import { statement } from '../server-connection.ts'
 import type { ServerLogin } from '../server-connection.ts'
 
 /** Asks a database for its node name, and for an LSN that covers all its commits so far. */
 export const RECEIPT: Buffer = statement(COPY_LEASE.receiptSql, [])
-/** An unused connection is closed after this time, before the database's `idle_session_timeout` would end it, ms. */
+/** An unused connection is closed after this time, ms. */
 const IDLE_MS = 3_000
 
 /**
@@ -21,7 +21,7 @@ const IDLE_MS = 3_000
  */
 export class Receipts {
   readonly #destinations: Destinations
-  readonly #idle = new Map<string, { readonly server: ServerConnection; readonly timer: NodeJS.Timeout }>()
+  readonly #connections = new OwnConnections('meridian receipts', IDLE_MS)
   /** When the last round for each copy began. */
   readonly #askedAtMs = new Map<string, number>()
   readonly #closed = new AbortController()
@@ -40,7 +40,7 @@ export class Receipts {
 
   close(): void {
     this.#closed.abort()
-    for (const address of this.#idle.keys()) this.#takeIdle(address)?.close()
+    this.#connections.close()
   }
 
   async #round(copyAddress: string, login: ServerLogin): Promise<void> {
@@ -66,22 +66,7 @@ export class Receipts {
 
   /** Returns a database's node name, and an LSN that covers all its commits so far. */
   async #ask(address: string, login: ServerLogin, signal: AbortSignal): Promise<[string, number]> {
-    const server =
-      this.#takeIdle(address) ?? (await ServerConnection.open(address, ownLogin(login, 'meridian receipts'), signal))
-    try {
-      const [[node = '', lsn] = []] = await server.ask([RECEIPT], signal)
-      this.#idle.set(address, { server, timer: setTimeout(() => this.#takeIdle(address)?.close(), IDLE_MS).unref() })
-      return [node, Number(lsn)]
-    } catch (error) {
-      server.close()
-      throw error
-    }
-  }
-
-  #takeIdle(address: string): ServerConnection | undefined {
-    const idle = this.#idle.get(address)
-    this.#idle.delete(address)
-    clearTimeout(idle?.timer)
-    return idle?.server
+    const [[node = '', lsn] = []] = await this.#connections.ask(address, login, RECEIPT, signal)
+    return [node, Number(lsn)]
   }
 }

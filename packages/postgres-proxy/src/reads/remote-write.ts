@@ -70,6 +70,11 @@ export class RemoteWrite {
     return destinations.copyAt(server.address)?.view?.isOn !== false
   }
 
+  /** Whether the transaction may write global rows together with a tenant, so that its commit may wait for the home. */
+  get mayBeMixed(): boolean {
+    return this.#mayHaveWritten && this.#writesGlobal
+  }
+
   /** Returns what the last responses of an ended transaction wait for. @param allowsOld see `awaitCopy` */
   waitFor(session: CheckedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
     if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(session)) return undefined

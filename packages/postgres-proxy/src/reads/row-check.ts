@@ -96,10 +96,11 @@ function runIfOwn(
   if (tenancy.current === undefined || mayNeedHome(state, analyzed, view)) return undefined
   if (tenancy.isVisiting) {
     // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
-    const { reach, writes, ownerOnly, unproven } = analyzed.verdict
+    const { reach, writes, locks, ownerOnly, unproven } = analyzed.verdict
     const wasRerouted = (recorder.reroutes > 0 || state.transaction.wasSentHome) && isAtHome(state)
     const isWriting = isReplaying || state.session.transaction.globalWrite.table !== undefined
     if (!wasRerouted || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
+    if (locks.has('tenant') && !isReplaying && state.session.transaction.globalWrite.mayBeReplayed) return undefined
     // The check at the commit would come too late for a read that has found none of a restricted tenant's rows.
     const hasAllRows = view?.state === 'complete' || view?.state === 'coming'
     if (reach !== 'none' && !hasAllRows && !destinations.hasCopyAt(tenancy.current, server.address)) return undefined
@@ -169,7 +170,13 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
     ...general,
     owner: owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owner,
     completeCopy: pending.completeCopy?.state,
-    mayLeave: general.mayLeave && !(pending.completeCopy !== undefined && state.transaction.mayHaveWritten),
+    mayLeave:
+      general.mayLeave &&
+      !(
+        pending.completeCopy !== undefined &&
+        state.transaction.mayHaveWritten &&
+        !session.transaction.globalWrite.mayBeReplayed
+      ),
     isGuarded,
   }
   const decision = decide(analysis, situation)

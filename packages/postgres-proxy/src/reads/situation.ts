@@ -21,11 +21,12 @@ export function situationOf(
   const { destinations, server, tenancy, recorder, isReplaying, upstream } = state.session
   const [transaction, settings, nowMs] = [state.transaction, state.settings, systemClock.nowMs()]
   const { snapshot } = transaction
-  const wasRerouted = recorder.reroutes > 0 && tenancy.isDiverted
-  const hasWrittenOrLocked =
-    transaction.hasLocked ||
-    (state.session.transaction.hasSent && recorder.hasWritten) ||
-    state.session.transaction.globalWrite.table !== undefined
+  // A transaction that has written only global rows can write them again in any database.
+  const { globalWrite, hasSent } = state.session.transaction
+  const isMovable = globalWrite.mayBeReplayed && !state.session.hasFailed
+  const wasRerouted = recorder.reroutes > 0 && tenancy.isDiverted && !isMovable
+  const hasWritten = (hasSent && recorder.hasWritten) || globalWrite.table !== undefined
+  const hasWrittenOrLocked = transaction.hasLocked || (hasWritten && !isMovable)
   // A failed transaction is not replayed, so what follows its ROLLBACK in the same text would run here.
   const resumesHere =
     state.session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
@@ -36,7 +37,7 @@ export function situationOf(
   return {
     owner: 'unknown',
     hasLatest: hasLatest(state, view),
-    mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic,
+    mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic && globalWrite.table === undefined,
     hasTenant: tenancy.current !== undefined,
     isReading: server.address === destinations.reading.address,
     copy: asksOwnership ? 'absent' : copy,

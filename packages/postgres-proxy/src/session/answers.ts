@@ -22,6 +22,7 @@ import { fenceRefusal } from './fence-messages.ts'
 import type { Refusal } from './fence-messages.ts'
 import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
+import { submit } from './mixed-commit.ts'
 import { holdsResponsesBack, PASSING } from './phase.ts'
 import { giveUp, permanentRefusal, repeat, REROUTES_MAX } from './replay/relocation.ts'
 import { isAftermath } from './replay/replay.ts'
@@ -69,7 +70,9 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
     isPrepared(session, type) || (replay?.hasCaughtUp === false ? replay.compare(reader, replacement) : false)
   if (clientHasIt === undefined) return false
   // The database reports a write to a global table, which every region copies, with a notice that is only for the proxy.
-  const isGlobalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
+  const globalWrite = session.transaction.globalWrite.noteResponse(reader, detail)
+  if (typeof globalWrite === 'object') submit(session, globalWrite)
+  const isGlobalWrite = globalWrite !== false
   const isForClient =
     !clientHasIt && !isGlobalWrite && (phase.name !== 'aborting' || phase.aborted.passes(type, detail, isCovered))
 
@@ -135,13 +138,15 @@ function endReplayIfMatched(session: SessionContext, replay: Replay): void {
  */
 function onRefusal(
   session: SessionContext,
-  { tenant, second, isGlobal }: Refusal,
+  { tenant, second, isGlobal, replayValue }: Refusal,
   isForClient: boolean,
 ): Buffer | undefined {
   const { upstream, recorder, destinations } = session
   // The error names the refused row's tenant: as `second` if the transaction has written another tenant before, else as
   // `tenant`.
-  const mayChangeDatabase = tenant !== undefined && (isGlobal || session.tenancy.current === undefined)
+  const mayChangeDatabase =
+    tenant !== undefined && (isGlobal || replayValue !== undefined || session.tenancy.current === undefined)
+  if (replayValue !== undefined) session.transaction.globalWrite.noteReplayValue(replayValue)
   const refusedTenant = tenant ?? second
   const key = refusedTenant === undefined ? undefined : destinations.keyOf(refusedTenant)
   // True if the session is in its proper database, the row belongs in another, and neither tenant is paused for a move.

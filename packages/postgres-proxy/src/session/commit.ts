@@ -7,6 +7,7 @@ import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
 import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
 import type { SessionContext } from './context.ts'
+import { awaitHome } from './mixed-commit.ts'
 import { followSessionTenant } from './naming.ts'
 import { askOwn, ROLLBACK } from './own-queries.ts'
 import { PASSING } from './phase.ts'
@@ -27,8 +28,9 @@ type Wait = () => Promise<void>
 function waitsOf(session: SessionContext): Wait[] | undefined {
   // There are up to two waits: for tenant rows to reach this region's copy, and for global rows to reach all regions.
   const tenantRowsWait = session.reads.commitWait()
-  if (!session.transaction.globalWrite.end()) return tenantRowsWait && [tenantRowsWait]
-  return [() => awaitGlobalRows(session), ...(tenantRowsWait ? [tenantRowsWait] : [])]
+  const requests = session.transaction.globalWrite.end()
+  if (requests === undefined) return tenantRowsWait && [tenantRowsWait]
+  return [() => awaitGlobalRows(session, requests), ...(tenantRowsWait ? [tenantRowsWait] : [])]
 }
 
 /** Holds the last responses back if a transaction has just ended and they have to wait. No response may be outstanding. */
@@ -82,7 +84,9 @@ async function closeBoundary(session: SessionContext, isChained: boolean): Promi
  * Waits until the other regions have this commit's rows of global tables, so that the application reads its own write
  * everywhere.
  */
-async function awaitGlobalRows(session: SessionContext): Promise<void> {
+async function awaitGlobalRows(session: SessionContext, requests: readonly string[]): Promise<void> {
+  for (const id of requests) if (!(await awaitHome(session, id))) warn(session, NOT_EVERYWHERE)
+  if (requests.length > 0) return
   const { server } = session
   // Reading the session's state now saves a round trip when the session returns to its own database.
   const more = session.recorder.reroutes > 0 ? stateQuestion(session.watch, session.destinations.typeLists, server) : []

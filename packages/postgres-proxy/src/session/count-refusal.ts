@@ -10,7 +10,7 @@ const PERMANENT: ReadonlySet<string> = new Set([SQLSTATE.notSupported, SQLSTATE.
 const PREFIX = 'meridian: '
 /** Matches where the fence's messages name tenants. These are values of rows, which may have to stay in their region. */
 const TENANTS = /(?<=cannot pass from ).*(?=, because)|(?<= for tenant ).*(?=, which)/s
-const ADDED_BY_REPLAY = /^(?:set local meridian\.(?:relocated|visitor) = \?; )+/
+const ADDED_BY_REPLAY = /^(?:set local meridian\.(?:relocated|visitor|replayed) = \?; )+/
 const CAUSE_CHARS_MAX = 300
 
 /** Counts an error for `meridian status`, if it is a permanent refusal by the proxy or the fence. */

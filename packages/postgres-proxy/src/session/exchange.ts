@@ -5,6 +5,7 @@ import { CLIENT, errorOf, FAILED, Fields, IDLE, IN_TRANSACTION, SERVER } from '.
 const OPEN_MAX = 16_384
 
 const DETAIL_BYTES_MAX = 64 * 1024
+const STARTS_STATEMENT = new Set<number>([CLIENT.query, CLIENT.bind, CLIENT.functionCall])
 const ENDING_TAGS = new Set(['COMMIT', 'ROLLBACK', 'PREPARE TRANSACTION'])
 
 /**
@@ -71,6 +72,11 @@ export class Exchange {
   /** How many messages wait for their responses. */
   get unanswered(): number {
     return this.#open.length
+  }
+
+  /** Whether a statement will run after the message that is being answered. */
+  get hasLaterStatement(): boolean {
+    return this.#open.some((type, at) => at > 0 && STARTS_STATEMENT.has(type))
   }
 
   /** Whether an open batch has run something. Preparing does not count: some drivers wait for a description before they bind. */

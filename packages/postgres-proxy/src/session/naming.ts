@@ -9,6 +9,7 @@ import type { Reason } from '../reads/admission.ts'
 import type { Meaning, Naming } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
+import { asksForReplay } from './mixed-commit.ts'
 import { relocate } from './replay/relocation.ts'
 import { failedReplay } from './replay/replay.ts'
 import { peekTenants, readTenants } from './session-state.ts'
@@ -38,6 +39,8 @@ export function followTenant(session: SessionContext, meaning: Meaning): Scope |
       return 'session'
     }
   }
+  const key = session.transaction.globalWrite.mayBeReplayed && naming ? tenancy.keyOf(naming) : undefined
+  if (key !== undefined && !isRepeated(session) && tenancy.isAwayFrom(key) && asksForReplay(session)) return 'waits'
   return (naming && nameTenant(session, naming)) ?? 'transaction'
 }
 
@@ -134,7 +137,8 @@ export function leadTo(
   // Otherwise the transaction must be rolled back and replayed. `relocate` returns undefined once it has started that.
   tenancy.divert(before)
   if (!session.isAnswered()) return 'waits'
-  if (!isHere && (session.recorder.hasWritten || session.transaction.globalWrite.table !== undefined)) return 'stuck'
+  const { table, replayValue } = session.transaction.globalWrite
+  if (!isHere && (session.recorder.hasWritten || table !== undefined) && replayValue === undefined) return 'stuck'
   if (relocate(session, key, reason) === undefined) return 'waits'
   if (!isHere) return 'stuck'
   // The tenant belongs here, but is unavailable at the moment, so the transaction fails with a retryable error.

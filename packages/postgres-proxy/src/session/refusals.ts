@@ -4,7 +4,7 @@ import { CLIENT, errorResponse, Fields, HEADER_BYTES, int16, message } from '../
 import type { SqlError } from '../wire/sql-error.ts'
 
 /** Matches the SET LOCAL that a replay puts before a Query. The replay expects its response, so it must still run. */
-const OWN_SETTING = /^set local meridian\.(?:relocated|visitor) = '\w+'; /
+const OWN_SETTING = /^(?:set local meridian\.(?:relocated|visitor|replayed) = '\w+'; )+/
 const MARK = /meridian_refuses_(\d+)/
 /** The database's error about a mark is far shorter, bytes. */
 const ERROR_BYTES_MAX = 1024

@@ -19,6 +19,7 @@ import { holdCommit } from './commit.ts'
 import type { SessionContext } from './context.ts'
 import { countRefusal } from './count-refusal.ts'
 import { prepareMissing } from './missing-statements.ts'
+import { asksForReplay } from './mixed-commit.ts'
 import { findTenant, followTenant, isRepeated, leadTo, nameTenant } from './naming.ts'
 import type { Scope } from './naming.ts'
 import type { Resumed } from './phase.ts'
@@ -153,6 +154,7 @@ function whilePassing(session: SessionContext): boolean {
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
   if (isSent && statement !== undefined) session.reads.sent(statement, refusal !== undefined)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
+  if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
   return isSent
 }
 
@@ -162,6 +164,7 @@ function mayFollow(session: SessionContext): boolean {
   const { boundaries } = session.transaction
   if (boundaries.due !== undefined && !closeBoundary(session)) return false
   if (exchange.isAnswered) return true
+  if (session.transaction.globalWrite.hasRequest) return session.isAnswered()
   // A ROLLBACK TO would hide a refusal of the fence, or run before the proxy can act on one.
   if (watch.statement?.shape.rewinds === true) return session.isAnswered()
   if (exchange.isInBatch || !mayBeNext(session)) return true
@@ -228,6 +231,7 @@ function judge(
     case 'refuse':
       return admission.error
     case 'route': {
+      if (asksForReplay(session)) return 'waits'
       const outcome = leadTo(session, admission.key, admission.reason)
       return outcome === 'stuck' ? admission.otherwise : outcome === 'waits' ? outcome : undefined
     }

@@ -7,6 +7,8 @@ import { UncopyableRowWatch } from '../assumptions/uncopyable-rows.ts'
 import { AssumptionWatch } from '../assumptions/watch.ts'
 import { NewTenants } from '../global/new-tenants.ts'
 import { Sweeper } from '../global/sweeper.ts'
+import { Coordinator } from '../mixed/coordinator.ts'
+import { Resolver } from '../mixed/resolver.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
 import { SchemaTarget } from '../schema/apply/target/schema-target.ts'
 import { MigrationRecovery } from '../schema/run/recover.ts'
@@ -65,6 +67,16 @@ const globalTables: Open = (run, { config: { clock, log } }) => {
       (signal) => keepCountingMixedWrites(run, clock, log, signal),
     ],
     notes: () => [...sweeper.notes, ...tenants.notes],
+  }
+}
+
+/** Commits the transactions that write both a tenant of this database and the global rows of another, and the reverse. */
+const mixedTransactions: Open = ({ session, reconciler: { peers } }, { config: { nodeId: self, clock, log } }) => {
+  const parts = { self, session, peers, clock, log }
+  const [coordinator, resolver] = [new Coordinator(parts), new Resolver(parts)]
+  return {
+    loops: [(signal) => coordinator.run(signal), (signal) => resolver.run(signal)],
+    breaches: () => [...coordinator.notes, ...resolver.notes],
   }
 }
 
@@ -127,6 +139,7 @@ export const FEATURES: readonly Open[] = [
   streams,
   quarantine,
   globalTables,
+  mixedTransactions,
   assumptions,
   uncopyableRows,
   materializedViews,

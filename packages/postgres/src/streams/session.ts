@@ -9,6 +9,7 @@ import { Connections, connectUntil, shared } from '../db/connections.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { durably } from '../stored/durably.ts'
 import { readInstallation } from '../stored/installation.ts'
+import { MIXED_CHANNEL } from '../stored/mixed/protocol.ts'
 import { digestOf } from '../stored/names.ts'
 import { observeOwn } from '../stored/observe.ts'
 import { resumePauseSql } from '../stored/pause.ts'
@@ -111,7 +112,7 @@ export class Session {
     await control.query(OWN_MARK)
     await convert(control, node)
     await recordBoot(control)
-    await control.query(`listen ${COPIES_CHANNEL}`)
+    await control.query(`listen ${COPIES_CHANNEL}; listen ${MIXED_CHANNEL}`)
     // If a schema change had paused writes, extend the pause: the other databases may have committed that change meanwhile.
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))
     const open = async (until?: AbortSignal): Promise<Client> => {
@@ -132,7 +133,12 @@ export class Session {
 
   /** Calls `listener` whenever an apply worker has changed the replication state of a range in `meridian.copy`. */
   onNews(listener: () => void): void {
-    this.#control.on('notification', listener)
+    this.#control.on('notification', ({ channel }) => channel === COPIES_CHANNEL && listener())
+  }
+
+  /** Calls `listener` whenever a transaction has begun to wait for the home to prepare its global rows. */
+  onMixedRequest(listener: () => void): void {
+    this.#control.on('notification', ({ channel }) => channel === MIXED_CHANNEL && listener())
   }
 
   /** Rejects when the database stops answering. */

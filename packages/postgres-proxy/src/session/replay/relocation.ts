@@ -3,7 +3,7 @@
 // check of tenant ownership. The proxy holds that error back, rolls back, moves the session to the owner, and replays the
 // recorded messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
 
-import { GLOBAL_WRITES } from '@meridian/postgres'
+import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { HOME_IS_BEHIND } from '../../reads/admission.ts'
@@ -121,8 +121,11 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const { unnamed } = recorder
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
+  // With this value, the transaction has written global rows, and will write them tentatively unless it goes to the home.
+  const { replayValue } = session.transaction.globalWrite
   // A transaction that returns to its session's database may use local tables again.
-  const taken = recorded && withoutSetting(recorded, GLOBAL_WRITES.relocated, 'on')
+  const outdated = [MIXED.replayed, GLOBAL_WRITES.relocated, ...(replayValue ? [GLOBAL_WRITES.visitor] : [])]
+  const taken = recorded && outdated.reduce(withoutSetting, recorded)
   if (taken === undefined) return cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
   // A driver that waits for a description has prepared its first statement before the recording began.
   const bindsUnnamed = taken.sent.some((whole) => whole[0] === CLIENT.bind && watch.statementOf(whole) === undefined)
@@ -137,7 +140,8 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const provisional = Replay.of(taken)
   if (
     provisional === undefined ||
-    (reason !== 'named' && withSetting(taken, GLOBAL_WRITES.relocated, 'on') === undefined)
+    ((reason !== 'named' || replayValue !== undefined) &&
+      withSetting(taken, GLOBAL_WRITES.relocated, 'on') === undefined)
   )
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
@@ -153,7 +157,10 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
   const heldBack = session.toClient.isEmpty ? Buffer.of() : session.toClient.take()
-  const mayHaveWritten = reason === 'named' && statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
+  const mayHaveWritten =
+    reason === 'named' &&
+    replayValue === undefined &&
+    statements.some(({ shape }) => shape.isAtomic || shape.hasProcedure)
   session.transaction.endPermit()
   session.transaction.globalWrite.forget()
   if (reason === 'named') tenancy.divert(key)
@@ -180,8 +187,10 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
       const obstacles = await session.step((signal) => readObstacles(server, watch, signal))
       if (obstacles.length > 0) return failWith(cannotLeave(obstacles))
     }
-    // A global write may refer to rows of this database, so the home must have applied them. Undefined means canceled.
-    const isCurrent = reason !== 'global' || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
+    // A global write may refer to rows of this database, so the home must have applied them. A tentative one needs the
+    // latest global rows. Undefined means canceled.
+    const writesGlobal = reason === 'global' || replayValue !== undefined
+    const isCurrent = !writesGlobal || (await unlessCanceled(session, () => session.isHomeCurrent(key)))
     if (isCurrent !== true) return failWith(isCurrent === false ? HOME_IS_BEHIND : CANCELED)
     // Prepared statements survive a rollback, and the replay will prepare these again.
     const closes = preparedBy(taken.sent).map(closeStatement)
@@ -194,7 +203,11 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
     // The replay uses and deallocates these statements once more.
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
-    const recording = withCommitCheck(session, taken, reason === 'global' ? tenant : undefined)
+    const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
+    const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined)
+    // Rows that keep the ids of the first attempt would not match currval.
+    const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
+    const recording = (replayValue && kept && withSetting(checked, MIXED.replayed, kept)) || checked
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')

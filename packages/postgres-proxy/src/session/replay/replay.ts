@@ -63,11 +63,17 @@ export function withSetting({ sent, received }: Recording, name: string, value: 
 }
 
 /** Undoes {@link withSetting}, if an earlier replay has put that setting before the transaction. */
-export function withoutSetting(recording: Recording, name: string, value: string): Recording {
-  const [{ sent, received }, set] = [recording, setLocalSql(name, value)]
-  const text = sent[0]?.[0] === CLIENT.query ? new Fields(sent[0]).string() : ''
-  if (text.startsWith(`${set}; `))
-    return { sent: sent.with(0, message(CLIENT.query, text.slice(`${set}; `.length))), received: received.slice(1) }
+export function withoutSetting(recording: Recording, name: string): Recording {
+  const { sent, received } = recording
+  const isQuery = sent[0]?.[0] === CLIENT.query
+  // In the extended protocol, the text is in the second message, a Parse.
+  const start = sent[isQuery ? 0 : 1]?.toString('latin1', HEADER_BYTES) ?? ''
+  const set = setLocalSql(name, / = '(\w+)'/.exec(start)?.[1] ?? '')
+  if (isQuery && start.startsWith(`${set}; `))
+    return {
+      sent: sent.with(0, message(CLIENT.query, start.slice(`${set}; `.length, -1))),
+      received: received.slice(1),
+    }
   // Each of these messages has one response.
   const added = messagesOf(statement(set, []))
   const isAdded = added.every((whole, at) => sent[at]?.equals(whole) === true)

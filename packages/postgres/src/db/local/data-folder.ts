@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { chown, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { RESERVED_CONNECTIONS, reserveSettingOf } from '../connection-slots.ts'
+import { PREPARED_TRANSACTIONS, RESERVED_CONNECTIONS, reserveSettingOf } from '../connection-slots.ts'
 import { serverAccount } from './programs.ts'
 import type { PostgresPrograms } from './programs.ts'
 
@@ -16,6 +16,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   unix_socket_directories: '',
   max_connections: String(100 + RESERVED_CONNECTIONS),
   wal_level: 'logical',
+  max_prepared_transactions: String(PREPARED_TRANSACTIONS),
   max_replication_slots: '64',
   max_wal_senders: '64',
   max_logical_replication_workers: '32',

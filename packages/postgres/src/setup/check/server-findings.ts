@@ -1,10 +1,11 @@
-import { RESERVED_CONNECTIONS, reserveSettingOf } from '../../db/connection-slots.ts'
+import { PREPARED_TRANSACTIONS, RESERVED_CONNECTIONS, reserveSettingOf } from '../../db/connection-slots.ts'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { MAJOR_MIN } from '../../db/local/programs.ts'
 import { otherManager, providerOf } from '../../db/providers.ts'
 import type { Provider } from '../../db/providers.ts'
 import { REPLICA_ROLE_EFFECT } from '../../stored/assumptions.ts'
+import { GID_PREFIX } from '../../stored/mixed/protocol.ts'
 import { connectionFindings, WITHOUT_CONNECTION } from './connection-findings.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -151,8 +152,14 @@ async function settingFindings(db: Database, major: number, provider: Provider |
       'has *, so a stream to another region can confirm commits in the place of your standbys. List them by name.'
     found.push(warning('setting', 'synchronous_standby_names', message))
   }
-  if (number('max_prepared_transactions') > 0) {
-    const message = 'allows two-phase commit. A prepared transaction blocks a freeze, and can commit after the lease.'
+  if (number('max_prepared_transactions') === 0) {
+    const why = 'is 0, so no transaction can write global rows together with a tenant of another region.'
+    change(warning, 'max_prepared_transactions', PREPARED_TRANSACTIONS, why)
+  }
+  const isUsers = 'select true from pg_prepared_xacts where database = current_database() and not starts_with(gid, $1)'
+  if (await value(db, isUsers, [GID_PREFIX])) {
+    const message =
+      'is used by the application. Its prepared transactions block a freeze, and can commit after the lease.'
     found.push(warning('two-phase', 'max_prepared_transactions', message))
   }
   const hasStandby = await value(

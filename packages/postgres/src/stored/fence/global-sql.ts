@@ -1,6 +1,8 @@
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { MIXED_ADMISSION_SQL } from '../mixed/admission-sql.ts'
+import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
 import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
@@ -9,8 +11,8 @@ import { IS_NOTING } from './migrating.ts'
 // write them. The fence (the triggers that refuse writes to tenants owned elsewhere) treats them as rows of the lowest
 // tenant. Its errors carry fields from which a proxy learns where it can run the transaction instead.
 //
-// A mixed write changes both global rows and a tenant. It works only while the home owns that tenant, so such writes are
-// counted. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to.
+// A mixed write changes both global rows and a tenant. Away from the home it needs two-phase commit (`../mixed/`), so such
+// writes are counted. Gates are the entries of the setting `meridian.gates`, which lists what the fence has admitted a transaction to.
 
 /** A condition on `pg_locks` for Meridian's own advisory locks. */
 const OUR_LOCKS = `classid::int8 between ${BASE_LOCKS - 64} and ${BASE_LOCKS + 64} or classid::int8 - ${TENANT_LOCKS.first} between 0 and ${TENANT_LOCKS.mask}`
@@ -32,7 +34,7 @@ export const GLOBAL_WRITES = {
  * The fence of global rows: that of the lowest tenant. The setting `meridian.global` names the first global table that the
  * transaction has written, and `meridian.globals` has ` OID;` for each.
  */
-export const globalSql = (type: KeyType): string => `
+export const globalSql = (type: KeyType): string => `${MIXED_ADMISSION_SQL}
 -- Transactions that wrote global rows and a tenant. The table has no key, so writers never block each other. The agent sums
 -- its rows into mixed_count.
 create unlogged table if not exists meridian.mixed_write (xid xid8 not null, at_ms bigint not null, gates text not null,
@@ -52,18 +54,27 @@ create unlogged table if not exists meridian.mixed_count (
 create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
 
 -- Raises the error for a refused tenant. If the transaction has written no other tenant, it could run at the owner of this
--- one, and the error field "column" names the tenant. Otherwise the field "datatype" does.
+-- one, and the error field "column" names the tenant. Otherwise the field "datatype" does. If it could run there
+-- although it has written global rows, the field "constraint" has the value of meridian.replay_value.
 create or replace function meridian.refuse_tenant(code text, tenant text, has_written boolean) returns void language plpgsql as $$
 declare
   relation text := coalesce(current_setting('meridian.global', true), '');
   detail text := format(case code when 'RANGE_FROZEN' then 'The range of tenant %s is frozen.'
     when 'NOT_LEADER' then 'This database does not own tenant %s.' else 'The lease for tenant %s has ended.' end, tenant);
   deleting constant text := ' To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action (Django: with on_delete=DO_NOTHING).';
+  replay text;
 begin
-  if has_written and code = 'NOT_LEADER' and relation <> '' then
+  if code = 'NOT_LEADER' and relation <> '' and tenant <> ${quoteText(homeTenant(type))} then
+    replay := meridian.replay_value();
+  end if;
+  if ${IS_TENTATIVE} then relation := ''; end if;
+  if replay is not null then
+    raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
+      hint = ${hintSql('code')};
+  elsif has_written and code = 'NOT_LEADER' and relation <> '' then
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
       message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = 'Write them in two transactions, or move the tenant to the home.' || deleting;
+      hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting);
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
     raise exception using errcode = '${GLOBAL_WRITES.mixed}', hint = 'Write them in two transactions, or move the tenant to the home.',
       message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
@@ -86,13 +97,24 @@ end $$;
 create or replace function meridian.admit_global(relation regclass) returns boolean language plpgsql as $$
 declare
   entry text := concat(' ', relation::oid, ';');
+  is_first boolean := (current_setting('meridian.global', true) <> '') is not true;
+  obstacle text;
 begin
   if ${IS_NOTING} then return true; end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
-  if current_setting('meridian.global', true) <> '' then return false; end if;
-  perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
-  perform meridian.admit(${quoteText(homeTenant(type))}::${type});
+  if is_first then
+    perform set_config('meridian.global', coalesce(pg_partition_root(relation), relation)::text, true);
+    if meridian.stays_for_tenant(relation) then perform set_config('${TENTATIVE}', 'on', true);
+    else perform meridian.admit(${quoteText(homeTenant(type))}::${type}); end if;
+  end if;
+  if ${IS_TENTATIVE} then obstacle := meridian.mixed_obstacle(relation); end if;
+  if obstacle is not null then
+    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation::text,
+      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.';
+  end if;
+  if not is_first then return false; end if;
   if current_setting('${GLOBAL_WRITES.watched}', true) = 'on' then
     raise info using errcode = '${GLOBAL_WRITES.written}', message = 'meridian: this transaction writes global rows',
       table = current_setting('meridian.global');

@@ -35,7 +35,8 @@ begin
   if wanted = 'owned' then
     return pg_trigger_depth() = 0 and not meridian.owns(tenant);
   elsif starts_with(wanted, 'cascade ') then
-    return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and not meridian.owns(tenant);
+    -- A transaction that may delete one global row may write the others too, if only tentatively.
+    return pg_trigger_depth() = split_part(wanted, ' ', 2)::integer and tenant is not null and not meridian.owns(tenant);
   elsif wanted not in ('all', 'unfenced') then
     raise exception using errcode = '22023', message = format('meridian: meridian.rows cannot be %L', wanted),
       hint = 'Set it to ''owned'' or ''all''.';

@@ -3,6 +3,7 @@ import type { KeyRange, ShardId } from '@meridian/topology'
 import { holds, keysOf, overlapping } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
 import { freezeShards, openShards, readFenceRows, removeShards } from '../../stored/fence/fence.ts'
+import { awaitMixedCommits } from '../../stored/mixed/unfinished.ts'
 import { newId } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
 import { newPauseBarrier } from '../../stored/pause.ts'
@@ -128,9 +129,10 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
       steps.map(({ assignment }) => assignment),
     ),
   )
+  const { db, local } = context
+  if (local.hasGlobalRows) await awaitMixedCommits(db)
   // The barrier records which global (tenantless) rows the new owner needs. Read the state again, because the tenants'
   // last transactions may have seen global rows that arrived after the plan.
-  const { db, local } = context
   const drained = local.hasGlobalRows ? await withHomeLsns(db, await observe(db)) : local
   await announce(context, (at) => {
     const home = homeProgressOf(drained, at.n)

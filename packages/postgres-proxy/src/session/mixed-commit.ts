@@ -1,0 +1,80 @@
+// The proxy's part in a mixed transaction, which writes global rows in another database than the home, because it also
+// writes a tenant there. At its commit, that database sends the global rows as a request, in notices, and waits. Nobody else
+// can see uncommitted rows, so the proxy stores the request on another connection. The database's agent then runs a
+// two-phase commit with the home. The proxy decides nothing, so it may die at any point.
+
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE, MIXED } from '@meridian/postgres'
+import type { MixedRefusal } from '@meridian/postgres'
+import { lookUpList, tenantIn } from '../reads/owners.ts'
+import { statement } from '../server-connection.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { SessionContext } from './context.ts'
+import type { MixedRequest } from './global-write.ts'
+import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
+
+const GOES_ON: MixedRefusal = {
+  code: SQLSTATE.notSupported,
+  message: 'meridian: this text or procedure may go on after a commit of global rows and a tenant outside the home',
+  hint: 'Put it between BEGIN and COMMIT, and send what follows COMMIT as a query of its own.',
+}
+const IS_PIPELINED: MixedRefusal = {
+  code: SQLSTATE.tryAgain,
+  message: 'meridian: a statement was sent behind a commit of global rows and a tenant outside the home',
+  hint: 'Run the transaction again.',
+}
+
+/** Passes the request on. If that fails, the commit fails by itself when its wait ends. */
+export function submit(session: SessionContext, request: MixedRequest): void {
+  const { destinations, server, upstream } = session
+  const refusal = request.isVisible ? refusalOf(session) : undefined
+  const query = statement(MIXED.submitSql, [request.id, request.text, refusal ? JSON.stringify(refusal) : ''])
+  const send = (): Promise<unknown> =>
+    session.step((signal) => destinations.commitConnections.ask(server.address, upstream.options.login, query, signal))
+  // An idle connection may have broken unnoticed.
+  send()
+    .catch(send)
+    .catch(() => {})
+}
+
+/** A statement that runs right after the commit would miss the global rows, which have yet to come back from the home. */
+function refusalOf({ exchange, transaction, replayStatistics }: SessionContext): MixedRefusal | undefined {
+  if (!exchange.hasLaterStatement) return transaction.globalWrite.mayGoOnAfterCommit ? GOES_ON : undefined
+  // From now on, the proxy sends such transactions one at a time.
+  replayStatistics.hasPipelineFailed = true
+  return IS_PIPELINED
+}
+
+/**
+ * Waits until the home has committed too. Returns whether all reachable regions have the global rows.
+ *
+ * @throws SqlError if that is not known in time, or the home has rolled back
+ */
+export async function awaitHome(session: SessionContext, id: string): Promise<boolean> {
+  const { server, upstream } = session
+  const messages = [...beginOwn(server), statement(MIXED.awaitSql, [id]), COMMIT]
+  for (const endMs = systemClock.nowMs() + upstream.options.holdMs; systemClock.nowMs() < endMs;) {
+    const [[outcome] = []] = await session.step((signal) => askOwn(server, signal, () => server.ask(messages, signal)))
+    if (outcome === 'replicated' || outcome === 'committed') return outcome === 'replicated'
+    if (outcome !== undefined)
+      throw new SqlError(SQLSTATE.outcomeUnknown, 'its global rows are lost (see meridian quarantine list)')
+  }
+  throw new SqlError(SQLSTATE.outcomeUnknown, 'the home has not confirmed its global rows yet (see meridian status)')
+}
+
+/**
+ * Before a transaction that has written global rows goes to another database, its present one must confirm that it has written
+ * no tenant. Returns true if the current message has to wait for that.
+ */
+export function asksForReplay(session: SessionContext): boolean {
+  const { globalWrite } = session.transaction
+  if (!globalWrite.mayBeReplayed || globalWrite.replayValue !== undefined || session.hasFailed) return false
+  const ask = async (): Promise<void> => {
+    // In this form, a database that lacks the function answers NULL.
+    const queries = lookUpList([MIXED.replayValueSql])
+    const [row] = await session.step((signal) => session.server.peek(COPY_LEASE.lookUpSql, [queries], signal))
+    globalWrite.noteReplayValue(tenantIn(row))
+  }
+  if (session.isAnswered() && !session.exchange.isIdle) void session.aside(ask)
+  return true
+}

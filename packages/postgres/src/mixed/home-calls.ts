@@ -1,0 +1,86 @@
+import pg from 'pg'
+import type { Client } from 'pg'
+import type { DatabaseAddress } from '../db/address.ts'
+import { value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { connectUntil } from '../db/connections.ts'
+import { quoteText } from '../db/quoting.ts'
+import { VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
+import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
+import { endPrepared } from './prepared.ts'
+import type { Decision } from './two-phase.ts'
+
+// What the agent of a mixed transaction's origin runs in the home's database. Each function takes one round trip.
+
+/** A longer wait for a row lock at the home may be a deadlock between two databases, which neither can detect. */
+const LOCK_TIMEOUT = '2s'
+const CONFLICTS = new Set(['55P03', '40P01', '57014'])
+const UNDEFINED_FUNCTION = '42883'
+
+/** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
+export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
+  const options = { applicationName: 'meridian peer', statementTimeoutMs: VOTE_MS_MAX, pipeline: true }
+  const client = await connectUntil(address, options, signal)
+  await client.query('set synchronous_commit = on')
+  return client
+}
+
+/**
+ * Applies and prepares the changes of a request.
+ *
+ * @returns the error for the application, if the home refuses them
+ * @throws if a later attempt may succeed, as while the home moves
+ */
+export async function prepareAt(
+  db: Database,
+  gid: string,
+  request: string,
+  document: string,
+): Promise<MixedRefusal | undefined> {
+  // After an error, PREPARE TRANSACTION rolls back.
+  const results = await Promise.allSettled([
+    db.query(`begin; set local meridian.will_prepare = on; set local lock_timeout = '${LOCK_TIMEOUT}'`),
+    db.query('select meridian.prepare_mixed($1, $2)', [request, document]),
+    db.query(`prepare transaction ${quoteText(gid)}`),
+  ])
+  const failure = results.find((result) => result.status === 'rejected')
+  return failure && refusalOf(failure.reason)
+}
+
+function refusalOf(error: unknown): MixedRefusal {
+  if (!(error instanceof pg.DatabaseError)) throw error
+  const { code = '', message, hint, schema, table, constraint } = error
+  // The fence's refusals are codes such as RANGE_FROZEN. 53200 means that all max_prepared_transactions are in use.
+  if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|53200|25006)/.test(code)) throw error
+  if (CONFLICTS.has(code))
+    return {
+      code: '40001',
+      message: 'meridian: another transaction holds a lock on the global rows of this transaction',
+      hint: 'Run the transaction again.',
+    }
+  if (code === UNDEFINED_FUNCTION && error.where === undefined)
+    return {
+      code: '0A000',
+      message: 'meridian: the home cannot commit global rows together with a tenant of another region',
+      hint: 'Upgrade the home.',
+    }
+  // The detail is left out, because it may show values that the application's role cannot read.
+  return { code, message, hint, schema, table, constraint }
+}
+
+/** Ends the prepared transaction. After a commit, it waits until the origin and all reachable regions have the rows. */
+export async function finishAt(
+  db: Database,
+  { gid, request, origin }: Readonly<Record<'gid' | 'request' | 'origin', string>>,
+  decision: Decision,
+): Promise<Exclude<MixedOutcome, 'lost'>> {
+  if (decision === 'rollback') return endPrepared(db, gid, decision).then(() => 'aborted')
+  const [, hasCommitted, , isReplicated] = await Promise.all([
+    endPrepared(db, gid, decision),
+    value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request]),
+    db.query('select meridian.ask_readers()'),
+    value<boolean>(db, 'select meridian.await_readers($1) and meridian.await_readers()', [origin]),
+  ])
+  if (hasCommitted !== true) return 'aborted'
+  return isReplicated === true ? 'replicated' : 'committed'
+}

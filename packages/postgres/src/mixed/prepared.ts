@@ -1,0 +1,38 @@
+import { randomBytes } from 'node:crypto'
+import { codeOf } from '@meridian/topology'
+import type { Database } from '../db/connection.ts'
+import { quoteText } from '../db/quoting.ts'
+import { GID_PREFIX } from '../stored/mixed/protocol.ts'
+import type { Decision } from './two-phase.ts'
+
+// The prepared transactions that hold the global rows of mixed transactions at the home. Nothing of such a transaction is
+// visible except its identifier, so that says whom to ask for the decision.
+
+const GID_LENGTH_MAX = 199
+
+export interface Gid {
+  /** The node whose database runs the application's transaction. */
+  readonly origin: string
+  readonly request: string
+  /** The first tenant that the transaction has written. Null if there is none, and undefined if it is too long. */
+  readonly tenant: string | null | undefined
+}
+
+/** Returns an identifier that no other attempt has. */
+export function newGid({ origin, request, tenant }: Gid): string {
+  const head = `${GID_PREFIX}${origin}/${request}/${randomBytes(4).toString('hex')}`
+  const whole = `${head}/${typeof tenant === 'string' ? `=${encodeURIComponent(tenant)}` : ''}`
+  return whole.length > GID_LENGTH_MAX ? head : whole
+}
+
+export function parseGid(gid: string): Gid {
+  const [, origin = '', request = '', , tenant] = gid.split('/')
+  return { origin, request, tenant: tenant === '' ? null : tenant && decodeURIComponent(tenant.slice(1)) }
+}
+
+/** Commits or rolls back. The agents of the origin and of the home may both try, so the transaction need not exist any more. */
+export async function endPrepared(db: Database, gid: string, decision: Decision): Promise<void> {
+  await db.query(`${decision} prepared ${quoteText(gid)}`).catch((error: unknown) => {
+    if (codeOf(error) !== '42704') throw error
+  })
+}

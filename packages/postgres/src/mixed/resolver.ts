@@ -1,0 +1,111 @@
+import { counted, messageOf } from '@meridian/topology'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { Connections, connectUntil } from '../db/connections.ts'
+import { homeTenant } from '../db/keys.ts'
+import { quoteText } from '../db/quoting.ts'
+import { GID_PREFIX } from '../stored/mixed/protocol.ts'
+import type { MixedParts } from './coordinator.ts'
+import { endPrepared, parseGid } from './prepared.ts'
+import { resolve } from './two-phase.ts'
+import type { Decision } from './two-phase.ts'
+
+const POLL_EVERY_MS = 1_000
+/** A younger transaction is left to the agent of its origin. */
+const RESOLVE_AFTER_MS = 1_000
+const REPORT_AFTER_MS = 5_000
+const ANSWER_MS_MAX = 5_000
+
+const LEFT_BEHIND = `select gid, "ageMs" from pg_prepared_xacts, abs(date_part('epoch', now() - prepared) * 1000) "ageMs"
+  where database = current_database() and starts_with(gid, '${GID_PREFIX}') and pg_has_role(owner, (
+    select relowner from pg_class where oid = 'meridian.installation'::regclass), 'usage') and "ageMs" > ${RESOLVE_AFTER_MS} order by prepared`
+
+/**
+ * Ends the prepared transactions that other agents have left in this database, which is or was the home (see
+ * `stored/mixed/protocol.ts`). They lock global rows, and hold up moves of the home, migrations and new replication slots.
+ */
+export class Resolver {
+  /** Names the oldest prepared transaction that could not be ended. */
+  notes: readonly string[] = []
+  readonly #parts: MixedParts
+  readonly #pools = new Map<string, Connections>()
+
+  constructor(parts: MixedParts) {
+    this.#parts = parts
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { self, session, peers, clock, log } = this.#parts
+    const options = {
+      applicationName: 'meridian peer',
+      connectTimeoutMs: ANSWER_MS_MAX,
+      statementTimeoutMs: ANSWER_MS_MAX,
+    }
+    this.#pools.set(self, session.forSteps)
+    for (const [node, peer] of peers)
+      this.#pools.set(node, new Connections(() => connectUntil(peer.address, options, signal)))
+    for (;;) {
+      await clock.sleep(POLL_EVERY_MS, signal)
+      // The agent's regular poll shows the oldest writer, so an idle database needs no further query.
+      if (!session.state.writers.some(({ isHere }) => isHere)) this.notes = []
+      else
+        await this.#resolveAll().catch((error: unknown) => {
+          signal.throwIfAborted()
+          log.warn({ reason: messageOf(error) }, 'cannot read the prepared transactions')
+        })
+    }
+  }
+
+  async #resolveAll(): Promise<void> {
+    const found = await this.#parts.session.forSteps.use((db) => rows<{ gid: string; ageMs: number }>(db, LEFT_BEHIND))
+    const lasting: string[] = []
+    for (const { gid, ageMs } of found) {
+      const why = await this.#resolve(gid).catch(messageOf)
+      if (why !== undefined && ageMs > REPORT_AFTER_MS) lasting.push(why)
+    }
+    this.notes = lasting
+      .slice(0, 1)
+      .map((why) => `global rows are locked by ${counted(lasting.length, 'prepared transaction')}: ${why}`)
+  }
+
+  /** Returns why the transaction stays, or undefined if it has ended. */
+  async #resolve(gid: string): Promise<string | undefined> {
+    const { self, session, log } = this.#parts
+    const { origin, request, tenant } = parseGid(gid)
+    const decision = await resolve({
+      askOrigin: () =>
+        this.#ask<Decision>(origin, 'select meridian.decision_for($1, $2)', [request, gid]).then(
+          (answer) => answer ?? 'running',
+          () => 'unreachable',
+        ),
+      hasOriginLostTenant: async () =>
+        tenant === null || (tenant !== undefined && (await this.#isOpenOutside(origin, tenant))),
+      hasLostHome: () => this.#isOpenOutside(self, homeTenant(session.state.keyType)),
+    })
+    if (decision === undefined)
+      return `only the database of ${origin} knows whether to commit. If it is lost for good, run: ROLLBACK PREPARED ${quoteText(gid)}`
+    const end = async (db: Database): Promise<void> => {
+      await db.query(`select set_config('synchronous_commit', meridian.durable(), false)`)
+      await endPrepared(db, gid, decision)
+      await db.query('set synchronous_commit = local')
+    }
+    await session.forSteps.use(end)
+    log.info({ origin, request, decision }, 'a prepared transaction was ended')
+    return undefined
+  }
+
+  async #isOpenOutside(node: string, tenant: string): Promise<boolean> {
+    const others = [...this.#pools.keys()].filter((other) => other !== node)
+    const tokens = await Promise.allSettled(
+      others.map((other) => this.#ask(other, 'select meridian.open_token($1)', [tenant])),
+    )
+    return tokens.some((token) => token.status === 'fulfilled' && token.value !== undefined)
+  }
+
+  async #ask<T>(node: string, sql: string, values: unknown[]): Promise<T | undefined> {
+    const [pool, peer] = [this.#pools.get(node), this.#parts.peers.get(node)]
+    if (pool === undefined || typeof peer?.state === 'string')
+      throw new Error(`the database of ${node} does not answer`)
+    return await pool.use((db) => value<T>(db, sql, values), peer?.silence)
+  }
+}

@@ -1,0 +1,72 @@
+import { hasPeriodSql } from '../global/key-sql.ts'
+import { IS_RELAYED, IS_TENTATIVE, MIXED, RECORD_TRIGGER } from './protocol.ts'
+
+// Decides whether a database other than the home accepts a write of global rows tentatively, as part of a mixed transaction
+// (see `protocol.ts`). Otherwise the fence refuses the write, and the proxy replays the transaction at the home.
+
+/** The script is idempotent. It belongs to the fence, whose functions call it. */
+export const MIXED_ADMISSION_SQL = `
+-- The key that protects requests on their way through the proxy. The first agent that can commit mixed transactions creates it.
+create table if not exists meridian.mixed_secret (single boolean primary key default true check (single), secret bytea not null);
+
+-- What to do about the first thing that keeps this database from committing a mixed transaction that writes this table, or NULL.
+-- The home applies rows without triggers, so it cannot check what PostgreSQL leaves to them, except for plain foreign keys.
+create or replace function meridian.mixed_obstacle(part regclass) returns text language plpgsql stable
+  security definer set search_path = pg_catalog, pg_temp as $$
+declare
+  root regclass := coalesce(pg_partition_root(part), part);
+begin
+  return case
+    when current_setting('max_prepared_transactions') = '0' then 'Set max_prepared_transactions above 0 in every database, and restart them.'
+    when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'Switch synchronous mode off.'
+    when current_setting('transaction_isolation') = 'serializable' then 'Use a lower isolation level than SERIALIZABLE.'
+    when not exists (select from meridian.mixed_secret) then 'Upgrade all agents.'
+    when part is null then null
+    when not exists (select from pg_trigger where tgrelid = part and tgname = '${RECORD_TRIGGER}' and tgenabled = 'O')
+      then 'Run meridian postgres install again.'
+    when exists (select from pg_index where indrelid = part and not indimmediate)
+      then format('Make the unique and exclusion constraints of %s NOT DEFERRABLE.', root)
+    when exists (select from pg_trigger join pg_proc p on p.oid = tgfoid
+                 where tgrelid in (part, root) and tgenabled in ('A', 'R') and pronamespace <> 'meridian'::regnamespace)
+      or exists (select from pg_rewrite where ev_class in (part, root) and ev_enabled in ('A', 'R'))
+      then format('Use no ENABLE ALWAYS or ENABLE REPLICA on %s.', root)
+    when exists (select from pg_trigger join pg_constraint k on k.oid = tgconstraint and contype = 'f' and conparentid = 0
+                 where (tgrelid = part or tgrelid = any(array(select pg_partition_ancestors(part)::oid)))
+                   and (tgrelid <> root or ${hasPeriodSql('k')}))
+      then format('Use no foreign key with a period, or of a single partition, on %s.', root) end;
+end $$;
+
+-- Whether the first global write of this transaction is tentative. A transaction that has neither written nor locked rows
+-- of tenants is better off at the home, where it waits for row locks instead of failing at its commit.
+create or replace function meridian.stays_for_tenant(part regclass) returns boolean language plpgsql as $$
+begin
+  if (${IS_RELAYED}) is not true then return false; end if;
+  if meridian.owns(null) then return false; end if;
+  if current_setting('${MIXED.replayed}', true) <> '' then return true; end if;
+  if meridian.mixed_obstacle(part) is not null then return false; end if;
+  if current_setting('meridian.gates', true) <> '' then return true; end if;
+  return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
+      join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull
+    where pid = pg_backend_pid() and mode in ('RowShareLock', 'RowExclusiveLock'));
+end $$;
+
+-- What to do about the first thing that keeps this transaction from writing its global rows tentatively, or NULL.
+create or replace function meridian.transaction_obstacle() returns text language plpgsql stable as $$
+begin
+  if (${IS_RELAYED}) is not true then return 'Connect through a proxy of this version.'; end if;
+  return (select min(meridian.mixed_obstacle(entry[1]::oid)) from regexp_matches(current_setting('meridian.globals', true), '[0-9]+', 'g') entry);
+end $$;
+
+-- See MIXED.replayValueSql. The value has the generated values of finished statements, as JSON in hex after an x.
+create or replace function meridian.replay_value() returns text language plpgsql stable as $$
+declare
+  -- At the home, the global rows have a gate of their own.
+  own_gates integer := case when ${IS_TENTATIVE} then 0 else 1 end;
+begin
+  if regexp_count(current_setting('meridian.gates', true), ';') > own_gates or meridian.transaction_obstacle() is not null then return null; end if;
+  return (select 'x' || encode(convert_to(coalesce(jsonb_agg(entry), '[]')::text, 'UTF8'), 'hex')
+    from jsonb_array_elements(nullif(nullif(current_setting('meridian.generated', true), ''), 'too many')::jsonb) entry
+    where entry -> 2 <> to_jsonb(extract(epoch from statement_timestamp())));
+end $$;
+grant execute on function meridian.mixed_obstacle, meridian.stays_for_tenant, meridian.transaction_obstacle, meridian.replay_value to public;
+`

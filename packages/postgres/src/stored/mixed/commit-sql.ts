@@ -1,0 +1,242 @@
+import { homeTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { FIXED_SETTINGS, MIXED, MIXED_CHANNEL, runningLock, TENTATIVE, VOTE_MS_MAX } from './protocol.ts'
+
+// The two-phase commit of a mixed transaction, as far as it runs inside the databases. `protocol.ts` has its steps.
+
+const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
+/** The length of a request's part in one notice. */
+const PART_CHARACTERS = 32_000
+const POLL_SECONDS = 0.002
+const SPLIT = 'Write the global rows in a transaction of their own, or move the tenant to the home.'
+
+/** SQL for the first tenant in `meridian.gates`, which lists the tenants that a transaction has written. */
+function firstTenantSql(type: KeyType): string {
+  const tag = `substring(current_setting('meridian.gates', true) from '/([^/;*]*);')`
+  return type === 'text' ? `convert_from(decode(${tag}, 'hex'), 'UTF8')` : tag
+}
+
+/** The script is idempotent. */
+export const mixedCommitSql = (type: KeyType): string => `
+-- The mixed transactions of this database that have reached their commit. "vote" is yes, retry or no. With a yes, "gid" is
+-- the transaction that is prepared at "home". "outcome" is a MixedOutcome. The agent deletes a row soon after it has one.
+create table if not exists meridian.mixed_request (
+  id uuid primary key,
+  at_ms bigint not null default meridian.now_ms(),
+  document jsonb,
+  vote text,
+  refusal jsonb,
+  home text,
+  gid text,
+  outcome text,
+  -- See has_vote.
+  ballot text unique
+);
+-- The mixed transactions that have committed in this database. Each inserts its own row.
+create table if not exists meridian.mixed_decision (id uuid primary key, tenant text);
+-- The mixed transactions of other databases whose global rows have committed here. The origin's agent deletes the row.
+create table if not exists meridian.mixed_receipt (id uuid primary key);
+-- Rises after each vote.
+create unlogged sequence if not exists meridian.mixed_votes;
+-- An insert schedules at_commit_turn. No row is ever committed.
+create unlogged table if not exists meridian.commit_turn (depth integer) with (vacuum_truncate = false);
+
+-- A request passes through a session of the application, but the home applies it with the agent's privileges. So it is
+-- signed. It is also encrypted, because it has whole rows. Without an extension, SHA-256 is the only tool for both.
+create or replace function meridian.mixed_signature(id uuid, body bytea) returns bytea language plpgsql stable as $$
+begin
+  return (select sha256(secret || 'outer' || sha256(secret || 'inner' || uuid_send(id) || body)) from meridian.mixed_secret);
+end $$;
+
+-- Encrypts or decrypts, by XOR with a keyed hash of a counter.
+create or replace function meridian.mixed_cipher(id uuid, body bytea) returns bytea language plpgsql stable as $$
+declare
+  pad bytea := (select string_agg(sha256(secret || 'count' || uuid_send(id) || int4send(n)), '' order by n)
+    from meridian.mixed_secret, generate_series(0, length(body) / 32) n);
+begin
+  return substr(varbit_send(('x' || encode(body, 'hex'))::varbit # ('x' || encode(substr(pad, 1, length(body)), 'hex'))::varbit), 5);
+end $$;
+
+-- See MIXED.submitSql.
+create or replace function meridian.submit_mixed(id uuid, request text, refusal text) returns void ${AS_AGENT} as $$
+declare
+  body bytea := decode(substr(request, 65), 'hex');
+begin
+  if sha256(decode(left(request, 64), 'hex')) is distinct from sha256(meridian.mixed_signature(id, body)) then
+    raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
+  end if;
+  -- A crash would also end the transaction that waits for this request.
+  set local synchronous_commit = off;
+  insert into meridian.mixed_request (id, document, refusal)
+    values (id, convert_from(meridian.mixed_cipher(id, body), 'UTF8')::jsonb, nullif(refusal, '')::jsonb) on conflict do nothing;
+  notify ${MIXED_CHANNEL};
+end $$;
+
+-- Whether a request has this vote. Under REPEATABLE READ no query could see it, but a unique index does.
+create or replace function meridian.has_vote(request uuid, vote text) returns boolean language plpgsql as $$
+begin
+  if current_setting('transaction_isolation') <> 'repeatable read' then
+    return exists (select from meridian.mixed_request where ballot = request || has_vote.vote);
+  end if;
+  insert into meridian.mixed_request (id, ballot) values (gen_random_uuid(), request || vote);
+  raise sqlstate 'MD010';
+exception
+  when unique_violation then return true;
+  when sqlstate 'MD010' then return false;
+end $$;
+
+-- Returns when the home has prepared the request, and otherwise raises the home's error.
+create or replace function meridian.await_vote(request uuid) returns void language plpgsql as $$
+declare
+  end_ms bigint := meridian.now_ms() + ${VOTE_MS_MAX};
+  votes bigint := -1;
+  vote text;
+  refusal jsonb;
+begin
+  while vote is null and meridian.now_ms() < end_ms loop
+    perform pg_sleep(${POLL_SECONDS});
+    continue when votes is not distinct from pg_sequence_last_value('meridian.mixed_votes');
+    votes := pg_sequence_last_value('meridian.mixed_votes');
+    select each into vote from unnest('{yes,retry,no}'::text[]) each where meridian.has_vote(request, each) limit 1;
+  end loop;
+  if vote = 'yes' then return; end if;
+  select r.refusal into refusal from meridian.mixed_request r where id = request;
+  if refusal is not null then
+    raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
+      hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
+      table = concat(refusal ->> 'table'), constraint = concat(refusal ->> 'constraint');
+  elsif vote = 'no' then
+    raise exception using errcode = '0A000', message = 'meridian: the home has refused the global rows of this transaction',
+      hint = 'Run it under READ COMMITTED to see the reason.';
+  elsif vote = 'retry' then
+    perform meridian.raise_conflict('global rows');
+  end if;
+  raise exception using errcode = '57P03', message = 'meridian: the home has not accepted the global rows of this transaction in time',
+    hint = 'Nothing has committed. See: meridian status';
+end $$;
+
+-- Withdraws the tentative rows, and returns when the transaction may commit.
+create or replace function meridian.commit_mixed() returns void language plpgsql ${FIXED_SETTINGS} as $$
+declare
+  id uuid := gen_random_uuid();
+  tenant text := ${firstTenantSql(type)};
+  changes jsonb := meridian.net_changes();
+  body bytea;
+  request bytea;
+begin
+  delete from meridian.tentative_image;
+  perform set_config('${TENTATIVE}', 'withdrawn', true);
+  if changes = '[]' then return; end if;
+  body := convert_to(jsonb_build_object('tenant', tenant, 'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+  if length(body) > ${MIXED.bytesMax} then
+    raise exception using errcode = '0A000', hint = '${SPLIT}',
+      message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
+  end if;
+  begin
+    perform meridian.apply_changes(changes, true);
+  exception when unique_violation or exclusion_violation or generated_always then
+    raise exception using errcode = '0A000', hint = '${SPLIT}',
+      message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
+  end;
+  insert into meridian.mixed_decision values (id, tenant);
+  perform pg_advisory_xact_lock(${runningLock('id')});
+  body := meridian.mixed_cipher(id, body);
+  request := meridian.mixed_signature(id, body) || body;
+  for place in 1..length(request) by ${PART_CHARACTERS / 2} loop
+    raise info using errcode = '${MIXED.notice}', message = encode(substr(request, place, ${PART_CHARACTERS / 2}), 'hex'),
+      column = case when place + ${PART_CHARACTERS / 2} > length(request) then id::text else '' end,
+      table = concat(jsonb_path_query_first(changes, '$[*] ? (@.schema != "meridian").table') #>> '{}');
+  end loop;
+  perform meridian.await_vote(id);
+  -- The home commits on the word of the decision row, so that row must survive a crash whatever the session has set.
+  if current_setting('synchronous_commit') <> 'remote_apply' then perform meridian.durable(); end if;
+end $$;
+
+-- Calls commit_mixed after all other deferred triggers, which need the tentative rows, and may write more. It schedules itself
+-- again until no command has run between two of its turns. "depth" is the trigger depth of the turn before, if there was one.
+create or replace function meridian.at_commit_turn() returns trigger ${AS_AGENT} as $$
+declare
+  scheduled_at bigint := (select cmin::text from meridian.commit_turn where ctid = new.ctid);
+  command bigint;
+begin
+  if scheduled_at is null or tg_relid <> 'meridian.commit_turn'::regclass then return null; end if;
+  if pg_trigger_depth() > new.depth then
+    -- This is no commit, but SET CONSTRAINTS ALL IMMEDIATE.
+    set constraints meridian.at_commit_turn deferred;
+    insert into meridian.commit_turn values (null);
+    return null;
+  end if;
+  insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text into command;
+  if new.depth is null or command > scheduled_at + 1 then return null; end if;
+  delete from meridian.commit_turn;
+  perform meridian.commit_mixed();
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  return null;
+end $$;
+do $$ begin
+  if not exists (select from pg_trigger where tgrelid = 'meridian.commit_turn'::regclass) then
+    create constraint trigger at_commit_turn after insert on meridian.commit_turn initially deferred
+      for each row execute function meridian.at_commit_turn();
+    alter table meridian.commit_turn enable always trigger at_commit_turn;
+  end if;
+end $$;
+
+-- Runs at the home, right before PREPARE TRANSACTION. The fence's lock stays with the prepared transaction, so a move of the
+-- home waits for its end, and so does the list of lost transactions after a takeover.
+create or replace function meridian.prepare_mixed(id uuid, document jsonb) returns void language plpgsql ${FIXED_SETTINGS} as $$
+declare
+  obstacle text := meridian.mixed_obstacle(null);
+  removed jsonb := meridian.removed_keys(document -> 'changes');
+  query text;
+  is_there boolean;
+  r record;
+begin
+  -- If the BEGIN before this call had failed, the rows would commit at once.
+  assert current_setting('meridian.will_prepare', true) = 'on';
+  if obstacle is not null then
+    raise exception using errcode = '0A000', hint = obstacle || ' Or: ${SPLIT}',
+      message = 'meridian: the home cannot commit global rows together with a tenant of another region';
+  end if;
+  perform meridian.admit(${quoteText(homeTenant(type))}::${type});
+  insert into meridian.mixed_receipt values (id);
+  perform meridian.apply_changes(document -> 'changes', false);
+  for query in select jsonb_array_elements_text(document -> 'parents') loop
+    execute query into is_there;
+    if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
+  end loop;
+  -- The origin has dealt with the referring rows that it had. Tombstones among the changes lead to the actions on all others.
+  for r in select * from meridian.referrers(removed) where removed is not null and meridian.owns(tenant) loop
+    if not r.acts then
+      raise exception using errcode = '23503', constraint = r.name,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
+    elsif r.tenant is null and exists (select from meridian.listed_table where relation = r.child::regclass and tenant_column is not null) then
+      perform meridian.raise_conflict(format('the global rows of %s', r.child));
+    end if;
+  end loop;
+  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+end $$;
+
+-- What the home must do with a prepared transaction: commit or rollback. NULL while its transaction here is still running.
+create or replace function meridian.decision_for(request uuid, prepared text) returns text language plpgsql as $$
+begin
+  if not pg_try_advisory_xact_lock_shared(${runningLock('request')}) then return null; end if;
+  perform from meridian.mixed_decision join meridian.mixed_request using (id) where id = request and gid = prepared;
+  return case when found then 'commit' else 'rollback' end;
+end $$;
+
+-- See MIXED.awaitSql.
+create or replace function meridian.await_mixed(request uuid) returns text ${AS_AGENT} as $$
+declare
+  end_ms bigint := meridian.now_ms() + 1000;
+  result text;
+begin
+  loop
+    select outcome into result from meridian.mixed_request where id = request;
+    if result is not null or meridian.now_ms() > end_ms then return result; end if;
+    perform pg_sleep(${POLL_SECONDS});
+  end loop;
+end $$;
+grant execute on function meridian.submit_mixed, meridian.await_mixed to public;
+revoke all on function meridian.commit_mixed, meridian.prepare_mixed from public;
+`

@@ -1,0 +1,51 @@
+import { MIXED } from './protocol.ts'
+
+// Lets a replay generate the same values as the first attempt. Example: `INSERT INTO users ... RETURNING id` runs at the
+// home, and returns 17. The next statement makes user 17 a member of a tenant in eu-west, so the proxy replays the
+// transaction there. That database's sequence would give the user another id than the one that the application has.
+//
+// So a trigger notes the generated values of each new global row in the setting `meridian.generated`, with a digest of the
+// row's other columns. In the replay, it gives them to the first row with the same digest.
+
+/** The limit for the noted values, which is enough for about 80 rows. They must fit into an error of the fence. */
+const CHARACTERS_MAX = 8_000
+
+const IS_GENERATED = `atttypid = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
+      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random\\w*|uuid\\w*)\\(|current_timestamp|localtimestamp')
+      and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select')`
+
+/** The script is idempotent. The function runs with the writer's privileges, and sets only columns that the writer could. */
+export const GENERATED_SQL = `
+create or replace function meridian.keep_generated() returns trigger language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  noted text := coalesce(nullif(current_setting('meridian.generated', true), ''), '[]');
+  earlier jsonb := convert_from(decode(nullif(substr(current_setting('${MIXED.replayed}', true), 2), ''), 'hex'), 'UTF8');
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  query text;
+  digest text;
+  generated jsonb;
+  place integer;
+begin
+  if noted = 'too many' then return new; end if;
+  select format('select row(%s)::text, (select to_jsonb(g) from (select %s) g)',
+      string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
+    from (select attname, format('($1).%I', attname) as field, ${IS_GENERATED} as is_generated
+      from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
+      where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
+    having bool_or(is_generated);
+  if query is null then return new; end if;
+  execute query into digest, generated using new;
+  digest := left(encode(sha256(convert_to(root::text || digest, 'UTF8')), 'base64'), 16);
+  select min(n) - 1 into place from jsonb_array_elements(earlier) with ordinality e (entry, n) where entry ->> 0 = digest;
+  if place is not null then
+    select jsonb_object_agg(key, coalesce(earlier -> place -> 1 -> key, value)) into generated from jsonb_each(generated);
+    new := jsonb_populate_record(new, generated);
+    perform set_config('${MIXED.replayed}', 'x' || encode(convert_to((earlier - place)::text, 'UTF8'), 'hex'), true);
+    -- currval and lastval would return an id that no row has. Now they fail instead.
+    discard sequences;
+  end if;
+  noted := noted::jsonb || jsonb_build_array(jsonb_build_array(digest, generated, extract(epoch from statement_timestamp())));
+  perform set_config('meridian.generated', case when octet_length(noted) > ${CHARACTERS_MAX} then 'too many' else noted end, true);
+  return new;
+end $$;
+`

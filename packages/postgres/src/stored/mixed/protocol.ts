@@ -1,0 +1,82 @@
+import { BASE_LOCKS } from '../fence/locks.ts'
+
+// A mixed transaction writes rows of a tenant and global rows, although another database, the home, owns the global rows.
+// It runs at the tenant's owner, here called its origin, and commits in both databases or in neither:
+//
+// 1. Its global writes go to the origin's own copy, so that its reads, triggers and foreign keys work. They are tentative.
+// 2. At COMMIT, the last deferred trigger withdraws them, because only the home's stream may change that copy. It sends the
+//    changed rows as a notice to the proxy, which stores them as a request on another connection.
+// 3. The origin's agent applies the changes at the home, if the old rows still match there, and runs PREPARE TRANSACTION.
+//    It stores the result as the request's vote.
+// 4. The waiting trigger sees the vote, checks the fence again, and lets the transaction commit with a decision row.
+// 5. The agent runs COMMIT PREPARED. If it dies first, the home's agent asks the origin for the decision row.
+//
+// `docs/internals/mixed-transactions.md` explains what happens in moves and takeovers.
+
+/** The settings, SQLSTATEs and queries by which a database and a proxy communicate about mixed transactions. */
+export const MIXED = {
+  /** A setting of the login: a proxy passes this session's requests on. */
+  relayed: 'meridian.relayed',
+  /**
+   * A setting in a transaction that has written global rows, and is replayed in another database. Its value comes from
+   * {@link MIXED.replayValueSql}.
+   */
+  replayed: 'meridian.replayed',
+  /** A query that returns NULL unless the transaction has written only global rows, and could do so tentatively. */
+  replayValueSql: 'select meridian.replay_value()',
+  /**
+   * The SQLSTATE of a notice with a part of a request. The last part has the transaction's id as its column name, and as its
+   * table name a table of the application that has changed, if there is one.
+   */
+  notice: 'MD003',
+  /** The limit for the changed global rows of one transaction, as JSON. A request is twice as long, because it is in hex. */
+  bytesMax: 4 * 1024 * 1024,
+  /** Stores the request $2 of the transaction $1. $3 is empty, or a {@link MixedRefusal} with which its commit must fail. */
+  submitSql: 'select meridian.submit_mixed($1, $2, $3)',
+  /** Waits for about a second, and returns the {@link MixedOutcome} of the ended transaction $1, or NULL. */
+  awaitSql: 'select meridian.await_mixed($1)',
+} as const
+
+/** The error with which a mixed transaction fails at its commit. */
+export interface MixedRefusal {
+  readonly code: string
+  readonly message: string
+  readonly hint?: string | undefined
+  readonly schema?: string | undefined
+  readonly table?: string | undefined
+  readonly constraint?: string | undefined
+}
+
+/**
+ * - `replicated`: both databases have committed, and all reachable regions have the global rows.
+ * - `committed`: both have committed.
+ * - `aborted`: neither commits.
+ * - `lost`: the origin has committed, but the home has not, and the global rows are in the list of lost transactions.
+ */
+export type MixedOutcome = 'replicated' | 'committed' | 'aborted' | 'lost'
+
+/** A setting that is `on` from a transaction's first tentative write, and `withdrawn` at its commit. */
+export const TENTATIVE = 'meridian.tentative'
+export const IS_TENTATIVE = `current_setting('${TENTATIVE}', true) <> ''`
+export const IS_RELAYED = `current_setting('${MIXED.relayed}', true) = 'on'`
+
+/** The trigger that records tentative writes. By its name it fires after `meridian_write`, which makes a write tentative. */
+export const RECORD_TRIGGER = 'meridian_written'
+
+/** How the identifiers of Meridian's prepared transactions begin. */
+export const GID_PREFIX = 'meridian/'
+/** The channel on which an agent learns of new requests. */
+export const MIXED_CHANNEL = 'meridian_mixed'
+/** How long a commit waits for its vote. */
+export const VOTE_MS_MAX = 10_000
+
+/** Both keys of the advisory lock that a mixed transaction holds from its request to its end. */
+export const runningLock = (id: string): string => `${BASE_LOCKS + 40}, hashtext(${id}::text)`
+
+/** SQL for the node from which this database gets its global rows. NULL at the home. */
+export const HOME_NODE = `(select s.document ->> 'source' from meridian.copy c join meridian.stream s on s.name = c.stream where start_key = '')`
+
+/** Function attributes under which a value has the same text in every session, and is read back unchanged. */
+export const FIXED_SETTINGS = `set search_path = pg_catalog, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY'
+  set intervalstyle = iso_8601 set extra_float_digits = 3 set bytea_output = hex set lc_monetary = 'C' set xmloption = content
+  set array_nulls = on set quote_all_identifiers = off set row_security = off set jit = off`

@@ -1,0 +1,161 @@
+import { isEnforcedSql } from '../global/key-sql.ts'
+import { FIXED_SETTINGS, TENTATIVE } from './protocol.ts'
+
+// Records the tentative writes of a mixed transaction (see `protocol.ts`), and applies such changes to a table: backwards at
+// the origin, and forwards at the home.
+//
+// An image is a row as a JSON object, with each value as text. A change has `schema`, `table`, and the images `old` and
+// `new`, of which an insert or a delete has only one. The functions need `FIXED_SETTINGS`, which their callers set.
+
+const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change ->> 'table')::regclass`
+
+/** The script is idempotent. */
+export const ROW_CHANGES_SQL = `
+-- The images that running transactions have removed (-1) or added (1). No row is ever committed.
+create unlogged table if not exists meridian.tentative_image (relation regclass not null, image jsonb not null, sign integer not null)
+  with (vacuum_truncate = false);
+
+-- An expression for the image of the row with this alias.
+create or replace function meridian.image_sql(root regclass, alias text) returns text language plpgsql stable as $$
+begin
+  return (select format('jsonb_object(%L::text[], array[%s])', array_agg(attname),
+      string_agg(format('case when num_nulls(%1$s.%2$I) = 0 then concat(%1$s.%2$I) collate "C" end', alias, attname), ', '))
+    from pg_attribute where attrelid = root and attnum > 0 and not attisdropped and attgenerated <> 'v');
+end $$;
+
+-- A condition that finds the row r by the key in its image, with the operators of the key's index. NULL for a table without a key.
+create or replace function meridian.key_condition(root regclass, image jsonb) returns text language plpgsql stable as $$
+begin
+  return (select string_agg(format('r.%I operator(%s.%s) %L::%s', attname, oprnamespace::regnamespace, oprname, image ->> attname,
+      format_type(atttypid, atttypmod)), ' and ' order by n)
+    from (select indkey, indclass from pg_index where indrelid = root and (indisprimary or indisreplident) and not indisexclusion
+          order by indisprimary desc limit 1) i
+      cross join unnest(indkey::int2[], indclass::oid[]) with ordinality k (number, class, n)
+      join pg_attribute on attrelid = root and attnum = number join pg_opclass c on c.oid = class
+      join pg_amop on (amopfamily, amoplefttype, amoprighttype, amopstrategy) = (opcfamily, opcintype, opcintype, 3)
+      join pg_operator o on o.oid = amopopr);
+end $$;
+
+create or replace function meridian.record_tentative() returns trigger language plpgsql security definer ${FIXED_SETTINGS} as $$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  tenant_column name := (select t.tenant_column from meridian.listed_table t where relation = root);
+  old_image jsonb;
+  new_image jsonb;
+begin
+  -- Anybody can put this trigger on a table of their own.
+  if tenant_column is null or tg_when <> 'AFTER' then return null; end if;
+  if tg_op <> 'INSERT' then execute 'select ' || meridian.image_sql(root, '($1)') into old_image using old; end if;
+  if tg_op <> 'DELETE' then execute 'select ' || meridian.image_sql(root, '($1)') into new_image using new; end if;
+  -- The fence lets no row pass between a tenant and the global rows here, so one image with a tenant means a tenant's row.
+  if coalesce(old_image ->> tenant_column, new_image ->> tenant_column) is not null then return null; end if;
+  if current_setting('${TENTATIVE}') = 'withdrawn' then
+    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
+  end if;
+  insert into meridian.tentative_image select root, * from (values (old_image, -1), (new_image, 1)) v (image, sign) where image is not null;
+  if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
+  return null;
+end $$;
+
+-- The net changes of this transaction: deletes, then updates, then inserts. AFTER triggers of nested statements fire out of
+-- order, so images are summed up rather than replayed. An update that has changed nothing stays, so that the home checks its row.
+create or replace function meridian.net_changes() returns jsonb language plpgsql as $$
+declare
+  r record;
+  changes jsonb[] := '{}';
+begin
+  for r in
+    with summed as (
+      select relation, image, sum(sign) as net, max(cmin::text::bigint) as command, meridian.key_condition(relation, image) as key
+      from meridian.tentative_image group by 1, 2
+    ), paired as (
+      select relation, key, jsonb_agg(image) filter (where net < 0) -> 0 as old_image, jsonb_agg(image) filter (where net > 0) -> 0 as new_image,
+        max(command) as command from summed where key is not null group by 1, 2
+      union all select relation, key, case when net < 0 then image end, case when net > 0 then image end, command
+        from summed, generate_series(1, abs(net)) where key is null
+    )
+    select paired.*, nspname, relname from paired join pg_class c on c.oid = relation join pg_namespace n on n.oid = relnamespace
+    order by new_image is not null, old_image is null, command
+  loop
+    if coalesce(r.old_image, r.new_image) is null then
+      execute format('select %s from %s r where %s', meridian.image_sql(r.relation, 'r'), r.relation, r.key) into r.old_image;
+      continue when r.old_image is null or r.old_image ->> (select tenant_column from meridian.listed_table where relation = r.relation) is not null;
+      r.new_image := r.old_image;
+    end if;
+    changes := changes || jsonb_build_object('schema', r.nspname, 'table', r.relname, 'old', r.old_image, 'new', r.new_image);
+  end loop;
+  return to_jsonb(changes);
+end $$;
+
+-- Queries that lock the global rows to which the changed rows have come to refer. Each must find a row at the home too.
+create or replace function meridian.parent_queries(changes jsonb) returns setof text language plpgsql as $$
+declare
+  query text;
+  is_there boolean;
+begin
+  for query in
+    select distinct format('select true from %s p where %s%s for key share', confrelid::regclass, refers,
+        ' and p.' || quote_ident(nullif(tenant_column, '')) || ' is null')
+    from jsonb_array_elements(changes) change
+      join pg_constraint fk on conrelid = ${RELATION_OF_CHANGE} and contype = 'f' and conparentid = 0 and ${isEnforcedSql('fk')}
+      join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null,
+      lateral (select string_agg(format('p.%I operator(%s.%s) %L::%s', p.attname, oprnamespace::regnamespace, oprname,
+            change -> 'new' ->> a.attname, format_type(a.atttypid, a.atttypmod)), ' and ') as refers
+        from unnest(conkey, confkey, conpfeqop) u (own, theirs, equals) join pg_operator o on o.oid = equals
+          join pg_attribute a on (a.attrelid, a.attnum) = (conrelid, own) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
+        having every(change -> 'new' ->> a.attname is not null)
+          and bool_or(change -> 'new' -> a.attname is distinct from change -> 'old' -> a.attname)) columns
+  loop
+    execute query into is_there;
+    if is_there then return next query; end if;
+  end loop;
+end $$;
+
+-- The old rows of these changes that have given up a referenced key, in the form that meridian.referrers takes.
+create or replace function meridian.removed_keys(changes jsonb) returns jsonb language plpgsql stable as $$
+begin
+  return (select jsonb_agg(jsonb_build_object('relation', ${RELATION_OF_CHANGE}::text, 'key', change -> 'old'))
+    from jsonb_array_elements(changes) change where change -> 'old' <> 'null' and exists (
+      select from pg_constraint join pg_attribute on attrelid = confrelid and attnum = any(confkey)
+      where confrelid = ${RELATION_OF_CHANGE} and change -> 'new' -> attname is distinct from change -> 'old' -> attname));
+end $$;
+
+-- Fails a mixed transaction in a way that asks the application to repeat it.
+create or replace function meridian.raise_conflict(what text) returns void language plpgsql as $$
+begin
+  raise exception using errcode = '40001', hint = 'Run the transaction again.',
+    message = format('meridian: another transaction has changed %s in the meantime', what);
+end $$;
+
+-- Applies changes without firing ordinary triggers, whose effects are among the changes. Each old row must be there unchanged.
+create or replace function meridian.apply_changes(changes jsonb, is_backwards boolean) returns void language plpgsql as $$
+declare
+  former_role text := current_setting('session_replication_role');
+  c record;
+  target record;
+  list record;
+begin
+  set local session_replication_role = replica;
+  for c in select ${RELATION_OF_CHANGE} as root,
+        nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
+        nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
+      from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
+    select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
+      from jsonb_each_text(c.becomes) where c.becomes -> key is distinct from c.was -> key
+        and not exists (select from pg_attribute where attrelid = c.root and attname = key::name and attgenerated <> '');
+    if c.was is null then
+      execute format('insert into %s (%s) overriding system value values (%s)', c.root, list.columns, list.constants);
+      continue;
+    end if;
+    execute format('select tableoid as part, ctid as place from %s r where %s and %s = $1 limit 1 for no key update',
+      c.root, coalesce(meridian.key_condition(c.root, c.was), 'true'), meridian.image_sql(c.root, 'r')) into target using c.was;
+    if target.place is null then perform meridian.raise_conflict(format('a global row of %s', c.root)); end if;
+    continue when c.becomes is not null and list.columns is null;
+    execute case when c.becomes is null then format('delete from %s', c.root)
+      else format('update %s set (%s) = row(%s)', c.root, list.columns, list.constants) end
+      || ' where tableoid = $1 and ctid = $2' using target.part, target.place;
+  end loop;
+  execute format('set local session_replication_role = %L', former_role);
+end $$;
+revoke all on function meridian.apply_changes from public;
+`
