@@ -42,7 +42,7 @@ it('says what a move would break, keeps the global rows everywhere, and moves th
   expect(await counts('tenant move shop/42')).toEqual(['42 sessions 1', '42 tags 1', '42 users 2'])
   expect(await counts('home move shop')).toEqual(['42 sessions 1', '42 tags 1', '42 users 2'])
   expect(await said('tenant move shop/42 --to eu --dry-run')).toMatch(
-    /tenant 42 had 2 transactions since \S+Z that also wrote users; away from the home they are refused.*earlier ones are unknown/,
+    /tenant 42 had 2 transactions since \S+Z that also wrote users; away from the home they commit across the WAN.*only through a proxy.*earlier ones are unknown/,
   )
 
   await commit(us, 'insert into notes values (8, 9); update notes set tenant = 9 where id = 9')

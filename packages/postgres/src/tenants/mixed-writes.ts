@@ -68,6 +68,8 @@ export function foldMixedWrites(db: Database, type: KeyType, isHome: boolean | u
   })
 }
 
+const OBSTACLE = `select coalesce(min(meridian.mixed_obstacle(id)), '') from (select unnest($1::oid[]) union select null) tables (id)`
+
 /** Reads one page of the counts. A filter by `tenants` always includes the counts of unnamed tenants. */
 export async function readMixedWrites(
   db: Database,
@@ -103,6 +105,7 @@ export async function readMixedWrites(
       db,
       `select greatest(since_ms, meridian.now_ms() - ${KEPT_MS})::float8 from meridian.mixed_since`,
     ),
+    obstacle: await value<string>(db, OBSTACLE, [tenantChanges ? [] : found.map((count) => count.id)]),
     nextPageToken: last === undefined ? '' : `${last.tenant} ${last.id} ${last.other}`,
   }
 }

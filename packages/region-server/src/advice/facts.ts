@@ -95,11 +95,11 @@ async function homeTies(server: ServerParts, first: RangeDescriptor, signal: Abo
   if (tables !== undefined && !hasGlobalRows(tables))
     return { hasGlobalRows: false, tieOf: () => undefined, warnings: [] }
   try {
-    const { counts, sinceWallMs } = await mixedWritesOf(server, first, [], signal)
+    const { counts, sinceWallMs, obstacle } = await mixedWritesOf(server, first, [], signal)
     const byTenant = new Map<string, MixedWrites>(counts.map((count) => [count.tenant, count]))
     const tieOf = (tenant: string): string | undefined => {
       const count = byTenant.get(tenant) ?? byTenant.get('')
-      return count && countText(count)
+      return count && countText(count, obstacle)
     }
     return { hasGlobalRows: true, tieOf, warnings: youngCounts(server, sinceWallMs) }
   } catch (error) {

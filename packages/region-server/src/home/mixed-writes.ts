@@ -21,7 +21,13 @@ const NAMED_MAX = 10
 const TELLING_MS = 24 * 3_600_000
 
 export type CountParts = AskParts & Pick<ServerParts, 'clock' | 'ownership' | 'wallMs'>
-type Breakage = Pick<PlaceTenantsResponse, 'warnings' | 'mixedWrites' | 'countedSinceWallMs'>
+export type Breakage = Pick<PlaceTenantsResponse, 'warnings' | 'mixedWrites' | 'countedSinceWallMs'> & {
+  /** Whether all databases concerned can commit a tenant's rows together with the global rows of another. */
+  readonly canCommitMixed?: boolean
+}
+
+const CONDITIONS = 'away from the home, such transactions work only through a proxy, and not as SERIALIZABLE'
+const UPGRADE = 'Upgrade all agents.'
 
 const timeText = (wallMs: number): string => `${new Date(wallMs).toISOString().slice(0, 19)}Z`
 
@@ -54,17 +60,19 @@ export async function mixedWritesOf(
   first: RangeDescriptor,
   tenants: string[],
   signal: AbortSignal,
-): Promise<{ counts: MixedWrites[]; sinceWallMs: number }> {
-  const { counts, sinceWallMs } = await countsOf(server, first.owner, first, { tenants }, signal)
+): Promise<{ counts: MixedWrites[]; sinceWallMs: number; obstacle: string }> {
+  const { counts, sinceWallMs, obstacle = UPGRADE } = await countsOf(server, first.owner, first, { tenants }, signal)
   if (sinceWallMs === undefined) throw new Error('it does not serve as the home yet')
-  return { counts, sinceWallMs }
+  return { counts, sinceWallMs, obstacle }
 }
 
-export function countText({ tenant, table, transactions, sinceWallMs }: MixedWrites): string {
+/** @param obstacle what to do so that such transactions work away from the home. Empty if they do */
+export function countText({ tenant, table, transactions, sinceWallMs }: MixedWrites, obstacle: string): string {
+  const fate = obstacle === '' ? 'commit across the WAN' : 'are refused'
   const some = `${counted(transactions, 'transaction')} since ${timeText(sinceWallMs)}`
   return tenant === ''
-    ? `${some} wrote ${table} and too many tenants to name; they are refused if one of those is away from the home`
-    : `tenant ${formatTenant(tenant)} had ${some} that also wrote ${table}; away from the home they are refused`
+    ? `${some} wrote ${table} and too many tenants to name; they ${fate} if one of those is away from the home`
+    : `tenant ${formatTenant(tenant)} had ${some} that also wrote ${table}; away from the home they ${fate}`
 }
 
 export const youngCounts = ({ wallMs }: CountParts, sinceWallMs: number): string[] =>
@@ -74,7 +82,7 @@ export const youngCounts = ({ wallMs }: CountParts, sinceWallMs: number): string
       ]
     : []
 
-/** The transactions that would be refused after the goals. @param goals in key order */
+/** The transactions that would be refused, or need two-phase commit, after the goals. @param goals in key order */
 export async function breakageOf(
   server: CountParts,
   of: TenantKeyspace,
@@ -145,6 +153,19 @@ async function changeBreakage(
   return { warnings: [...warningsOf(all, (count) => changeText(type, count)), ...unknown], mixedWrites: all }
 }
 
+async function obstacleIn(
+  server: CountParts,
+  owner: RegionId,
+  first: RangeDescriptor,
+  signal: AbortSignal,
+): Promise<string> {
+  try {
+    return (await countsOf(server, owner, first, { tenants: [] }, signal)).obstacle ?? UPGRADE
+  } catch (error) {
+    return `Try again when the agent of ${owner} answers: ${messageOf(error)}`
+  }
+}
+
 /** Those that write a tenant and global rows, where the goals part that tenant and the home. */
 async function homeBreakage(
   server: CountParts,
@@ -156,7 +177,8 @@ async function homeBreakage(
   const first = server.ownership.lookupLocal(keyspace, EMPTY_KEY)
   const home = goals[0]?.start === EMPTY_KEY ? goals[0].to.owner : first.owner
   const leaving = goals.filter(({ from, to }) => from.owner === first.owner && to.owner !== home)
-  if (home === first.owner && leaving.length === 0) return nothing
+  if (home === first.owner && goals.every(({ from, to }) => to.owner === home || to.owner === from.owner))
+    return nothing
   const tables = await globalTablesOf(server, first, signal)
   if (tables !== undefined && !hasGlobalRows(tables)) return nothing
   const asked = home === first.owner ? leaving.map(({ tenant }) => tenant) : []
@@ -168,12 +190,19 @@ async function homeBreakage(
     return owner === first.owner && (owners.get(key) ?? owner) !== home
   }
   try {
-    const { counts, sinceWallMs } = await mixedWritesOf(server, first, asked, signal)
+    const others = new Set([home, ...goals.map(({ to }) => to.owner)]).difference(new Set([first.owner]))
+    const [{ counts, sinceWallMs, ...atHome }, ...elsewhere] = await Promise.all([
+      mixedWritesOf(server, first, asked, signal),
+      ...[...others].map((owner) => obstacleIn(server, owner, first, signal)),
+    ])
+    const obstacle = [atHome.obstacle, ...elsewhere].find((each) => each !== '') ?? ''
     const all = highestFirst(counts.filter(parts))
-    const warnings = [...warningsOf(all, countText), ...youngCounts(server, sinceWallMs)]
-    return { warnings, mixedWrites: all, countedSinceWallMs: sinceWallMs }
+    const warnings = warningsOf(all, (count) => countText(count, obstacle))
+    if (all.length > 0) warnings.push(`${CONDITIONS}${obstacle && `. They also need this: ${obstacle}`}`)
+    warnings.push(...youngCounts(server, sinceWallMs))
+    return { warnings, mixedWrites: all, countedSinceWallMs: sinceWallMs, canCommitMixed: obstacle === '' }
   } catch (error) {
-    const text = `it is unknown whether transactions write these tenants and global rows; away from the home they are refused. ${first.owner} did not report it`
+    const text = `it is unknown whether transactions write these tenants and global rows, and whether those would work away from the home. ${first.owner} did not report it`
     return { ...nothing, warnings: [`${text}: ${messageOf(error)}`] }
   }
 }

@@ -2,6 +2,7 @@ import type { BrokenStatement, PlaceTenantsResponse } from '@meridian/protocol'
 import { counted, formatMs, MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import type { Outcome } from '../home/home-copies.ts'
+import type { Breakage } from '../home/mixed-writes.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { fatesOf } from './fates.ts'
 import { statementsOf } from './gather-statements.ts'
@@ -38,7 +39,7 @@ export async function brokenBy(
   server: StatementParts,
   keyspace: KeyspaceName,
   outcome: Outcome,
-  mixed: Promise<Pick<PlaceTenantsResponse, 'mixedWrites' | 'countedSinceWallMs'>>,
+  mixed: Promise<Omit<Breakage, 'warnings'>>,
   signal: AbortSignal,
 ): Promise<Pick<PlaceTenantsResponse, 'brokenStatements' | 'forwardedStatements' | 'warnings'>> {
   const { ranges, regions } = server.globalView
@@ -68,9 +69,10 @@ export async function brokenBy(
     }
   }
   await Promise.all([...regions.keys()].map(ask))
-  const { mixedWrites, countedSinceWallMs } = await mixed
+  const { mixedWrites, countedSinceWallMs, canCommitMixed } = await mixed
+  const twoPhase = canCommitMixed === true ? ofMixed.splice(0) : []
   if (mixedWrites.length > 0 || countedSinceWallMs === undefined) broken.push(...ofMixed.splice(0))
-  for (const list of [broken, forwarded, ofMixed])
+  for (const list of [broken, forwarded, ofMixed, twoPhase])
     list.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
   const age = `statements that name no tenant may be refused after this change. The proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run`
   return {
@@ -82,6 +84,7 @@ export async function brokenBy(
         .slice(0, NAMED_MAX)
         .map((each) => lineOf(`counted only for other tenants so far, but ${REFUSED}`, each)),
       ...linesOf('would be forwarded across the WAN from', forwarded),
+      ...twoPhase.slice(0, NAMED_MAX).map((each) => lineOf('would commit across the WAN in', each)),
       ...migrationWarnings(ranges.list(keyspace), outcome),
       ...unknown.toSorted(),
       ...(young.size > 0 ? [age] : []),

@@ -146,7 +146,7 @@ async function preview(
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
   const obstacles = obstaclesTo(server, keyspace, changing)
   const breakage = breakageOf(server, checked, changing, signal)
-  const [empty, mixed, statements] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),

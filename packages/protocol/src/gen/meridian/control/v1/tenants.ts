@@ -278,6 +278,8 @@ export interface CountMixedWritesResponse {
     | undefined;
   /** Empty: this is the last page. */
   nextPageToken: string;
+  /** What to do so that this database can commit such transactions together with another. Empty: it can. Absent before 0.7.0. */
+  obstacle?: string | undefined;
 }
 
 export interface MeasureTenantsRequest {
@@ -2417,7 +2419,7 @@ export const CountMixedWritesRequest: MessageFns<CountMixedWritesRequest> = {
 };
 
 function createBaseCountMixedWritesResponse(): CountMixedWritesResponse {
-  return { counts: [], sinceWallMs: undefined, nextPageToken: "" };
+  return { counts: [], sinceWallMs: undefined, nextPageToken: "", obstacle: undefined };
 }
 
 export const CountMixedWritesResponse: MessageFns<CountMixedWritesResponse> = {
@@ -2430,6 +2432,9 @@ export const CountMixedWritesResponse: MessageFns<CountMixedWritesResponse> = {
     }
     if (message.nextPageToken !== "") {
       writer.uint32(26).string(message.nextPageToken);
+    }
+    if (message.obstacle !== undefined) {
+      writer.uint32(34).string(message.obstacle);
     }
     return writer;
   },
@@ -2469,6 +2474,14 @@ export const CountMixedWritesResponse: MessageFns<CountMixedWritesResponse> = {
             }
 
             message.nextPageToken = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.obstacle = reader.string();
             continue;
           }
         }
