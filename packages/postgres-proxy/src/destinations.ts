@@ -20,6 +20,7 @@ import { TypeLists } from './oids/type-lists.ts'
 import { OwnConnections } from './own-connections.ts'
 import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
+import { ProbeConnections } from './reads/probe-connections.ts'
 import { Receipts } from './reads/receipts.ts'
 import type { OwnerRegion, Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
@@ -71,6 +72,7 @@ export class Destinations implements Disposable {
   readonly receipts: Receipts = new Receipts(this)
   /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000)
+  readonly probes: ProbeConnections = new ProbeConnections()
   readonly unused = new UnusedLeases()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
@@ -220,6 +222,8 @@ export class Destinations implements Disposable {
           .find(({ server }) => server.address === address && server.processId === processId)
           ?.lose('the transaction has held up a freeze of its range, or the stream from another region'),
     })
+    // A watch that has lain unused since its failure says nothing about the time in between.
+    if (known?.hasFailedRecently === true) watch.heardAtMs = known.heardAtMs
     this.#watches.set(address, watch)
     return watch
   }
@@ -243,6 +247,7 @@ export class Destinations implements Disposable {
   closeWatches(): void {
     for (const watch of this.#watches.values()) watch.close()
     this.#watches.clear()
+    this.probes.close()
   }
 
   /** Resolves when the map changes, a fence opens, `ms` have passed, or `signal` aborts. */

@@ -25,6 +25,8 @@ const RENEW_EVERY_MS = READ_LEASE.ms / 4
 /** After this silence, either side closes the connection. That frees the locks of a proxy that is cut off. */
 const SILENT_MS = 5_000
 const AGAIN_MS = 200
+/** Two failures to reach a database count as one outage if no more than this time lies between them, ms. */
+const OUTAGE_MEMORY_MS = 60_000
 const POLLS_MAX = 256
 /**
  * The most shards that are reported as drained. Each report is a lock in the database. A freeze of more shards costs a round
@@ -139,6 +141,8 @@ export class FenceWatch {
   readonly #leases = new Map<number, ReadLease>()
   /** Why the watch has ended. It is an SqlError if trying again is of no use. */
   failure: Error | undefined
+  /** When the database last answered, or else when the proxy first tried to reach it. */
+  heardAtMs: number = systemClock.nowMs()
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
     if (this.#pendingQueries.length < POLLS_MAX) this.#ask(sql, onRow)
   })
@@ -184,6 +188,10 @@ export class FenceWatch {
     return systemClock.nowMs() - this.#failedAtMs > AGAIN_MS
   }
 
+  get hasFailedRecently(): boolean {
+    return systemClock.nowMs() - this.#failedAtMs < OUTAGE_MEMORY_MS
+  }
+
   /** The first keys of all shards. */
   get starts(): Key[] {
     return this.#fence?.shards.map(({ start }) => start) ?? []
@@ -194,6 +202,11 @@ export class FenceWatch {
     const nowMs = systemClock.nowMs()
     const isRecent = nowMs - this.#sentAtMs < READ_LEASE.ms * SAFE_SHARE && this.hasWriteLeasesAt(nowMs)
     return isRecent ? (this.#fence?.shards.filter(({ state }) => state === 'open') ?? []) : []
+  }
+
+  /** The version of the fence at the last poll. It rises with each change of a shard. */
+  get version(): number | undefined {
+    return this.#fence?.version
   }
 
   /** Whether the first poll has neither a result nor an error yet. */
@@ -308,6 +321,7 @@ export class FenceWatch {
   /** Polls the fence. @param why a comment that shows in `pg_stat_activity` */
   #poll(why: string, then?: () => void): void {
     this.#ask(`${READ_LEASE.pollSql} -- ${why}`, ([json = ''], sentAtMs) => {
+      this.heardAtMs = systemClock.nowMs()
       this.#applyPoll(mirrorFence(this.#fence, json), sentAtMs)
       then?.()
     })

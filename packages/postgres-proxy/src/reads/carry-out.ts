@@ -9,6 +9,7 @@ import type { CheckState, Facts, Pending } from './check-state.ts'
 import type { Decision } from './decide.ts'
 import { remember } from './find-owner.ts'
 import { awaitCommits, isCatchingUp } from './forwarding.ts'
+import { awaitOwner } from './outage.ts'
 import { lookUpList, tenantIn } from './owners.ts'
 import { hasLatest } from './situation.ts'
 import { AGAIN, ask, awaitPoll } from './waits.ts'
@@ -30,6 +31,8 @@ export function carryOut(
 ): Admission {
   const [session, transaction] = [state.session, state.transaction]
   const { destinations, tenancy } = session
+  const outage = decision.kind === 'go-to-owner' ? awaitOwner(session, key, pending.sinceMs) : undefined
+  if (outage !== undefined) return outage
   switch (decision.kind) {
     case 'run':
       return RUN

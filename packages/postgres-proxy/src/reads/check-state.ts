@@ -10,6 +10,8 @@ import type { OpenPortals } from './open-portals.ts'
 import type { OwnerSearch } from './owner-search.ts'
 import type { Found } from './owners.ts'
 import { RemoteWrite } from './remote-write.ts'
+import { ResultGate } from './result-gate.ts'
+import type { Confirmation } from './result-gate.ts'
 import { SettingValues } from './setting-values.ts'
 import { ReadSettings } from './settings.ts'
 import { StatementCounter } from './statement-counter.ts'
@@ -55,7 +57,14 @@ export class CheckedTransaction {
   isForwarded = false
   search: OwnerSearch | undefined
   portals: OpenPortals | undefined
+  readonly results = new ResultGate()
   readonly counter = new StatementCounter()
+}
+
+/** The tenants whose rows a statement can reach, as probes have found them. Undefined if they could be any. */
+export interface Probed {
+  readonly tenants: readonly string[] | undefined
+  readonly confirmation?: Confirmation
 }
 
 /** The statement that is being judged. */
@@ -80,6 +89,10 @@ export interface Pending {
   perDatabase?: AnalyzedText | undefined
   /** The database to which the statement can be forwarded. */
   completeCopy?: CompleteCopy | undefined
+  /** The results of probes in this database alone, and at all owners. */
+  probed?: { readonly local?: Probed; readonly remote?: Probed } | undefined
+  /** What must hold before the client gets the statement's result. */
+  confirmation?: Confirmation | undefined
   /** A replay of the transaction need not repeat the statement. */
   mayLeaveOut?: boolean
   /** The Query to send in place of the client's COPY FROM. */

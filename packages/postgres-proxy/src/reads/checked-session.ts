@@ -42,7 +42,7 @@ export interface CheckedSession {
   readonly transaction: {
     readonly hasSent: boolean
     readonly globalWrite: { readonly table: string | undefined; readonly mayBeReplayed: boolean }
-    readonly permit: { reads(era: Era | undefined): void } | undefined
+    readonly permit: { reads(era: Era | undefined): void; lose(why: string): void } | undefined
   }
   /** Runs one round trip to the database under a time limit. */
   step<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T>

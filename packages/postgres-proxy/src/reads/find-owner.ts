@@ -46,6 +46,14 @@ export function findOwner(
   if (pending.visible === 'none' && analysis.onlyInserts !== true) return { owner: 'unknown' }
   if (!lacksRows || pending.completeCopy !== undefined || at.keepsToOwned) return owned
   if (!at.mayLeave || at.regional !== undefined || session.destinations.owners.length === 0) return owned
+  // Probes ask all owners at once, and need no replay of the transaction.
+  const { remote } = pending.probed ?? {}
+  const mayProbe =
+    analysis.probePlan !== undefined &&
+    analysis.targetPins === undefined &&
+    !state.settings.keepsSnapshot &&
+    at.asksOwnership !== true
+  if (mayProbe && (remote === undefined || remote.tenants !== undefined)) return owned
   return (transaction.search ??= new OwnerSearch()).next(session, analysis, named, found, pending.visible === 'all')
 }
 

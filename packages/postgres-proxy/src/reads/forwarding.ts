@@ -27,6 +27,7 @@ export function completeCopyFor(session: CheckedSession, sinceMs: number): Compl
   const candidates = destinations.owners
     .filter(({ holdsAll, address }) => holdsAll && address !== server.address)
     .map(({ address, key }) => ({ address, key, view: destinations.watch(address, upstream.options.login).copy.view }))
+    .filter(({ view }) => view?.state !== 'absent')
     .toSorted((a, b) => destinations.link(a.address).distanceMs - destinations.link(b.address).distanceMs)
   const chosen = candidates.find(({ view }) => hasCopyLease(view)) ?? candidates[0]
   if (chosen === undefined) return undefined
@@ -61,9 +62,6 @@ export function awaitCommits({ destinations, upstream }: CheckedSession, address
   }
   return { kind: 'wait', until }
 }
-
-/** Whether a statement's text calls `meridian.owns`, which describes the database that runs it. */
-export const callsOwns = ({ shape }: StatementAnalysis): boolean => /\bmeridian"?\s*\.\s*"?owns\b/i.test(shape)
 
 /** Whether a statement reads rows of tenants, and leaves nothing behind on which the rest of its transaction could depend. */
 export function isPlainRead(analysis: StatementAnalysis): boolean {

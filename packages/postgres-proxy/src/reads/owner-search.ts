@@ -5,14 +5,13 @@
 
 import { holds, union } from '@meridian/postgres'
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'
-import { EMPTY_KEY } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Admission } from './admission.ts'
 import type { CheckedSession } from './checked-session.ts'
+import { ALL_KEYS } from './owners.ts'
 import type { Found, Owned } from './owners.ts'
 
-const ALL_KEYS: KeyRange = { start: EMPTY_KEY, end: EMPTY_KEY }
 const TENANT_IS_MOVING: Admission = {
   kind: 'refuse',
   error: new SqlError(

@@ -4,7 +4,8 @@
 
 import { isAscii } from 'node:buffer'
 import type { Bound, Named, StatementAnalysis } from '@meridian/postgres/statements'
-import type { Key } from '@meridian/topology'
+import { EMPTY_KEY } from '@meridian/topology'
+import type { Key, KeyRange } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import type { Row } from '../server-connection.ts'
 import { leadingParameters } from '../wire/bind.ts'
@@ -12,6 +13,8 @@ import type { Owner } from './decide.ts'
 
 /** A statement that needs more look-ups is treated as if it could touch any tenant. */
 const LOOK_UPS_MAX = 1_000
+
+export const ALL_KEYS: KeyRange = { start: EMPTY_KEY, end: EMPTY_KEY }
 
 /** The tenant that each look-up has found. Undefined: it has found no row. */
 export type Found = ReadonlyMap<string, string | undefined>

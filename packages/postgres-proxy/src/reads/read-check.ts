@@ -120,6 +120,12 @@ export class ReadCheck {
     if (analysis.reach !== 'none' && areChecksOn(this.#state, copy.view) && pending?.isOwn !== true)
       session.transaction.permit?.reads(copy.era)
     if (pending?.mayLeaveOut === true) session.recorder.mayLeaveOut()
+    if (pending?.confirmation !== undefined) transaction.results.expect(pending.confirmation)
+  }
+
+  /** Whether the database's next message, which has this type, may be handled now. If not, the session is woken later. */
+  mayPass(type: number): boolean {
+    return this.#state.transaction.results.mayPass(type, this.#state.session)
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */

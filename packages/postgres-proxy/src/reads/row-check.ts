@@ -21,6 +21,7 @@ import { findOwner, namedIn } from './find-owner.ts'
 import { isPlainRead } from './forwarding.ts'
 import { guardedCopy } from './guarded-copy.ts'
 import { namesOnly } from './owners.ts'
+import { probedOwner } from './probe-check.ts'
 import { currentPortal } from './portal-check.ts'
 import { areChecksOn, isAtHome, isCopyCurrent, mayNeedHome, noteSnapshot, situationOf } from './situation.ts'
 import { AGAIN, ask, askSettings, askValues, awaitPoll, awaitWorker, noCatalog } from './waits.ts'
@@ -54,6 +55,7 @@ function prepare(state: CheckState, statement: Statement, copy: CopyWatch): Admi
   const pending = (state.pending ??= { sinceMs: nowMs })
   arrive(state, pending)
   pending.mayLeaveOut = false
+  pending.confirmation = undefined
   pending.portal = session.client.reader.type === CLIENT.bind ? currentPortal(state) : undefined
   const { view } = copy
   const analyzed = (pending.analyzed = destinations.catalog.analyze(statement, server))
@@ -161,14 +163,13 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
   pending.named = named
   const owned = findOwner(state, analysis, general, facts)
   if ('kind' in owned) return owned
-  const { owner, key } = owned
   if (mayBeStale) {
-    pending.mayLeaveOut = owner !== 'elsewhere'
-    return owner === 'unasked' ? carryOut(state, { kind: 'look-up' }, facts, key, true) : RUN
+    pending.mayLeaveOut = owned.owner !== 'elsewhere'
+    return owned.owner === 'unasked' ? carryOut(state, { kind: 'look-up' }, facts, owned.key, true) : RUN
   }
-  const situation: Situation = {
+  const unprobed: Situation = {
     ...general,
-    owner: owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owner,
+    owner: owned.owner === 'unasked' && isOn && session.hasFailed ? 'unknown' : owned.owner,
     completeCopy: pending.completeCopy?.state,
     mayLeave:
       general.mayLeave &&
@@ -179,7 +180,12 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
       ),
     isGuarded,
   }
-  const decision = decide(analysis, situation)
+  const fallback = decide(analysis, unprobed)
+  const probed = isOn ? probedOwner(state, analyzed, unprobed, fallback, facts) : undefined
+  if (probed !== undefined && 'kind' in probed) return probed
+  const { owner, key } = probed ?? owned
+  const situation = probed ? { ...unprobed, owner } : unprobed
+  const decision = probed ? decide(analysis, situation) : fallback
   if (!isOn) {
     // With the checks off, the statement runs, and is counted if they would have intervened. A write that the fence would
     // refuse and have rerouted to its owner does not count.
@@ -215,7 +221,8 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
 function mayLeaveOut(state: CheckState, analysis: StatementAnalysis, { statement, view }: Facts): boolean {
   const { exchange, recorder, destinations, hasFailed } = state.session
   const { keepsSnapshot, keepsToOwned } = state.settings
-  if (exchange.isIdle || hasFailed || recorder.hasWritten || keepsSnapshot || keepsToOwned) return false
+  const mustStay = recorder.hasWritten && !state.session.transaction.globalWrite.mayBeReplayed
+  if (exchange.isIdle || hasFailed || mustStay || keepsSnapshot || keepsToOwned) return false
   if (!statement.shape.isAtomic || analysis.targetPins !== undefined || !isPlainRead(analysis)) return false
   if (view.state === 'absent') return !analysis.touches.has('global') || isAtHome(state)
   return destinations.owners.some(({ holdsAll }) => !holdsAll)
@@ -243,5 +250,5 @@ function arrive(state: CheckState, pending: Pending): void {
   transaction.hasLocked = transaction.mayHaveWritten = false
   transaction.portals = undefined
   transaction.snapshot = undefined
-  pending.found = pending.visible = undefined
+  pending.found = pending.visible = pending.probed = undefined
 }

@@ -7,7 +7,7 @@ import type { CheckState, Facts } from './check-state.ts'
 import { hasCopyLease, isCurrent } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 import type { Situation } from './decide.ts'
-import { callsOwns } from './forwarding.ts'
+import { isOverdue } from './outage.ts'
 
 /** A transaction changes its database at most so often. */
 const HOPS_MAX = 3
@@ -18,7 +18,7 @@ export function situationOf(
   { verdict: analysis }: AnalyzedText,
   { statement, view, pending: { sinceMs } }: Facts,
 ): Situation {
-  const { destinations, server, tenancy, recorder, isReplaying, upstream } = state.session
+  const { destinations, server, tenancy, recorder, isReplaying } = state.session
   const [transaction, settings, nowMs] = [state.transaction, state.settings, systemClock.nowMs()]
   const { snapshot } = transaction
   // A transaction that has written only global rows can write them again in any database.
@@ -32,7 +32,7 @@ export function situationOf(
     state.session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
   const { isSerializable, keepsToOwned } = settings.during(statement)
   const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
-  const asksOwnership = (transaction.isForwarded || view.state === 'absent') && callsOwns(analysis)
+  const asksOwnership = (transaction.isForwarded || view.state === 'absent') && analysis.callsOwns === true
   const copy = isCopyCurrent(state, view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late'
   return {
     owner: 'unknown',
@@ -45,7 +45,7 @@ export function situationOf(
     staysOnCopy: transaction.isForwarded && hasCopyLease(view),
     hasPolled: view.polledAtMs >= sinceMs,
     mayOwnAll: view.state === 'owner',
-    isOverdue: nowMs - sinceMs > upstream.options.holdMs,
+    isOverdue: isOverdue(state.session, view, sinceMs),
     isAtHome: usesHome && isAtHome(state),
     isAway: tenancy.isVisiting,
     mayLeave:

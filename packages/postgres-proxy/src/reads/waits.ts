@@ -37,13 +37,8 @@ export function ask(
   values: readonly string[],
   onRows: (rows: Row[]) => void,
 ): Admission {
-  const session = state.session
   const until = async (): Promise<void> => {
-    const { exchange, server } = session
-    if (session.hasFailed) return
-    if (exchange.isIdle) return onRows(await session.step((signal) => server.ask([question(sql, values)], signal)))
-    noteSnapshot(state, view)
-    onRows(await session.step((signal) => server.peek(sql, values, signal)).catch(unanswered))
+    if (!state.session.hasFailed) onRows(await queryInSession(state, view, sql, values))
   }
   return { kind: 'wait', until }
 }
@@ -78,4 +73,18 @@ export function awaitPoll(copy: CopyWatch, { sinceMs }: Pending): Admission {
 /** Holds the statement until a worker thread has analyzed it. */
 export function awaitWorker(state: CheckState, statement: Statement): Admission {
   return state.session.longTexts.isStatementReady(statement, true) ? AGAIN : { kind: 'incomplete' }
+}
+
+/** Runs a query of the proxy in the client's session and transaction. No response may be outstanding. */
+export function queryInSession(
+  state: CheckState,
+  view: CopyView,
+  sql: string,
+  values: readonly string[],
+): Promise<Row[]> {
+  const { session } = state
+  const { exchange, server } = session
+  if (exchange.isIdle) return session.step((signal) => server.ask([question(sql, values)], signal))
+  noteSnapshot(state, view)
+  return session.step((signal) => server.peek(sql, values, signal)).catch(unanswered)
 }

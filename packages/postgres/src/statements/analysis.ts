@@ -9,6 +9,8 @@ import type { PerDatabase } from './effects.ts'
 import { Findings } from './findings.ts'
 import type { Confinement } from './findings.ts'
 import type { Pin } from './pins.ts'
+import { probePlanOf } from './probe-plan.ts'
+import type { ProbePlan } from './probe-plan.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 import { spend } from './work-limit.ts'
@@ -64,6 +66,12 @@ export interface StatementAnalysis extends Confinement {
   readonly searchesGlobal?: boolean
   /** The statement uses tenant tables only as the targets of INSERT or COPY, so the fence sees each of its rows. */
   readonly onlyInserts?: boolean
+  /** The statement's only use of a tenant table inserts or upserts one row, which cannot have two owners. */
+  readonly insertsOneRow?: boolean
+  /** The statement calls `meridian.owns`, which describes the database that runs it. */
+  readonly callsOwns?: boolean
+  /** The conditions by which queries can find the statement's tenants, if its values do not name them. */
+  readonly probePlan?: ProbePlan | undefined
   /** The tenant column of a COPY FROM STDIN to which a WHERE clause can be added. */
   readonly copyTenant?: string | undefined
   /** The names of the local (unreplicated) tables that the statement uses, in lower case and without schema. */
@@ -121,6 +129,7 @@ export function factsOf(effects: Effects): Facts {
     unproven,
     hasUnknownName,
     changesSettings,
+    callsOwns: effects.callsOwns,
     opensCursor: effects.opensCursor,
     readsCursor: effects.readsCursor,
     perDatabase: perDatabaseOf(effects),
@@ -243,6 +252,9 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
       ? { ...found.confinement(codeDoubt, found.settingPins), conditions, unproven, needsLatest }
       : undefined,
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
+    insertsOneRow: doubt === undefined && found.uses.size === 1 && found.uses.keys().every(({ isOneRow }) => isOneRow),
+    // Probes run before the text, so they would miss what an earlier statement of it writes.
+    probePlan: isLoose && statements.length === 1 && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,

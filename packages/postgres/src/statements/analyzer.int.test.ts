@@ -14,6 +14,7 @@ import { CATALOG_SQL, CATALOG_FINGERPRINT_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
 import type { Catalog } from './catalog.ts'
 import { needsOf } from './need.ts'
+import { Probing } from './probe.ts'
 import { SeenStatements } from './seen.ts'
 import { namedBy, settingQueries } from './values.ts'
 import type { Bound } from './values.ts'
@@ -176,7 +177,8 @@ const CASES = String.raw`
   select * from a where x in (select x from c where t = 1) => open
   select * from b where p in (select id from a where t = 1) => pinned 1
   select * from b where p not in (select id from a where t = 1) => open
-  select * from b where p in (select id from a where t = 1 union select 2) => open
+  select * from b where p in (select id from a where t = 1 union select 2) => keyed 1 a.id=2
+  select * from b where p in (select id from a where t = 1 union select x from g) => open
   select * from a where t = 1 union select * from b => open
   select * from a where t = 1 union select * from b where t = 2 => pinned 1 2
   select * from (select * from a limit 1) a where t = 1 => open
@@ -786,5 +788,31 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     // The comparison can fail: some statements that are not confined do give another result.
     expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(50)
     expect(open.filter((_, at) => wholeOpen[at] !== partOpen[at]).length).toBeGreaterThan(2)
+  })
+
+  it('finds by probes all tenants whose rows matter to an open statement', async () => {
+    const random = seededRandom(seedOf('probes'))
+    const areHere = (tenants) => !tenants.includes('3')
+    const askHere = (queries) =>
+      value(owner, `select array[${queries.map((sql) => `(${sql})::text`).join()}]`).then((all) =>
+        all.map((each) => each ?? undefined),
+      )
+    // This database stands for all owners.
+    const databases = { askHere, askOthers: async () => [], areHere, canGoTo: () => false }
+    await owner.query(`begin; analyze a, b, c, g; ${ANSWER}`)
+    const local: string[] = []
+    while (local.length < 200) {
+      const sql = randomStatement(random, random.int(4) === 0)
+      const analyzed = analyzer.analyze(sql)
+      const tenants = analyzed.verdict.reach === 'open' && (await new Probing(analyzed, [], databases).findTenants())
+      if (tenants && areHere(tenants)) local.push(sql)
+    }
+    const answers = () => value(owner, `select array[${local.map((sql) => `pg_temp.answer($q$${sql}$q$)`).join()}]`)
+    const whole = await answers()
+    await owner.query('delete from a where t = 3; delete from b where t = 3; delete from c where t = 3')
+    const part = await answers()
+    await owner.query('rollback')
+    expect(local.filter((_, at) => whole[at] !== part[at] || /wrote tenant 3/.test(whole[at]))).toEqual([])
+    expect(whole.filter((answer) => answer !== null).length).toBeGreaterThan(5)
   })
 })

@@ -44,7 +44,8 @@ export const MAY_NEED_HOME = new RegExp(`advisory_(?:xact_)?lock|notify|listen|u
 
 const hasCodeInLiterals = (shape: string): boolean => HAS_DO.test(shape) || RUNS_QUERY.test(shape)
 
-const bytesOf = ({ shape, pins }: StatementAnalysis): number =>
+const bytesOf = ({ shape, pins, probePlan }: StatementAnalysis): number =>
+  (probePlan ? probePlan.uses.length * PIN_BYTES + probePlan.size * 2 * SLOT_BYTES : 0) +
   pins.reduce((sum, { slots }) => sum + PIN_BYTES + slots.length * SLOT_BYTES, ANALYSIS_BYTES + 2 * shape.length)
 
 /** Analyzes statements against one snapshot of a database's schema. */
@@ -97,7 +98,8 @@ export class Analyzer {
     }
     if (folded === undefined) return { verdict: analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
-    return unfold(analysis, folded, sql, hasStandardStrings)
+    // A plan refers to the literals of the folded shape, and one row of that may stand for many.
+    return unfold({ ...analysis, probePlan: undefined }, folded, sql, hasStandardStrings)
   }
 
   /** Like {@link analyze} for a short text, but returns undefined instead of doing more work than a main thread can afford. */

@@ -46,6 +46,7 @@ export interface StoredColumn {
   readonly type: KeyType | null
   /** The application has an = operator between this type and another, such as `uuid = text`. */
   readonly hasMixedEquality?: boolean
+  readonly isTimestamptz?: boolean
   readonly notNull: boolean
   /** The column's default comes from a sequence, or is a new UUID. */
   readonly hasGeneratedId: boolean
@@ -67,7 +68,13 @@ export interface StoredRelation extends QualifiedName {
   readonly followsParent: boolean
   readonly columns: readonly StoredColumn[]
   /** Unique indexes and exclusion constraints. `isTotal`: no two rows have the same values in these columns. */
-  readonly uniques: readonly { readonly name: string; readonly columns: readonly string[]; readonly isTotal: boolean }[]
+  readonly uniques: readonly {
+    readonly name: string
+    readonly columns: readonly string[]
+    readonly isTotal: boolean
+    /** The only key of a unique index on an expression that covers all rows. */
+    readonly expression?: string | null
+  }[]
   readonly foreignKeys: readonly {
     readonly columns: readonly string[]
     readonly target: string
@@ -128,7 +135,7 @@ const OWN_EQUALITIES = `select array[oprleft, oprright] as operands from pg_oper
 const KEY_FAMILY = `(atttypid || case when base in ('text'::regtype, 'varchar'::regtype) then '{text,varchar}'
   when base = 'uuid'::regtype then '{uuid}' else '{int2,int4,int8}' end::regtype[]::oid[])`
 const COLUMNS = `
-  select attname as name, attnotnull as "notNull",
+  select attname as name, attnotnull as "notNull", atttypid = 'timestamptz'::regtype as "isTimestamptz",
     exists (select from own_equality where operands && ${KEY_FAMILY}) as "hasMixedEquality",
     -- An = of the application may replace the built-in one. Domains and varchar have none, so one fitting operand is enough.
     case when exists (select from own_equality where operands <@ ${KEY_FAMILY}
@@ -141,6 +148,7 @@ const COLUMNS = `
   where attrelid = c.oid and attnum > 0 and not attisdropped order by attnum`
 const UNIQUES = `
   select relname as name, indisvalid and indpred is null and indexprs is null and indisunique and not indisexclusion as "isTotal",
+    case when indisvalid and indpred is null and indisunique and indnkeyatts = 1 then pg_get_expr(indexprs, indrelid) end as expression,
     case when indisexclusion then '{}' else ${columnsAt('c.oid', '(indkey::int2[])[0:indnkeyatts - 1]')} end as columns
   from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and (indisunique or indisexclusion)`
 const FOREIGN_KEYS = `

@@ -30,6 +30,8 @@ export interface Table {
   readonly columns: ReadonlyMap<string, StoredColumn>
   /** The columns that are unique by themselves, so that a value identifies a row and its tenant. */
   readonly keys: ReadonlySet<string>
+  /** The text columns that are unique under `upper` or `lower`, each in the form `upper slug`. */
+  readonly caseKeys: ReadonlySet<string>
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
   /** The triggers, policies, rules, defaults and constraints that run code, including those of the partitions. */
@@ -48,6 +50,8 @@ export interface Catalog {
   readonly builtIn: ReadonlyMap<string, ReadonlySet<string>>
   /** The built-in functions that may run on a copy only if the allow-list has them. */
   readonly mutableFunctions: ReadonlySet<string>
+  /** The names of the application's operators, casts and domains, including those that run no code of its own. */
+  readonly ownOperators: ReadonlySet<string>
   readonly everywhere: StoredCatalog['everywhere']
 }
 
@@ -65,15 +69,31 @@ export const isBuiltIn = ({ builtIn }: Catalog, schema: string | undefined, name
 
 type Listed = StoredCatalog['listed'][number]
 
+/** Matches `upper(slug)` or `lower((slug)::text)`, as PostgreSQL prints the expression of an index. */
+const CASE_KEY = /^(upper|lower)\(\(?"?(\w+)"?(?:\)::text)?\)$/
+
+/** Returns the column of a foreign key that identifies the parent row by itself, and the column that it refers to. */
+function identifyingPair(
+  table: Table,
+  target: Table,
+  key: StoredRelation['foreignKeys'][number],
+): (string | undefined)[] {
+  const pairs = key.columns.map((own, at) => [own, key.targetColumns[at]])
+  if (pairs.length === 1) return pairs[0] ?? []
+  // `(post_id, tenant_id) references posts (id, tenant_id)` counts if `id` is unique. A NULL tenant would skip the check.
+  const [only = [], more] = pairs.filter(([own, column]) => own !== table.tenant || column !== target.tenant)
+  const isChecked = table.columns.get(table.tenant ?? '')?.notNull === true
+  return more === undefined && isChecked && target.keys.has(only[1] ?? '') ? only : []
+}
+
 function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
   const column = listed?.column
   // An unlisted table has no entry. In an entry, null and `NO_TENANT` stand in for the tenant column of the other two kinds.
   const kind = column === undefined ? 'local' : column === null ? 'shared' : column === NO_TENANT ? 'global' : 'tenant'
   // A unique index covers neither the other partitions of a partition's table, nor the tables that inherit.
+  const uniques = stored.root === stored.id && !stored.inheritors?.length ? stored.uniques : []
   const isUnique = (name: string): boolean =>
-    stored.root === stored.id &&
-    !stored.inheritors?.length &&
-    stored.uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
+    uniques.some(({ columns, isTotal }) => isTotal && columns.length === 1 && columns[0] === name)
   const keys = stored.columns.filter(({ name, type }) => type !== null && isUnique(name))
   return {
     stored,
@@ -82,6 +102,14 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
     tenant: column || undefined,
     columns: new Map(stored.columns.map((each) => [each.name, each])),
     keys: new Set(keys.map(({ name }) => name)),
+    caseKeys: new Set(
+      uniques.flatMap(
+        ({ expression }) =>
+          CASE_KEY.exec(expression ?? '')
+            ?.slice(1)
+            .join(' ') ?? [],
+      ),
+    ),
     parents: new Map(),
     hooks: [...stored.hooks],
     cascades: [],
@@ -120,9 +148,9 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     for (const key of table.stored.foreignKeys) {
       const target = byId.get(key.target)
       if (key.onDelete ?? key.onUpdate) target?.cascades.push({ table, key })
-      const [[own, more], [column]] = [key.columns, key.targetColumns]
       if (table.kind !== 'tenant' || target?.kind !== 'tenant' || target.stored.root !== key.target) continue
-      if (own === undefined || column === undefined || more !== undefined || !key.isValid) continue
+      const [own, column] = identifyingPair(table, target, key)
+      if (own === undefined || column === undefined || !key.isValid) continue
       // A foreign key is assumed to stay within a tenant, with two exceptions. Any tenant may refer to a row without a
       // tenant. And a reference to a tenant column, such as `partner_id references tenants (id)`, exists to name another
       // tenant.
@@ -135,6 +163,7 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
     routines: Map.groupBy(stored.routines, ({ name }) => name),
     builtIn: new Map(stored.builtIn.map(({ schema, names }) => [schema, new Set(names)])),
     mutableFunctions: new Set(stored.mutableFunctions),
+    ownOperators: new Set(stored.everywhere.flatMap(({ mention }) => mention ?? [])),
     everywhere: stored.everywhere.filter(({ source }) => source !== ''),
   }
 }

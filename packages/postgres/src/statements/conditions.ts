@@ -2,18 +2,19 @@
 // the statement's tenants from that. Only certain conditions count: `where tenant_id = 1 and paid` confines a table to
 // tenant 1, and `where tenant_id = 1 or paid` does not. A use is one mention of a table.
 //
-// Each condition that is recorded must also reject NULL. Where a database lacks a row, an outer join puts NULLs in its
-// place, and these must not reach the answer.
+// A condition on the optional side of an outer join must also reject NULL. Where a database lacks a row, the join puts NULLs
+// in its place, and these must not reach the answer.
 
-import type { A_Expr, Node, SubLink } from 'libpg-query'
+import type { A_Expr, Node, SelectStmt, SubLink } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'
 import type { Catalog } from './catalog.ts'
 import type { Constants } from './constants.ts'
 import type { Findings } from './findings.ts'
 import { isNull, isStar, itemsOf, selectOf } from './nodes.ts'
-import { originOf, outputsOfFunction, outputsOfTargets, outputsOfValues } from './outputs.ts'
+import { originOf, outputsOfFunction, outputsOfTargets, outputsOfUpdate, outputsOfValues } from './outputs.ts'
 import { useOf } from './pins.ts'
 import type { Condition, Equality } from './pins.ts'
+import { acceptsNull, predicateOf } from './predicates.ts'
 import type { Query } from './routine-body.ts'
 import { meaningOf, namesOf, NO_OUTPUTS } from './scope.ts'
 import type { Column, Origin, Outputs, Scope, Use } from './scope.ts'
@@ -83,9 +84,21 @@ export class Conditions {
     } else if ('BoolExpr' in node) {
       const { boolop, args = [] } = node.BoolExpr
       if (boolop === 'AND_EXPR') for (const each of args) this.require(each, scope, filtered)
-      if (boolop === 'OR_EXPR') this.#anyOf(args, scope, filtered)
+      if (boolop === 'OR_EXPR') this.#anyOf(args, (each) => this.require(each, scope, filtered))
     } else if ('SubLink' in node) this.#subquery(node.SubLink, scope, filtered)
     else if ('A_Expr' in node && isEquals(node.A_Expr.name)) this.#comparison(node.A_Expr, scope, filtered)
+    this.#predicate(node, scope, filtered)
+  }
+
+  #predicate(node: Node, scope: Scope, filtered: readonly Use[]): void {
+    const { constants, variables } = this.#bindings
+    if (constants === undefined || variables !== undefined) return
+    const { predicate, target } = predicateOf(node, scope, this.#catalog, constants) ?? {}
+    if (predicate === undefined) return
+    spend(filtered.length * SMALL_STEP)
+    for (const use of filtered)
+      if ((target?.use ?? use) === use && !(acceptsNull(predicate) && this.#found.optionalUses.has(use)))
+        this.#add({ use, predicate })
   }
 
   /** Records that a column has the value of an expression, or of an element of a list or array. */
@@ -135,11 +148,12 @@ export class Conditions {
     return origin !== undefined && 'use' in origin ? origin : undefined
   }
 
-  /** Returns the columns of a query or function that has been walked. Among writes, only DELETE returns rows as WHERE saw them. */
+  /** Returns the columns of a query or function that has been walked. */
   outputsOf(node: Node | undefined): Outputs {
     if (node === undefined) return NO_OUTPUTS
     const constants = this.#bindings.variables === undefined ? this.#bindings.constants : undefined
     if ('RangeFunction' in node) return outputsOfFunction(node.RangeFunction, this.#catalog, constants)
+    if ('UpdateStmt' in node) return outputsOfUpdate(node.UpdateStmt, this.scopes.get(node.UpdateStmt))
     const [select, removal] = [selectOf(node), 'DeleteStmt' in node ? node.DeleteStmt : undefined]
     if (select?.valuesLists) return outputsOfValues(select.valuesLists, constants)
     const scope = this.scopes.get(select ?? removal)
@@ -181,10 +195,10 @@ export class Conditions {
   }
 
   /** Records an OR for each use of which all branches say something. */
-  #anyOf(nodes: readonly Node[], scope: Scope, filtered: readonly Use[]): void {
+  #anyOf<T>(nodes: readonly T[], record: (node: T) => void): void {
     const byUse = nodes.map((node) => {
       const branch: Condition[] = []
-      this.#within(branch, () => this.require(node, scope, filtered))
+      this.#within(branch, () => record(node))
       return Map.groupBy(branch, useOf)
     })
     for (const use of byUse[0]?.keys() ?? []) {
@@ -203,12 +217,21 @@ export class Conditions {
       const [outputs, innerUses] = [this.outputsOf(subselect), filteredUses(select, inner, this.#catalog)]
       for (const [at, field] of ('RowExpr' in testexpr ? fieldsOf(testexpr) : [testexpr]).entries()) {
         const output = outputs.at(at)
-        this.equalOrigins(originOf(field, scope), output, filtered)
+        this.#inOutput(originOf(field, scope), select, at, filtered)
         // A row of the subquery matters only if it matches, whatever the other branches of an OR say.
         if (isColumnOf(output, innerUses)) this.#within(undefined, () => this.equal(output, field, scope))
       }
     }
     if (isEmptyWithoutMatch(select, inner)) this.require(select.whereClause, inner, filtered)
+  }
+
+  /** Records that a column has a value that a query returns at this position, or that one side of its UNION does. */
+  #inOutput(target: Origin | undefined, select: SelectStmt, at: number, filtered: readonly Use[]): void {
+    const { op, larg, rarg } = select
+    spend(SMALL_STEP)
+    if (op === 'SETOP_UNION' && larg && rarg)
+      this.#anyOf([larg, rarg], (side) => this.#inOutput(target, side, at, filtered))
+    else this.equalOrigins(target, this.outputsOf({ SelectStmt: select }).at(at), filtered)
   }
 
   #within(branch: Condition[] | undefined, record: () => void): void {

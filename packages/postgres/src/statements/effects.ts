@@ -96,6 +96,7 @@ export class Effects {
   /** Code that was analyzed only by its words may need the owner of tenant rows. */
   hasHiddenTarget = false
   hasUnknownName = false
+  callsOwns = false
   changesSettings = false
   /** The settings that have another value inside some function of the statement, because of its SET clause. */
   readonly overriddenSettings = new Set<string>()
@@ -142,6 +143,12 @@ export class Effects {
     if (isSure && meanings(this.#catalog.routines.get(name), schema, (each) => each).length === 0)
       this.#expectBuiltIn(schema, name)
     if (schema?.startsWith('pg_temp') === true) this.runsUnknownCode(`calls the temporary function ${name}()`)
+    this.callsOwns ||=
+      isSure &&
+      name === 'owns' &&
+      this.#origin === 'called' &&
+      (schema ?? 'meridian') === 'meridian' &&
+      (schema !== undefined || !this.#catalog.routines.has(name))
     this.#call(schema, name, `calls ${name}()`, walk)
   }
 
@@ -246,6 +253,7 @@ export class Effects {
       if (COPIES_TYPE.test(names.slice(at + 1, at + 5).join(' '))) continue
       const schema = tokens[at - 1] === '.' ? names[at - 2] : undefined
       this.#call(undefined, name, cause)
+      this.callsOwns ||= schema === 'meridian' && name === 'owns' && this.#origin === 'called'
       for (const table of meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)) {
         this.#mayUse(table, writes, locks, cause)
         if (systemColumn === undefined) continue

@@ -42,6 +42,10 @@ export class Findings {
   /** The uses that need the owner of their rows, such as the target of an UPDATE. */
   readonly targets = new Set<Use>()
   readonly conditions: Condition[] = []
+  /** The uses for whose rows an outer join that has been walked can put NULLs. */
+  readonly optionalUses = new Set<Use>()
+  /** The uses in functions and triggers, which may see later rows than their statement does. */
+  readonly usesInRoutines = new Set<Use>()
   /** The uses that a setting confines, in a condition or by a policy. */
   readonly settingPins = new Map<Use, Pin>()
   /** The rows NEW and OLD of triggers. */

@@ -37,3 +37,7 @@ export { partsOf } from './parts.ts'
 export { forecast } from './forecast.ts'
 /** @internal */
 export type { Forecast, RankedStatement } from './forecast.ts'
+/** @internal */
+export { Probing } from './probe.ts'
+/** @internal */
+export type { ProbedDatabases, Results } from './probe.ts'

@@ -1,8 +1,6 @@
-import { getOrInsert } from '@meridian/topology'
 import type { TableKind } from './catalog.ts'
 import type { PerDatabase } from './effects.ts'
 import { partsOf } from './parts.ts'
-import { SHAPE_TOKEN } from './shape.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
 // Derives from a statement's analysis where tenants must live for the statement to keep working.
@@ -111,24 +109,6 @@ function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
   return isBound || mayUseTemporaryTable || needsOwnerOf(analysis, 'global') ? undefined : 'forwarded'
 }
 
-/** Matches the tokens outside parentheses of an INSERT whose VALUES has one row. */
-const ONE_ROW = /^insert into (?:(?!select |values |table |; )\S+ )+values \( (?:(?:on|returning) [^;]*)?[; ]*$/i
-const INSERTS_ONE_ROW = new WeakMap<StatementAnalysis, boolean>()
-
-/** Whether the statement only inserts or upserts one row of a tenant, which cannot have two owners. */
-function insertsOneRow(analysis: StatementAnalysis): boolean {
-  if (analysis.onlyInserts !== true || analysis.regional !== undefined || needsOwnerOf(analysis, 'global')) return false
-  return getOrInsert(INSERTS_ONE_ROW, analysis, ({ shape }) => {
-    let [outline, depth] = ['', 0]
-    for (const [token] of shape.matchAll(SHAPE_TOKEN)) {
-      if (depth === 0) outline += `${token} `
-      if (token === '(') depth++
-      else if (token === ')') depth--
-    }
-    return depth === 0 && ONE_ROW.test(outline)
-  })
-}
-
 function needOfRows(analysis: StatementAnalysis): Need | undefined {
   const { reach, pins, writes, locks, regional, ownerOnly, unproven } = analysis
   if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
@@ -136,7 +116,8 @@ function needOfRows(analysis: StatementAnalysis): Need | undefined {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     // COPY FROM STDIN needs no copy of other tenants, but cannot be replayed at another owner.
     if (analysis.copyTenant !== undefined) return 'tenant-at-home'
-    return writes.has('tenant') && !insertsOneRow(analysis) ? 'rows-of-one-owner' : 'complete-copy'
+    const hasOneOwner = analysis.insertsOneRow === true && regional === undefined && !needsOwnerOf(analysis, 'global')
+    return writes.has('tenant') && !hasOneOwner ? 'rows-of-one-owner' : 'complete-copy'
   }
   // The statement also uses something that does not move with its tenant, such as a local table or global rows.
   const staysBehind = regional !== undefined || needsOwnerOf(analysis, 'global')

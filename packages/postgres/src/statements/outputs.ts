@@ -2,7 +2,7 @@
 // `insert into orders (tenant_id) select * from unnest($1::bigint[])`, this finds that `$1` has the tenants. A column
 // that is traced has no other values than those of its origin, and NULL.
 
-import type { Node, RangeFunction } from 'libpg-query'
+import type { Node, RangeFunction, UpdateStmt } from 'libpg-query'
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { typeOfCast } from './constants.ts'
@@ -133,4 +133,17 @@ export function outputsOfTargets(
       return isOfOnly ? only?.outputs?.at(position - firstStar) : undefined
     },
   }
+}
+
+/** Returns the tenant column and the parents among the columns of RETURNING, if the UPDATE leaves them as WHERE saw them. */
+export function outputsOfUpdate({ targetList, returningClause }: UpdateStmt, scope: Scope | undefined): Outputs {
+  const use = scope?.items[0]?.uses[0]
+  if (scope === undefined || use === undefined) return NO_OUTPUTS
+  const { tenant, parents, hooks } = use.table
+  const namesTenant = ({ name = '' }: { name?: string }): boolean => name === tenant || parents.has(name)
+  if (targetsOf(targetList).some(namesTenant) || hooks.some(({ on }) => on.includes('update'))) return NO_OUTPUTS
+  const { named, at } = outputsOfTargets(returningClause?.exprs, scope, undefined)
+  const kept = (origin: Origin | undefined): Origin | undefined =>
+    origin !== undefined && 'use' in origin && origin.use === use && namesTenant(origin) ? origin : undefined
+  return { named: (name) => kept(named(name)), at: (position) => kept(at(position)) }
 }

@@ -3,6 +3,7 @@ import type { KeyType } from '../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Slot } from './constants.ts'
+import type { CaseFunction, Predicate } from './predicates.ts'
 import type { Column, Use } from './scope.ts'
 import { SMALL_STEP, spend } from './work-limit.ts'
 
@@ -27,7 +28,13 @@ interface Alternatives {
   readonly branches: readonly (readonly Condition[])[]
 }
 
-export type Condition = Equality | Alternatives
+/** Any other simple condition that each row of the use must meet. */
+interface Restriction {
+  readonly use: Use
+  readonly predicate: Predicate
+}
+
+export type Condition = Equality | Alternatives | Restriction
 
 export const useOf = (condition: Condition): Use => ('use' in condition ? condition.use : condition.target.use)
 
@@ -45,6 +52,8 @@ export interface Pin {
     readonly table: string
     readonly column: string
     readonly sql: string
+    /** The function that is applied to the value, as in `upper(slug) = upper($1)`. */
+    readonly ofValue?: CaseFunction | undefined
     readonly isReusable: boolean
     /** A query that fails if the session may not run `sql`, and otherwise returns whether a policy may hide rows from it. */
     readonly mayHideSql: string
@@ -64,10 +73,11 @@ function isReusable({ columns }: Table, column: string): boolean {
   return type !== 'uuid' && hasGeneratedId !== true
 }
 
-function keyOf(table: Table, column: string): NonNullable<Pin['key']> {
+function keyOf(table: Table, column: string, ofColumn?: CaseFunction): NonNullable<Pin['key']> {
   const { stored, label, tenant = '', columns } = table
   const wanted = `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
-  const sql = `select ${wanted} from ${quoteTable(stored)} where ${quoteName(column)} operator(pg_catalog.=) `
+  const key = ofColumn ? `pg_catalog.${ofColumn}(${quoteName(column)})` : quoteName(column)
+  const sql = `select ${wanted} from ${quoteTable(stored)} where ${key} operator(pg_catalog.=) `
   const mayHideSql = `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${sql}null))::text`
   return { table: label, column, sql, isReusable: isReusable(table, column), mayHideSql }
 }
@@ -79,7 +89,7 @@ const originsOf = ({ use: { table }, name }: Column): { table: Table; column: st
 }
 
 /** Whether two rows with equal values in these columns have the same tenant. */
-function sharesTenant(a: Column, b: Column): boolean {
+export function sharesTenant(a: Column, b: Column): boolean {
   if (a.name === a.use.table.tenant && b.name === b.use.table.tenant) return true
   const [ofA, ofB] = [originsOf(a), originsOf(b)]
   // In a column without a parent, any two rows may have the same value.
@@ -111,6 +121,14 @@ function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: numb
   return undefined
 }
 
+/** Returns the pin of a condition such as `upper(slug) = upper($1)`, if its left side has a unique index. */
+function pinByCase({ use: { table }, predicate }: Restriction): Pin[] | undefined {
+  if (predicate.kind !== 'comparison' || predicate.operator !== '=' || predicate.type !== 'text') return undefined
+  const { column, slots, ofColumn, ofValue } = predicate
+  if (!(ofColumn ? table.caseKeys.has(`${ofColumn} ${column}`) : table.keys.has(column))) return undefined
+  return [{ slots, type: 'text', isInserted: false, key: { ...keyOf(table, column, ofColumn), ofValue } }]
+}
+
 /**
  * Returns the pins of each use that is confined. It reaches the tenants of all its pins. Each step takes rows away from
  * one use without changing the answer, so later steps may rely on it.
@@ -134,6 +152,7 @@ export function pinsOf(conditions: readonly Condition[], given: ReadonlyMap<Use,
   }
   const byCondition = (condition: Condition, costMax: number): readonly Pin[] | undefined => {
     if ('target' in condition) return byEquality(condition, costMax)
+    if ('predicate' in condition) return costMax === COST.reusableKey ? pinByCase(condition) : undefined
     const all = new Set<Pin>()
     for (const branch of condition.branches) {
       let some: readonly Pin[] | undefined

@@ -16,6 +16,8 @@ export interface Use {
   readonly insert?: 'plain' | 'upsert' | 'blind'
   /** The inserted rows are of new tenants, or of none. */
   readonly isSignUp?: boolean
+  /** The INSERT is in the client's own text, and its VALUES has one row. */
+  readonly isOneRow?: boolean
   /** The row is NEW or OLD of a trigger, and so need not be in the table. */
   readonly isTriggerRow?: boolean
 }
@@ -23,6 +25,8 @@ export interface Use {
 export interface Column {
   readonly use: Use
   readonly name: string
+  /** The reference goes through a subquery, CTE or view. */
+  readonly isDerived?: boolean
 }
 
 /** A column that consists of the client's values, as one of VALUES or `unnest` does. */
@@ -92,7 +96,10 @@ export const unknownItem = (alias: string | undefined): Item => ({
 /** A subquery, CTE, view or function. Even without `uses`, its columns can confine the tables that are joined to it. */
 export function derivedItem(own: Outputs, { aliasname: alias, colnames }: Alias = {}, uses: readonly Use[] = []): Item {
   const outputs = colnames ? renamed(own, namesOf(colnames)) : own
-  const column = (name: string): Meaning => outputs.named(name) ?? UNCLEAR
+  const column = (name: string): Meaning => {
+    const origin = outputs.named(name)
+    return origin !== undefined && 'use' in origin ? { ...origin, isDerived: true } : (origin ?? UNCLEAR)
+  }
   return {
     uses,
     alias,

@@ -5,6 +5,7 @@ import { quoteText } from '../db/quoting.ts'
 import type { AnalyzedText } from './analyzer.ts'
 import type { Slot } from './constants.ts'
 import type { Pin } from './pins.ts'
+import type { Comparison } from './predicates.ts'
 
 // Reads the tenants of one execution of a statement, so that the proxy can route it. The cached analysis has only pins,
 // which say in which literals or Bind parameters (slots), or in which setting, the tenants are. This file decodes those
@@ -39,6 +40,11 @@ const UNTYPED = new Set([0, 705])
 const NUMERIC = 1700
 /** Reading more values than this would hold up other sessions, so such a statement counts as open. */
 const LIMITS = { arrayBytes: 512 * 1024, bytes: 4 * 1024 * 1024, values: 10_000 }
+/** The most bytes of values in one comparison that a probe repeats. */
+const COMPARED_BYTES_MAX = 64 * 1024
+const TIMESTAMPTZ = 1184
+/** Matches a time with its offset, which means the same under all settings. */
+const EXACT_TIME = /^\d{4}-\d\d-\d\d[ T]\d\d:[\d:.]+(?:Z|[+-][\d:]+)$/
 const UUID_BYTES = 16
 const ARRAY_HEAD_BYTES = 20
 
@@ -100,6 +106,43 @@ function parameterValues(
   return [isText ? textOf(value) : binary(value, type, isRepeated && UNTYPED.has(oid))]
 }
 
+function slotValues(
+  slot: Slot,
+  type: KeyType,
+  literals: AnalyzedText['literals'],
+  parameters: readonly Bound[],
+): Value[] {
+  if ('parameter' in slot) return parameterValues(parameters[slot.parameter - 1], type, slot)
+  return slot.isArray ? textArray(literals[slot.literal]) : [literals[slot.literal]]
+}
+
+function timeValue(slot: Slot, literals: AnalyzedText['literals'], parameters: readonly Bound[]): Value {
+  if ('literal' in slot) return literals[slot.literal]
+  const { value, isBinary, type = -1 } = parameters[slot.parameter - 1] ?? {}
+  const isTime = type === TIMESTAMPTZ || (UNTYPED.has(type) && !slot.isRepeated)
+  return value && (isTime && !isBinary ? textOf(value) : undefined)
+}
+
+/** Returns the values other than NULL with which an execution compares a column, or undefined if one is uncertain. */
+export function comparedValues(
+  { slots, type }: Comparison,
+  literals: AnalyzedText['literals'],
+  parameters: readonly Bound[],
+): string[] | undefined {
+  const sizeOf = (slot: Slot): number =>
+    ('literal' in slot ? literals[slot.literal] : parameters[slot.parameter - 1]?.value)?.length ?? 0
+  if (slots.reduce((sum, slot) => sum + sizeOf(slot), 0) > COMPARED_BYTES_MAX) return undefined
+  const values = slots
+    .flatMap((slot) =>
+      type === 'timestamptz' ? timeValue(slot, literals, parameters) : slotValues(slot, type, literals, parameters),
+    )
+    .filter((value) => value !== null)
+  const isCertain = (value: Value): value is string =>
+    typeof value === 'string' &&
+    (type === 'timestamptz' ? EXACT_TIME.test(value) : type === 'text' ? !value.includes('\0') : isValue(type, value))
+  return values.every(isCertain) ? values : undefined
+}
+
 function isValue(type: KeyType, text: string): boolean {
   try {
     keyOfTenant(type, text)
@@ -152,17 +195,12 @@ export function namedBy(
       const literal = 'literal' in slot ? literals[slot.literal] : undefined
       bytes += ('parameter' in slot ? parameters[slot.parameter - 1]?.value : literal)?.length ?? 0
       if (bytes > (slot.isArray ? LIMITS.arrayBytes : LIMITS.bytes)) return undefined
-      const values =
-        'parameter' in slot
-          ? parameterValues(parameters[slot.parameter - 1], type, slot)
-          : slot.isArray
-            ? textArray(literal)
-            : [literal]
-      for (const value of values) {
+      for (const value of slotValues(slot, type, literals, parameters)) {
         if (value === null && !isInserted) continue
         if (key === undefined && typeof value === 'string' && tenants.has(value)) continue
         if (typeof value !== 'string' || !isValue(type, value)) return undefined
         if (key === undefined) tenants.add(value)
+        else if (key.ofValue) lookUps.add(`${key.sql}pg_catalog.${key.ofValue}(${quoteText(value)}::${type})`)
         else lookUps.add(`${key.sql}${quoteText(value)}::${type}`)
         if (tenants.size + lookUps.size > LIMITS.values) return undefined
       }

@@ -72,6 +72,8 @@ interface Source extends Bindings {
   readonly cause?: string
   /** The objects of the catalog whose code is being walked, for the detection of recursion. */
   readonly callers?: readonly object[]
+  /** The statements belong to a function, trigger or policy, or to a view that one of those reads. */
+  readonly isInRoutine?: boolean
   /** The row for which a trigger fires. */
   readonly row?: Use | undefined
   /** The statements run as the session's role, so its policies apply. */
@@ -229,9 +231,9 @@ export class Walk {
 
   /** Returns a walk for one query of a view, function or trigger. */
   #enter(code: object, query: Query, cause: string, source: Source): Walk {
-    const { callers = [], cause: outerCause = cause } = this.#source
+    const { callers = [], cause: outerCause = cause, isInRoutine = false } = this.#source
     this.#effects.operators(query.shaped.shape)
-    const inner = { ...source, query, cause: outerCause, callers: [...callers, code] }
+    const inner = { isInRoutine, ...source, query, cause: outerCause, callers: [...callers, code] }
     return new Walk(this.#catalog, this.#effects, this.#found, inner)
   }
 
@@ -252,7 +254,7 @@ export class Walk {
             : bindArguments(routine, args, body.assigned, (arg) => (type) => this.#conditions.valueOf(arg, scope, type))
         const hasPolicies = this.#source.hasPolicies && !routine.isSecurityDefiner
         for (const query of body.queries)
-          this.#enter(routine, query, cause, { variables, hasPolicies }).statement(query.tree)
+          this.#enter(routine, query, cause, { variables, hasPolicies, isInRoutine: true }).statement(query.tree)
         this.#effects.follow(body.rest, outerCause ?? cause)
       } else this.#effects.follow(routine, outerCause ?? cause)
     })
@@ -265,7 +267,7 @@ export class Walk {
     const row = table.kind === 'tenant' && this.#effects.origin === 'fenced' ? { table, isTriggerRow: true } : undefined
     if (row !== undefined) this.#found.triggerRows.push(row)
     // The triggers of a cascade may run as the owner of their table.
-    this.#enter(hook, query, cause, { row, hasPolicies: false }).statement(query.tree)
+    this.#enter(hook, query, cause, { row, hasPolicies: false, isInRoutine: true }).statement(query.tree)
     return true
   }
 
@@ -408,7 +410,8 @@ export class Walk {
     // A sign-up leaves the tenant column to its default, which is a new id or NULL. A row with NULL is a global row.
     const isDefault = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
     const isSignUp = isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull))
-    const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain' }
+    const isOneRow = select?.valuesLists?.length === 1 && this.#source.query === undefined
+    const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain', isOneRow }
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
     // DO NOTHING skips a row that the copy still has, although its owner may have deleted it.
@@ -456,6 +459,7 @@ export class Walk {
     if (use !== undefined) this.#access(use.table, 'read')
     if (use?.table.kind === 'tenant') {
       found.uses.set(use, this.#source.cause)
+      if (this.#source.isInRoutine === true) found.usesInRoutines.add(use)
       const pin = this.#source.hasPolicies && use.insert !== 'blind' ? policyPin(use.table, this.#catalog) : undefined
       if (pin !== undefined) found.settingPins.set(use, pin)
       if (how !== 'read' && this.#effects.origin !== 'fenced') found.targets.add(use)
@@ -523,6 +527,9 @@ export class Walk {
       this.#conditions.equalOrigins(a, b, uses)
       this.#conditions.equalOrigins(b, a, uses)
     }
+    if (jointype !== 'JOIN_INNER')
+      for (const use of jointype === 'JOIN_FULL' ? [...left.uses, ...right.uses] : uses)
+        this.#found.optionalUses.add(use)
     if (alias !== undefined) return unknownItem(alias.aliasname)
     const kept = jointype === 'JOIN_LEFT' ? left : jointype === 'JOIN_RIGHT' ? right : undefined
     const outerJoins = [left, right].flatMap((side) => side.outerJoins ?? [])

@@ -23,6 +23,8 @@ export function randomStatement(random: SeededRandom, isWrite = false): string {
         `${u}.${pick(['t', 'id'])} ${pick(['in', 'in', 'not in'])} (select e.${pick(['t', 'p'])} from ${derived('e', [])})`,
       () =>
         `(${u}.t, ${w}.x) in (select ${pick(['t, x', 'x, t'])} from ${pick(TABLES)} e${pick(['', ' where t = 1', ' order by id limit 2'])})`,
+      () =>
+        `${u}.${pick(['t', 'x'])} in (${query(names, 0, 't')} ${pick(['union', 'except'])} select t from g where id = 3)`,
       () => `(${atom(names, depth)} or ${atom(names, 0)})`,
       () => `${pick(['', 'not '])}exists (${query(names, depth - 1)})`,
       () =>
@@ -36,6 +38,7 @@ export function randomStatement(random: SeededRandom, isWrite = false): string {
       () => `${u}.p = ${w}.${pick(['id', 'id', 'p'])}`,
       () => `${u}.${pick(['t', 'x', 'id'])} = ${w}.${pick(['x', 'id'])}`,
       () => `${u}.${pick(['x = 1', 'id = 3', 'p = 3', 'id is null'])}`,
+      () => `${u}.${pick(['id < 3', 'x <> 1', 'x is null', 'p is not null', 't is null'])}`,
       () => `(${atom(names, 0)} or ${atom(names, 0)})`,
       () => `(${u}.t = 1 and ${atom(names, 0)} or ${pick([`${u}.id = 3`, `${w}.t = 1`, `${u}.t = 2`, '1=0', '1=1'])})`,
       () =>

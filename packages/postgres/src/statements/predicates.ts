@@ -1,0 +1,111 @@
+// Recognizes the simple conditions on one column that a probe can repeat, such as `upper(code) = upper($1)`. A probe is a query
+// for the tenants that have matching rows (see `probe.ts`). It runs in other sessions and databases than its statement, so
+// only conditions whose result depends on no setting, clock or code of the application are recognized.
+
+import type { A_Expr, Node } from 'libpg-query'
+import type { KeyType } from '../db/keys.ts'
+import type { Catalog } from './catalog.ts'
+import type { Constants, Slot } from './constants.ts'
+import { originOf } from './outputs.ts'
+import { namesOf } from './scope.ts'
+import type { Column, Scope } from './scope.ts'
+
+export type CaseFunction = 'upper' | 'lower'
+
+/** `column operator value`, for any of the values in `slots`. Either side may be the argument of `upper` or `lower`. */
+export interface Comparison {
+  readonly kind: 'comparison'
+  readonly column: string
+  readonly operator: string
+  readonly slots: readonly Slot[]
+  readonly type: KeyType | 'timestamptz'
+  readonly ofColumn?: CaseFunction | undefined
+  readonly ofValue?: CaseFunction | undefined
+}
+
+export type Predicate =
+  | Comparison
+  | { readonly kind: 'is'; readonly column: string; readonly value: 'null' | 'not null' | 'true' | 'false' }
+  /** `$1 IS NULL` */
+  | { readonly kind: 'null-parameter'; readonly parameter: number }
+
+const ORDERING: readonly string[] = ['=', '<>', '<', '<=', '>', '>=']
+/** The operators of each type. `~~` is LIKE, and `~~*` is ILIKE. */
+const OPERATORS: Record<Comparison['type'], readonly string[]> = {
+  bigint: ORDERING,
+  timestamptz: ORDERING,
+  uuid: ['=', '<>'],
+  text: ['=', '<>', '~~', '~~*'],
+}
+
+/** A predicate, and the column that it tests, if any. */
+interface Recognized {
+  readonly predicate: Predicate
+  readonly target?: Column
+}
+
+/** Whether a predicate can be true for the row of NULLs that an outer join adds. */
+export const acceptsNull = (predicate: Predicate): boolean =>
+  predicate.kind === 'null-parameter' || (predicate.kind === 'is' && predicate.value === 'null')
+
+/** Returns the predicate that a condition is, if any. A plain equality of a key type is left to `Conditions`. */
+export function predicateOf(node: Node, scope: Scope, catalog: Catalog, constants: Constants): Recognized | undefined {
+  if ('A_Expr' in node) return comparisonOf(node.A_Expr, scope, catalog, constants)
+  const is = (tested: Node | undefined, value: 'null' | 'not null' | 'true' | 'false'): Recognized | undefined => {
+    const target = declaredColumn(tested, scope)
+    // A subquery can return NULL in place of a value that its table has.
+    if (target === undefined || (value === 'null' && target.isDerived === true)) return undefined
+    return { target, predicate: { kind: 'is', column: target.name, value } }
+  }
+  if ('BoolExpr' in node) return node.BoolExpr.boolop === 'NOT_EXPR' ? is(node.BoolExpr.args?.[0], 'false') : undefined
+  if (!('NullTest' in node)) return is(node, 'true')
+  const { arg, nulltesttype } = node.NullTest
+  if (nulltesttype !== 'IS_NULL') return is(arg, 'not null')
+  return arg !== undefined && 'ParamRef' in arg
+    ? { predicate: { kind: 'null-parameter', parameter: arg.ParamRef.number ?? 0 } }
+    : is(arg, 'null')
+}
+
+function declaredColumn(node: Node | undefined, scope: Scope): Column | undefined {
+  const origin = originOf(node, scope)
+  return origin !== undefined && 'use' in origin && origin.use.table.columns.has(origin.name) ? origin : undefined
+}
+
+function comparisonOf(
+  { kind, name, lexpr, rexpr }: A_Expr,
+  scope: Scope,
+  catalog: Catalog,
+  constants: Constants,
+): Recognized | undefined {
+  if (kind !== 'AEXPR_OP' && kind !== 'AEXPR_LIKE' && kind !== 'AEXPR_ILIKE') return undefined
+  const operator = namesOf(name).join('.')
+  const [[left, ofColumn], [right, ofValue]] = [withoutCase(lexpr, catalog), withoutCase(rexpr, catalog)]
+  const target = declaredColumn(left, scope)
+  const stored = target?.use.table.columns.get(target.name)
+  const type = stored?.isTimestamptz === true ? 'timestamptz' : stored?.type
+  if (!target || !type || !OPERATORS[type].includes(operator) || catalog.ownOperators.has(operator)) return undefined
+  const changesCase = (ofColumn ?? ofValue) !== undefined
+  if (changesCase ? type !== 'text' : operator === '=' && type !== 'timestamptz') return undefined
+  const slots = type === 'timestamptz' ? timestampSlots(right, constants) : constants.slotsOf(right, type)
+  return (
+    slots && {
+      target,
+      predicate: { kind: 'comparison', column: target.name, operator, slots, type, ofColumn, ofValue },
+    }
+  )
+}
+
+/** Separates a call of the built-in `upper` or `lower` from its argument. */
+function withoutCase(node: Node | undefined, catalog: Catalog): [Node | undefined, CaseFunction?] {
+  if (node === undefined || !('FuncCall' in node) || node.FuncCall.args?.length !== 1) return [node]
+  const name = namesOf(node.FuncCall.funcname).join('.')
+  return (name === 'upper' || name === 'lower') && !catalog.routines.has(name) ? [node.FuncCall.args[0], name] : [node]
+}
+
+function timestampSlots(node: Node | undefined, constants: Constants): Slot[] | undefined {
+  const cast = node !== undefined && 'TypeCast' in node ? node.TypeCast : undefined
+  const isExact =
+    /^(?:pg_catalog\.)?timestamptz$/.test(namesOf(cast?.typeName?.names).join('.')) && !cast?.typeName?.typmods
+  const value = isExact ? cast?.arg : node
+  return value === undefined || 'TypeCast' in value ? undefined : constants.slotsOf(value, 'text')
+}

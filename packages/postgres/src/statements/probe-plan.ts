@@ -1,0 +1,134 @@
+// Keeps the conditions of a statement whose values do not name its tenants, so that `probe.ts` can find them in the data. A
+// use is one mention of a table. A plan is plain data, because a worker thread may send it.
+
+import type { KeyType } from '../db/keys.ts'
+import type { QualifiedName } from '../db/quoting.ts'
+import type { Table } from './catalog.ts'
+import type { Findings } from './findings.ts'
+import { pinsOf, sharesTenant, useOf } from './pins.ts'
+import type { Condition, Pin } from './pins.ts'
+import type { Predicate } from './predicates.ts'
+import type { Use } from './scope.ts'
+
+/** A statement with more uses, or with more conditions and values, is not probed. */
+const [USES_MAX, SIZE_MAX] = [64, 2_000]
+
+/** A column of the use that has this position in the plan. */
+export interface PlannedColumn {
+  readonly use: number
+  readonly column: string
+}
+
+/** What a row must meet to affect the statement. A `join` is true if the column has one of the values of its source. */
+export type Filter =
+  | Predicate
+  | { readonly kind: 'and' | 'or'; readonly parts: readonly Filter[] }
+  | { readonly kind: 'join'; readonly column: string; readonly type: KeyType; readonly source: PlannedColumn }
+
+export interface PlannedUse {
+  readonly table: QualifiedName
+  /** The tenant column. Undefined for a table that every database has in full. */
+  readonly tenant: { readonly column: string; readonly type: KeyType } | undefined
+  readonly filter: Filter
+  /** The values of the statement that name the tenants of this use, if any do. */
+  readonly pins: readonly Pin[] | undefined
+  /** The rows are new, so no query finds them. */
+  readonly isInserted: boolean
+}
+
+export interface ProbePlan {
+  readonly uses: readonly PlannedUse[]
+  /** The number of conditions and values. */
+  readonly size: number
+  /** The statement uses tenant rows only to write them, so a row that it misses changes nothing about the others. */
+  readonly hasOnlyTarget: boolean
+  /**
+   * Set if ids or unique values select the rows of each tenant table, which therefore are likely to have one owner.
+   * `local`: global rows lead to the tenants. `remote`: the other owners must be asked.
+   */
+  readonly selection: 'local' | 'remote' | undefined
+}
+
+const TRUE: Filter = { kind: 'and', parts: [] }
+
+const tenantOf = ({ tenant, columns }: Table): PlannedUse['tenant'] =>
+  tenant === undefined ? undefined : { column: tenant, type: columns.get(tenant)?.type ?? 'text' }
+
+/** Returns the plan for a single statement whose uses are all known, or undefined if probes cannot find its tenants. */
+export function probePlanOf(found: Findings): ProbePlan | undefined {
+  const uses = [...found.uses.keys()]
+  const isUnfit = (use: Use): boolean =>
+    use.insert === 'blind' ||
+    found.usesInRoutines.has(use) ||
+    use.table.columns.get(use.table.tenant ?? '')?.type === null
+  if (uses.length > USES_MAX || found.conditions.length > SIZE_MAX || uses.some(isUnfit)) return undefined
+  const [conditions, pins] = [Map.groupBy(found.conditions, useOf), pinsOf(found.conditions, new Map())]
+  let size = 0
+
+  const join = (column: string, type: KeyType, source: Use, name: string): Filter => {
+    if (!uses.includes(source)) uses.push(source)
+    return { kind: 'join', column, type, source: { use: uses.indexOf(source), column: name } }
+  }
+  const allOf = (some: readonly Condition[] = []): Filter => ({ kind: 'and', parts: some.map(filterOf) })
+  function filterOf(condition: Condition): Filter {
+    size++
+    if ('branches' in condition) return { kind: 'or', parts: condition.branches.map((branch) => allOf(branch)) }
+    if ('predicate' in condition) return condition.predicate
+    const { target, source, type } = condition
+    const { table, insert } = target.use
+    if (!('use' in source)) {
+      size += source.length
+      return insert ? TRUE : { kind: 'comparison', column: target.name, operator: '=', slots: source, type }
+    }
+    const [own, other] = [tenantOf(table), tenantOf(source.use.table)]
+    if (source.use.table.kind === 'local' || (other && !found.uses.has(source.use))) return TRUE
+    const isNewKey = insert !== undefined && target.name !== table.tenant && !table.parents.has(target.name)
+    if (own && other && !isNewKey && sharesTenant(target, source))
+      return join(own.column, own.type, source.use, other.column)
+    // The values of a join are sent to other regions. Of a tenant's rows, only ids may go there.
+    const isContent = other !== undefined && type === 'text' && source.name !== other.column
+    return insert || isContent ? TRUE : join(target.name, type, source.use, source.name)
+  }
+
+  const planned: PlannedUse[] = []
+  // The list grows by the global tables that the filters refer to.
+  for (const use of uses) {
+    const { schema, name } = use.table.stored
+    const [filter, isInserted] = [allOf(conditions.get(use)), use.insert !== undefined]
+    planned.push({ table: { schema, name }, tenant: tenantOf(use.table), filter, pins: pins.get(use), isInserted })
+    if (uses.length > USES_MAX || size > SIZE_MAX) return undefined
+  }
+  if (found.uses.keys().some((use) => !conditions.has(use))) return undefined
+  const selection = (['local', 'remote'] as const).find((where) => isSelective(planned, uses, where))
+  return { uses: planned, size, hasOnlyTarget: found.uses.size === 1 && found.targets.size === 1, selection }
+}
+
+/** Whether few rows share a value of this column. That is assumed for ids, and for the columns of unique indexes. */
+const identifiesRows = ({ stored, tenant, columns }: Table, column: string): boolean =>
+  column === tenant ||
+  column.endsWith('_id') ||
+  columns.get(column)?.type === 'uuid' ||
+  [...stored.uniques, ...stored.foreignKeys].some((key) => key.columns.includes(column))
+
+/** See {@link ProbePlan.selection}. */
+function isSelective(planned: readonly PlannedUse[], uses: readonly Use[], where: 'local' | 'remote'): boolean {
+  const selected = new Set<number>()
+  const selects = (filter: Filter, table: Table): boolean => {
+    if ('parts' in filter) return filter.parts[filter.kind === 'and' ? 'some' : 'every']((part) => selects(part, table))
+    if (filter.kind === 'null-parameter') return false
+    if (filter.kind === 'is') return filter.column === table.tenant && filter.value === 'null'
+    if (where === 'local' && table.kind === 'tenant' && filter.column !== table.tenant) return false
+    if (filter.kind === 'join') return selected.has(filter.source.use)
+    const isKey = table.caseKeys.has(`${filter.ofColumn} ${filter.column}`) || identifiesRows(table, filter.column)
+    return filter.operator === '=' && isKey
+  }
+  for (let before = -1; before < selected.size;) {
+    before = selected.size
+    for (const [at, { table }] of uses.entries()) {
+      const { filter = TRUE, pins } = planned[at] ?? {}
+      const isPinned = pins?.every(({ key }) => where === 'remote' || key === undefined) === true
+      if (!selected.has(at) && (isPinned || selects(filter, table))) selected.add(at)
+    }
+  }
+  return planned.every(({ tenant }, at) => tenant === undefined || selected.has(at))
+}

@@ -1,0 +1,65 @@
+// Writes the queries of `probe.ts`. Each reads one table, and qualifies all its names, because it may run under the client's
+// search path.
+
+import { homeTenant, tenantSql } from '../db/keys.ts'
+import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
+import type { CaseFunction, Comparison } from './predicates.ts'
+import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
+
+/** A probe that matches more rows, or finds more different values, has no result. */
+const [ROWS_MAX, VALUES_MAX] = [100_000, 1_000]
+
+/** Values as text, without NULL. Undefined means that they could be any. */
+export type Values = readonly string[] | undefined
+
+/** What is known about one execution of a statement. */
+export interface Known {
+  comparedIn(comparison: Comparison): Values
+  valuesOf(column: PlannedColumn): Values
+  mayBeNull(parameter: number): boolean
+}
+
+const call = (name: CaseFunction | undefined, sql: string): string => (name ? `pg_catalog.${name}(${sql})` : sql)
+
+/** Returns a filter as an SQL condition, or as a constant. A part whose values are unknown counts as true. */
+export function conditionOf(filter: Filter, use: PlannedUse, known: Known): string | boolean {
+  if ('parts' in filter) {
+    const [parts, decisive] = [filter.parts.map((part) => conditionOf(part, use, known)), filter.kind === 'or']
+    if (parts.includes(decisive)) return decisive
+    const texts = [...new Set(parts.filter((part) => typeof part === 'string'))]
+    return texts.length === 0 ? !decisive : `(${texts.join(` ${filter.kind} `)})`
+  }
+  if (filter.kind === 'null-parameter') return known.mayBeNull(filter.parameter)
+  const column = quoteName(filter.column)
+  if (filter.kind === 'is') return `${column} is ${filter.value}`
+  const values = filter.kind === 'join' ? known.valuesOf(filter.source) : known.comparedIn(filter)
+  if (values === undefined || values.length === 0) return values === undefined
+  const { operator = '=', ofColumn, ofValue }: Partial<Comparison> = filter.kind === 'join' ? {} : filter
+  const type = `pg_catalog.${filter.type === 'bigint' ? 'int8' : filter.type}`
+  const list = values.map((value) => call(ofValue, `${quoteText(value)}::${type}`)).join(', ')
+  const sql = `${call(ofColumn, column)} operator(pg_catalog.${operator}) ${values.length > 1 ? `any (array[${list}])` : list}`
+  // A row without a tenant counts as one of the home tenant.
+  const hasHome =
+    filter.kind === 'join' && filter.column === use.tenant?.column && values.includes(homeTenant(filter.type))
+  return hasHome ? `(${sql} or ${column} is null)` : sql
+}
+
+/**
+ * Returns a query for the values of a column, as a JSON array. It returns no row if there are too many, if a policy may hide
+ * some, or if the statement may mean a temporary table of the same name.
+ */
+export function valuesSql({ table, tenant }: PlannedUse, column: string, condition: string): string {
+  const value = column === tenant?.column ? tenantSql(tenant.type, column) : quoteName(column)
+  return `select coalesce(pg_catalog.json_agg(distinct v), '[]')
+    from (select ${value}::pg_catalog.text from ${quoteTable(table)} where ${condition} limit ${ROWS_MAX + 1}) found (v)
+    having pg_catalog.count(*) operator(pg_catalog.<=) ${ROWS_MAX} and pg_catalog.count(distinct v) operator(pg_catalog.<=) ${VALUES_MAX}
+      and not pg_catalog.row_security_active(${quoteText(quoteTable(table))})
+      and pg_catalog.to_regclass(${quoteText(`pg_temp.${quoteName(table.name)}`)}) is null`
+}
+
+/** Returns all values in the results of {@link valuesSql}, or undefined if one of the queries had no result. */
+export function valuesIn(results: readonly (string | undefined)[]): Values {
+  if (!results.every((json) => json !== undefined)) return undefined
+  const values = results.flatMap((json) => JSON.parse(json) as (string | null)[])
+  return [...new Set(values.filter((value) => value !== null))].toSorted()
+}

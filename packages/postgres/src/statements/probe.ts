@@ -1,0 +1,214 @@
+// A database that lacks some tenants can still answer a statement to which their rows do not matter. For
+// `select * from projects p join checks c on c.project_id = p.id where p.owner_id = 7`, one query finds the projects of that
+// owner, and so the tenants. For `delete from members where user_id = 7`, each owner is asked which of its tenants have such
+// a row. These queries are probes.
+//
+// This is a semi-join reduction. A probe reads one table, under conditions that each row must meet to affect the statement,
+// and its result narrows the tables that are joined to it. Global tables are read only where the statement will run, so
+// neither the lag of their other copies nor the transaction's own writes can hide a row. A use is one mention of a table.
+
+import type { KeyRange } from '@meridian/topology'
+import { homeTenant, rangesCondition } from '../db/keys.ts'
+import type { AnalyzedText } from './analyzer.ts'
+import type { Comparison } from './predicates.ts'
+import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
+import { conditionOf, valuesIn, valuesSql } from './probe-sql.ts'
+import type { Known, Values } from './probe-sql.ts'
+import { comparedValues, namedBy } from './values.ts'
+import type { Bound } from './values.ts'
+
+/** The limits for the round trips of one statement, for those of them that go to other regions, and for its keys. */
+const [ROUNDS_MAX, REMOTE_ROUNDS_MAX, LOOK_UPS_MAX] = [24, 3, 1_000]
+
+/** The single value that each query has returned. It is undefined if the query has failed or returned no row. */
+export type Results = readonly (string | undefined)[]
+
+/** The databases in which probes run. */
+export interface ProbedDatabases {
+  /** Runs queries in the database that is to run the statement. */
+  readonly askHere: (queries: readonly string[]) => Promise<Results>
+  /** Runs queries at each other owner, for the ranges that it owns. Undefined if no other region may be asked. */
+  readonly askOthers: ((queriesFor: (ranges: readonly KeyRange[]) => string[]) => Promise<Results[]>) | undefined
+  readonly areHere: (tenants: readonly string[]) => boolean
+  /** Whether these tenants have one owner, to which the statement can go. */
+  readonly canGoTo: (tenants: readonly string[]) => boolean
+}
+
+/** One probe, for the values of a column in the rows that meet a condition. */
+interface Query {
+  readonly target: PlannedColumn
+  readonly use: PlannedUse
+  readonly condition: string
+  /** No other database has rows that matter. */
+  readonly isLocal: boolean
+}
+
+const idOf = ({ use, column }: PlannedColumn): string => `${use} ${column}`
+
+const sqlOf = ({ use, target, condition }: Query): string => valuesSql(use, target.column, condition)
+
+const sourcesOf = (filter: Filter): PlannedColumn[] =>
+  'parts' in filter ? filter.parts.flatMap(sourcesOf) : filter.kind === 'join' ? [filter.source] : []
+
+/** The search for the tenants of one execution of a statement. */
+export class Probing implements Known {
+  /** The result depends on other columns than tenant columns, so a commit in this database can make it incomplete. */
+  hasFollowedJoins = false
+  readonly #analyzed: AnalyzedText
+  readonly #parameters: readonly Bound[]
+  readonly #databases: ProbedDatabases
+  readonly #uses: readonly PlannedUse[]
+  /** The tenant column of each use of a tenant table. */
+  readonly #tenantColumns: readonly PlannedColumn[]
+  /** All values that a column can have in the rows that affect the statement. */
+  readonly #values = new Map<string, Values>()
+  /** The condition of the last probe of each column. */
+  readonly #asked = new Map<string, string>()
+  readonly #localResults = new Map<string, Values>()
+
+  constructor(analyzed: AnalyzedText, parameters: readonly Bound[], databases: ProbedDatabases) {
+    this.#analyzed = analyzed
+    this.#parameters = parameters
+    this.#databases = databases
+    this.#uses = analyzed.verdict.probePlan?.uses ?? []
+    this.#tenantColumns = this.#uses.flatMap(({ tenant }, use) => (tenant ? { use, column: tenant.column } : []))
+  }
+
+  /** Returns all tenants whose rows can affect the statement, or undefined if they cannot be listed. Call it once. */
+  async findTenants(): Promise<Values> {
+    const { areHere, canGoTo, askOthers } = this.#databases
+    if (this.#uses.length === 0) return undefined
+    await this.#readPins()
+    for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
+      this.#propagate()
+      const tenants = unionOf(this.#tenantColumns.map((column) => this.valuesOf(column)))
+      if ((tenants && (areHere(tenants) || canGoTo(tenants))) || rounds === ROUNDS_MAX) return tenants
+      const queries = this.#nextQueries()
+      const local = queries.filter(({ isLocal }) => isLocal)
+      if (local.length > 0) await this.#run(local, undefined)
+      else if (queries.length > 0 && askOthers && remoteRounds++ < REMOTE_ROUNDS_MAX)
+        await this.#run(queries, askOthers)
+      else return tenants
+    }
+  }
+
+  /** Repeats the probes of the statement's own database, and returns whether they find no new value. */
+  async isUnchanged(askHere: ProbedDatabases['askHere']): Promise<boolean> {
+    const results = await askHere([...this.#localResults.keys()])
+    return this.#localResults.values().every((before, at) => {
+      const now = valuesIn([results[at]])
+      return now !== undefined && new Set(now).isSubsetOf(new Set(before))
+    })
+  }
+
+  comparedIn(comparison: Comparison): Values {
+    return comparedValues(comparison, this.#analyzed.literals, this.#parameters)
+  }
+
+  valuesOf(column: PlannedColumn): Values {
+    return this.#values.get(idOf(column))
+  }
+
+  mayBeNull(parameter: number): boolean {
+    const value = this.#parameters[parameter - 1]?.value
+    // A composite value whose fields are all NULL passes IS NULL too. As text it is in parentheses, and in binary it ends in -1.
+    return !value || value.includes('(') || (value.length > 8 && value.readInt32BE(value.length - 4) === -1)
+  }
+
+  /** Notes the tenants that the statement names itself, or by the keys of rows that this database has. */
+  async #readPins(): Promise<void> {
+    const { verdict, literals } = this.#analyzed
+    const named = this.#uses.map(
+      ({ pins }) => pins && namedBy({ verdict: { ...verdict, reach: 'keyed', pins }, literals }, this.#parameters),
+    )
+    const lookUps = [...new Set(named.flatMap((each) => each?.lookUps ?? []))].slice(0, LOOK_UPS_MAX)
+    const results = lookUps.length === 0 ? [] : await this.#databases.askHere(lookUps)
+    const found = new Map(lookUps.map((sql, at) => [sql, results[at]]))
+    for (const column of this.#tenantColumns) {
+      const own = named[column.use]
+      const ofKeys = own?.lookUps.map((sql) => found.get(sql))
+      // A copy may be stale, so only a row that this database owns proves its tenant.
+      if (own && ofKeys?.every((tenant) => tenant !== undefined) && this.#databases.areHere(ofKeys))
+        this.#values.set(idOf(column), unionOf([own.tenants, ofKeys]))
+    }
+  }
+
+  #isHere(column: PlannedColumn): boolean {
+    const tenants = this.valuesOf(column)
+    return tenants !== undefined && this.#databases.areHere(tenants)
+  }
+
+  /** Chooses among two lists that each have all tenants of a use: the first that is local, or else the shorter. */
+  #better(a: Values, b: Values): Values {
+    if (a === undefined || b === undefined || a === b) return a ?? b
+    return [a, b].find(this.#databases.areHere) ?? (b.length < a.length ? b : a)
+  }
+
+  /** Passes known tenants along the joins on tenant columns, which needs no query. */
+  #propagate(): void {
+    for (let hasChanged = true; hasChanged;) {
+      hasChanged = false
+      for (const column of this.#tenantColumns) {
+        const [use, before] = [this.#uses[column.use], this.valuesOf(column)]
+        const tenants = this.#better(before, use && this.#tenantsBy(use.filter, use))
+        this.#values.set(idOf(column), tenants)
+        hasChanged ||= tenants !== before
+      }
+    }
+  }
+
+  #tenantsBy(filter: Filter, use: PlannedUse): Values {
+    if ('parts' in filter) {
+      const lists = filter.parts.map((part) => this.#tenantsBy(part, use))
+      return filter.kind === 'or' ? unionOf(lists) : lists.reduce((a, b) => this.#better(a, b), undefined)
+    }
+    if (filter.kind === 'null-parameter') return this.mayBeNull(filter.parameter) ? undefined : []
+    const tenant = filter.column === use.tenant?.column ? use.tenant : undefined
+    if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
+    const values = filter.kind === 'join' ? this.valuesOf(filter.source) : this.comparedIn(filter)
+    const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
+    return values?.length === 0 || (tenant && isEquality) ? values : undefined
+  }
+
+  /** Returns the probes that may narrow a use whose tenants are not known to be here, and that have not run yet. */
+  #nextQueries(): Query[] {
+    const wanted = new Map(this.#tenantColumns.map((column) => [idOf(column), column]))
+    const queries: Query[] = []
+    for (const [id, target] of wanted) {
+      const use = this.#uses[target.use]
+      if (use === undefined || use.isInserted) continue
+      const { tenant, filter } = use
+      const source = tenant && { use: target.use, column: tenant.column }
+      const isLocal = source === undefined || this.#isHere(source)
+      if (isLocal && target.column === tenant?.column) continue
+      for (const each of sourcesOf(filter)) wanted.set(idOf(each), each)
+      const ownTenants: Filter[] = tenant && source && isLocal ? [{ kind: 'join', ...tenant, source }] : []
+      const condition = String(conditionOf({ kind: 'and', parts: [filter, ...ownTenants] }, use, this))
+      if (condition !== 'true' && condition !== this.#asked.get(id)) queries.push({ target, use, condition, isLocal })
+    }
+    return queries
+  }
+
+  async #run(queries: readonly Query[], askOthers: ProbedDatabases['askOthers']): Promise<void> {
+    const remote = await askOthers?.((ranges) =>
+      queries.map((query) => {
+        const { type = 'text', column = '' } = query.use.tenant ?? {}
+        return sqlOf({ ...query, condition: `${query.condition} and ${rangesCondition(type, column, ranges)}` })
+      }),
+    )
+    // This database's copies of other tenants count too: the statement would see a row that its owner has deleted.
+    const local = await this.#databases.askHere(queries.map(sqlOf))
+    for (const [at, query] of queries.entries()) {
+      const { target, use, condition } = query
+      this.#asked.set(idOf(target), condition)
+      const values = valuesIn([local, ...(remote ?? [])].map((results) => results[at]))
+      if (values === undefined) continue
+      this.#values.set(idOf(target), values)
+      this.#localResults.set(sqlOf(query), values)
+      this.hasFollowedJoins ||= target.column !== use.tenant?.column
+    }
+  }
+}
+
+const unionOf = (lists: readonly Values[]): Values =>
+  lists.every((list) => list !== undefined) ? [...new Set(lists.flat())] : undefined
