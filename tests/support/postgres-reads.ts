@@ -35,9 +35,19 @@ export async function startReading(
   await regions.settled(standbys?.length)
   await regions.us.sql(`insert into people values (1), (2); insert into members values (1, 1), (57, 2);
     insert into accounts values (1, '${CODE[1]}', 0), (57, '${CODE[57]}', 1000)`)
-  const region = regionId('us')
+  const startProxy = (site: Name) => proxyOf(stack, regions, site, database)
+  return { regions, startProxy, ...(await startProxy('us')) }
+}
+
+async function proxyOf(
+  stack: AsyncDisposableStack,
+  regions: Awaited<ReturnType<typeof startPostgresRegions>>,
+  site: Name,
+  database: string,
+) {
+  const region = regionId(site)
   const { router } = stack.use(
-    new MeridianClient({ servers: [regions.serverOf('us')], region, bus: regions.bus, name: 'proxy' }),
+    new MeridianClient({ servers: [regions.serverOf(site)], region, bus: regions.bus, name: 'proxy' }),
   )
   const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
   const { server } = stack.use(
@@ -56,5 +66,5 @@ export async function startReading(
     await client.on('error', () => {}).connect()
     return client
   }
-  return { regions, connect }
+  return { connect, login }
 }

@@ -16,6 +16,8 @@ export interface CheckedSession {
   readonly watch: StatementWatch
   /** A long or costly statement is ready when a worker thread has scanned its text. */
   readonly longTexts: { isStatementReady(statement: Statement, isCostly?: boolean): boolean; context(): ScanContext }
+  /** Whether a second connection holds advisory locks for the session, and the time before which its reads must miss no commit. */
+  readonly locks: Readonly<{ isHolding: boolean; floorMs: number }>
   readonly meter: { writesGlobalRows(): void } | undefined
   readonly ended: { readonly signal: AbortSignal }
   /** Messages pass in both directions, and the proxy is doing nothing else. */

@@ -6,6 +6,16 @@ import { REGIONAL_SETTING } from './settings.ts'
 // Each region's database has its own advisory locks, notifications, sequences and local tables. Two sessions in different
 // regions could both get `pg_advisory_lock(1)`. So locks and notifications are allowed only in one database, the home, and
 // ids are generated only at the owner of their rows. A session can opt out with `SET meridian.regional`.
+// A statement that does nothing but lock runs at the home by a second connection, and is not judged here: see `SessionLocks`.
+
+const LOCK_ALONE = 'Take and release each advisory lock in a query of its own, such as SELECT pg_advisory_xact_lock($1)'
+
+/** The error for a statement that would use advisory locks on the session's own connection, which does not hold its others. */
+export const LOCKS_ARE_SPLIT: SqlError = new SqlError(
+  SQLSTATE.notSupported,
+  'meridian: this statement uses an advisory lock, and cannot run on the connection that holds the other locks of its session',
+  `${LOCK_ALONE}, and do not change ${REGIONAL_SETTING} in between.`,
+)
 
 /** The facts about the database in which a statement is about to run. */
 export interface Place {
@@ -50,6 +60,6 @@ function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
   return new SqlError(
     SQLSTATE.notSupported,
     `meridian: this statement ${USES[use]} outside the home, where sessions in other regions would not notice it`,
-    `Use a session at the home, such as one that names the lowest tenant. If only sessions in the same database need to notice it: ${allow}`,
+    `${use === 'locks' ? `${LOCK_ALONE}. Or use` : 'Use'} a session at the home, such as one that names the lowest tenant. If only sessions in the same database need to notice it: ${allow}`,
   )
 }

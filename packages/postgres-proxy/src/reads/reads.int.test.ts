@@ -36,8 +36,8 @@ const WEST = 'select body from notes where tenant = 100 and id = 2'
 
 describe('what each database has for itself', () => {
   it.each([
-    'select pg_try_advisory_lock(7)',
-    'select pg_advisory_xact_lock_shared(7, 8)',
+    'select pg_try_advisory_lock(7) from (select) one',
+    'select pg_advisory_xact_lock_shared(7, 8) from (select) one',
     'select from people for no key update',
     'listen news',
     'notify news',
@@ -88,7 +88,9 @@ describe('what each database has for itself', () => {
     await lowest.query(`notify news, 'hello'`)
     expect(await heard).toMatchObject([{ payload: 'hello' }])
     await pooled.query(`begin; set local meridian.key = '100'`)
-    expect(await failure(pooled, 'select pg_try_advisory_xact_lock(8)')).toMatch(/^0A000 .* outside the home/)
+    expect(await failure(pooled, 'select pg_try_advisory_xact_lock(8) from (select) one')).toMatch(
+      /^0A000 .* outside the home/,
+    )
     await pooled.query('rollback')
 
     // The session keeps its lock.

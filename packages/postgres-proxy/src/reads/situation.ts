@@ -42,7 +42,7 @@ export function situationOf(
     isReading: server.address === destinations.reading.address,
     copy: asksOwnership ? 'absent' : copy,
     asksOwnership,
-    staysOnCopy: transaction.isForwarded && hasCopyLease(view),
+    staysOnCopy: (transaction.isForwarded || view.leasedAtMs < state.session.locks.floorMs) && hasCopyLease(view),
     hasPolled: view.polledAtMs >= sinceMs,
     mayOwnAll: view.state === 'owner',
     isOverdue: isOverdue(state.session, view, sinceMs),
@@ -108,7 +108,11 @@ export function isCopyCurrent(state: CheckState, view: CopyView, nowMs: number, 
       : acceptsOldRows
         ? state.write.lastCommitOutside(server.address)
         : neededAtMs
-  return isCurrent(view, nowMs, { sinceMs, floorMs, maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0 })
+  return isCurrent(view, nowMs, {
+    sinceMs,
+    floorMs: Math.max(floorMs, state.session.locks.floorMs),
+    maxAgeMs: typeof maxAgeMs === 'number' ? maxAgeMs : 0,
+  })
 }
 
 export function noteSnapshot(state: CheckState, view: CopyView): void {

@@ -9,7 +9,7 @@ import { RUN } from './admission.ts'
 import type { Admission } from './admission.ts'
 import { isCatalogFresh } from './catalog.ts'
 import type { CheckState } from './check-state.ts'
-import { decideUses } from './per-database.ts'
+import { decideUses, LOCKS_ARE_SPLIT } from './per-database.ts'
 import { askSettings, awaitPoll, awaitWorker, noCatalog } from './waits.ts'
 
 /**
@@ -43,6 +43,7 @@ export function judgeUses(state: CheckState, statement: Statement): Admission {
     isCatalogFresh(session)
     return isOverdue ? { kind: 'refuse', error: noCatalog(catalog.failure) } : awaitPoll(copy, pending)
   }
+  if (uses.includes('locks') && session.locks.isHolding) return { kind: 'refuse', error: LOCKS_ARE_SPLIT }
   const home = destinations.find(destinations.homeKey)
   const isHome = typeof home === 'string' ? undefined : home.clientAddress === server.address
   const mayOwnAll = view.state === 'owner' || view.polledAtMs < pending.sinceMs

@@ -10,7 +10,7 @@ import type { SessionContext } from './context.ts'
  * @param statement undefined for an Execute, whose statement was admitted at its Bind
  */
 export function admissionOf(session: SessionContext, statement: Statement | undefined): Admission {
-  if (statement === undefined) return session.reads.judgeExecute()
+  if (statement === undefined) return session.locks.judgeExecute()
   if (!session.longTexts.isStatementReady(statement)) return { kind: 'incomplete' }
-  return session.reads.judge(statement)
+  return session.locks.judge(statement)
 }

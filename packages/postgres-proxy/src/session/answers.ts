@@ -38,6 +38,7 @@ const PARAMETER_BYTES_MAX = 1024 * 1024
 export function takeAnswer(session: SessionContext, isCovered: boolean): boolean {
   const { server, phase, meter } = session
   const { reader } = server.peer
+  session.locks.substitute(reader)
   const { type } = reader
   // The detail is the message's command tag, SQLSTATE or transaction status.
   const detail = detailOf(reader)
@@ -108,6 +109,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
   session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)
   session.reads.noteResponse(type, detail)
+  session.locks.noteResponse(type, detail)
   if (isForClient && replacement !== undefined) session.toClient.add(replacement)
   // This consumes the original message. Without a destination, it is dropped.
   reader.pass(isForClient && replacement === undefined ? session.toClient : undefined)

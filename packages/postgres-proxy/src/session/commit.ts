@@ -40,12 +40,14 @@ export function holdCommit(session: SessionContext): void {
   const isAtBoundary = !exchange.isIdle
   if (session.transaction.isCommitHandled || (isAtBoundary && !hasEndedAtBoundary(session))) return
   const waits = waitsOf(session)
+  const releaseLocks = session.locks.held.commitWait()
   session.transaction.noteCommitHandled()
-  if (waits === undefined && !isAtBoundary) return
+  if (waits === undefined && releaseLocks === undefined && !isAtBoundary) return
   session.transaction.endPermit()
   void session.busy({ name: 'committed' }, async () => {
     const next = isAtBoundary ? await closeBoundary(session, boundaries.due === 'chain') : PASSING
     for (const wait of waits ?? []) await wait()
+    await releaseLocks?.()
     return next
   })
 }
@@ -111,6 +113,7 @@ export function finish(session: SessionContext): void {
   const isUnsure = tenancy.change === 'undone' || boundaries.isUnsure
   session.transaction.endPermit()
   session.refusals.clear()
+  session.locks.finish()
   session.meter?.finish(tenancy.current)
   if (session.transaction.hasSent) {
     tenancy.endTransaction()

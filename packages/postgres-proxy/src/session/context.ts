@@ -1,5 +1,6 @@
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
+import { SessionLocks } from '../locks/session-locks.ts'
 import type { SessionMeter } from '../meter/session-meter.ts'
 import { Translation } from '../oids/translation.ts'
 import { TypeOids } from '../oids/type-oids.ts'
@@ -57,6 +58,7 @@ export class SessionContext implements CheckedSession {
   readonly prelude = new Prelude()
   readonly refusals = new Refusals()
   readonly reads: ReadCheck = new ReadCheck(this)
+  readonly locks: SessionLocks = new SessionLocks(this)
   readonly longTexts: LongTexts = new LongTexts(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()

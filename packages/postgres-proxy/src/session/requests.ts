@@ -142,7 +142,8 @@ function whilePassing(session: SessionContext): boolean {
   ) {
     const mayBeMissing = reader.type === CLIENT.describe && session.upstream.missing.size > 0
     if (meaning === 'prelude' && prelude.hasRoom && !mayBeMissing && refusal === undefined) return prelude.add(reader)
-    if (!mayBegin(session, meaning, refusal === undefined && session.reads.mayGoAhead)) return session.block()
+    const mayGoAhead = refusal === undefined && !session.locks.held.isInUse && session.reads.mayGoAhead
+    if (!mayBegin(session, meaning, mayGoAhead)) return session.block()
     if (session.transaction.permit === undefined) session.transaction.admit(session.upstream.permit(session.events))
     if (exchange.isIdle && session.phase.name !== 'replaying') session.begin()
   }
@@ -155,6 +156,7 @@ function whilePassing(session: SessionContext): boolean {
   if (isSent && statement !== undefined) session.reads.sent(statement, refusal !== undefined)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
+  if (isSent) session.locks.sent(refusal !== undefined)
   return isSent
 }
 
@@ -172,7 +174,10 @@ function mayFollow(session: SessionContext): boolean {
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
   // The response to a commit can be held back only while nothing follows it.
   const mayHaveEnded = !isBlock || boundaries.hasEnding
-  return !session.replayStatistics.hasPipelineFailed && !(mayHaveEnded && session.reads.mayCommitWait)
+  return (
+    !session.replayStatistics.hasPipelineFailed &&
+    !(mayHaveEnded && (session.reads.mayCommitWait || session.locks.hasRun))
+  )
 }
 
 /** Follows the tenant that the database has reported. @returns undefined if the current message may go on */
@@ -261,7 +266,8 @@ async function wait(session: SessionContext, until: (signal: AbortSignal) => Pro
 function send(session: SessionContext, meaning: Meaning, scope: Scope | undefined): boolean {
   const { tenancy, translation, watch } = session
   const { reader } = session.client
-  const translated = translation?.request(reader, watch.statement, () => session.isAnswered())
+  const translated =
+    session.locks.placeholder ?? translation?.request(reader, watch.statement, () => session.isAnswered())
   if (translated === 'incomplete') return false
   if (translated === 'waits') return session.block()
   if (translated instanceof SqlError) return refuse(session, translated)

@@ -80,6 +80,7 @@ export class Session {
     const context = this.#context
     if (context.hasEnded) return undefined
     isCatalogFresh(context)
+    context.locks.held.review()
     if (isBusy(context.phase) || !context.isIdle || !context.upstream.isLeftBehind) return leaveFormerHome(context)
     return context.aside(async () => {
       await context.settle()
@@ -119,6 +120,7 @@ export class Session {
     if (phase.name !== 'committed' || error === undefined) context.toClient.flush(client.socket)
     const isSilent = error === undefined || server.peer.reader.isInMessage
     client.end(isSilent ? undefined : fatal(lastError(error, phase.name)))
+    context.locks.held.close()
     context.upstream.close(client.reader.isInMessage)
     this.#events.onEnd(error)
   }

@@ -17,7 +17,7 @@ export const usesLocal = (use: string): SqlError =>
 
 /** Returns the error for a statement that must not run where its transaction is, or undefined if it may. */
 export function refusalAway(
-  { tenancy, destinations, transaction }: SessionContext,
+  { tenancy, destinations, transaction, locks }: SessionContext,
   statement: Statement,
 ): SqlError | undefined {
   // A transaction is diverted if it is routed apart from its session, and visiting if the application has not asked for that.
@@ -35,6 +35,9 @@ export function refusalAway(
       'meridian: this text rolls back to a savepoint from before its tenant was named, and goes on in another region',
       'Name the tenant before the savepoint.',
     )
-  const use = tenancy.isVisiting ? localUse(statement, destinations.catalog.forSessions.localTables) : undefined
+  const use =
+    tenancy.isVisiting && !locks.isPortable(statement)
+      ? localUse(statement, destinations.catalog.forSessions.localTables)
+      : undefined
   return use === undefined ? undefined : usesLocal(use)
 }

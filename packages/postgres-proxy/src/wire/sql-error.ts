@@ -12,6 +12,7 @@ export const SQLSTATE = {
   wrongPassword: '28P01',
   unknownDatabase: '3D000',
   tryAgain: '40001',
+  deadlock: '40P01',
   tooManyConnections: '53300',
   limitExceeded: '54000',
   canceled: '57014',

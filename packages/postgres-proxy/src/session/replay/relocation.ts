@@ -63,6 +63,7 @@ const cannotReplay = (why: string): SqlError =>
 /** Puts the recorded messages back into the client's input, as if the client had only just sent them. */
 export function play(session: SessionContext, { sent, received }: Recording): void {
   session.transaction.beginReplay()
+  session.locks.beginReplay()
   session.recorder.restart(session.watch.unnamed, received)
   session.client.reader.unshift(Buffer.concat([...sent, ...session.prelude.take()]))
 }
@@ -73,7 +74,7 @@ export function repeat(session: SessionContext): void {
   session.enter(PASSING)
   const taken = session.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
   if (session.exchange.status === IDLE) recorder.forget()
-  if (taken === undefined || !mayRepeat(taken, session.watch.statementOf)) return
+  if (taken === undefined || session.locks.hasRun || !mayRepeat(taken, session.watch.statementOf)) return
   recorder.willRepeat()
   session.toClient.clear()
   client.reader.push(Buffer.concat(taken.sent))
@@ -148,6 +149,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   // True if the key belongs in another database than the session, and no move of a tenant is the cause.
   const isOwnedElsewhere = session.upstream.isOwnedElsewhere(key)
   const use = statements
+    .filter((each) => !session.locks.isPortable(each))
     .map((each) => localUse(each, session.destinations.catalog.forSessions.localTables))
     .find(Boolean)
   if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)

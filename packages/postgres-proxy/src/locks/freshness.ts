@@ -1,0 +1,80 @@
+import { systemClock } from '@meridian/loop'
+import { RUN } from '../reads/admission.ts'
+import type { Admission } from '../reads/admission.ts'
+import { COPY_EVERY_MS, hasCopyLease } from '../reads/copy-watch.ts'
+import type { SessionContext } from '../session/context.ts'
+import type { Statement } from '../sql/statements.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import type { LockSettings } from './lock-settings.ts'
+
+const IS_BEHIND = new SqlError(
+  SQLSTATE.notNow,
+  'meridian: this session holds an advisory lock, and its database lacks global rows that were committed before',
+  'See: meridian status',
+)
+
+interface Grant {
+  readonly atMs: number
+  /** The home's LSN at the time of the grant. */
+  readonly lsn: number
+  readonly settings: LockSettings
+}
+
+/**
+ * Lets the holder of an advisory lock read all that the previous holder has committed. Otherwise two sessions that increment a
+ * counter under the lock could both read the same value from their regions' copies. The read checks apply `floorMs` to
+ * tenants' rows. This class waits for global rows, and before a transaction takes a snapshot that it will keep.
+ */
+export class Freshness {
+  #grant: Grant | undefined
+  /** A grant that cannot affect the running transaction, whose snapshot is older, as it would be in one PostgreSQL. */
+  #deferred: Grant | undefined
+  #waitingSinceMs: number | undefined
+
+  /** A copy must have all commits from before this time. */
+  get floorMs(): number {
+    return this.#grant?.atMs ?? -Infinity
+  }
+
+  noteGrant(lsn: number, settings: LockSettings): void {
+    const grant = { atMs: systemClock.nowMs(), lsn, settings }
+    if (settings.keepsSnapshot) this.#deferred = grant
+    else this.#grant = grant
+  }
+
+  endTransaction(): void {
+    this.#grant = this.#deferred ?? this.#grant
+    this.#deferred = undefined
+  }
+
+  endStatement(): void {
+    this.#waitingSinceMs = undefined
+  }
+
+  /** Decides whether a statement of a lock's holder has to wait for replication. */
+  judge(session: SessionContext, statement: Statement): Admission {
+    const [grant, { destinations, server, upstream }] = [this.#grant, session]
+    if (grant === undefined || session.hasFailed) return RUN
+    const { copy } = destinations.watch(server.address, upstream.options.login)
+    const { view } = copy
+    const home = destinations.find(destinations.homeKey)
+    const source = typeof home === 'string' || home.clientAddress === server.address ? undefined : home.leader
+    const lacksGlobalRows =
+      source !== undefined && (view === undefined || (view.receipts[source] ?? Infinity) < grant.lsn)
+    const lacksTenantRows = view !== undefined && view.leasedAtMs < grant.atMs && hasCopyLease(view)
+    if (!lacksGlobalRows && !lacksTenantRows) return RUN
+    const { sql = '', shape } = statement
+    const precedesSnapshot =
+      !shape.isAtomic &&
+      ((shape.begins && grant.settings.keepsSnapshotByDefault) || /repeatable|serializable/i.test(sql))
+    if (!precedesSnapshot && !(lacksGlobalRows && mayReadGlobalRows(session, statement))) return RUN
+    const sinceMs = (this.#waitingSinceMs ??= systemClock.nowMs())
+    if (systemClock.nowMs() - sinceMs > upstream.options.holdMs) return { kind: 'refuse', error: IS_BEHIND }
+    return { kind: 'wait', until: (signal) => copy.next('reader', sinceMs, COPY_EVERY_MS, signal) }
+  }
+}
+
+function mayReadGlobalRows({ destinations, server }: SessionContext, statement: Statement): boolean {
+  const analysis = destinations.catalog.analyze(statement, server)?.verdict
+  return analysis === undefined || analysis.isOpaque || analysis.touches.has('global')
+}

@@ -1,0 +1,145 @@
+import { systemClock } from '@meridian/loop'
+import { RUN } from '../reads/admission.ts'
+import type { Admission } from '../reads/admission.ts'
+import type { SessionContext } from '../session/context.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { waitsFor } from './deadlocks.ts'
+import { Freshness } from './freshness.ts'
+import { Journal } from './journal.ts'
+import { LockConnection } from './lock-connection.ts'
+import type { LockRequest } from './lock-connection.ts'
+import { awaitHome, NO_HOME, superviseWait } from './lock-wait.ts'
+import type { Release } from './releases.ts'
+
+const DEADLOCK_AFTER_MS = 1000
+
+/**
+ * The advisory locks that a session holds on its lock connection to the home, the database that owns the global tables. The
+ * session never outlives these locks, and they are not released while one of its statements can still commit.
+ */
+export class HeldLocks {
+  readonly freshness = new Freshness()
+  journal = new Journal()
+  /** The proxy has canceled the session's running statement to end a deadlock. */
+  isDeadlocked = false
+  readonly #session: SessionContext
+  #connection: LockConnection | undefined
+  #sentAtMs = 0
+
+  constructor(session: SessionContext) {
+    this.#session = session
+  }
+
+  get isHolding(): boolean {
+    return this.#connection?.isHolding === true
+  }
+
+  /** Whether the session's statements can concern the lock connection. */
+  get isInUse(): boolean {
+    return this.isHolding || !this.journal.isEmpty || this.#connection?.work !== undefined
+  }
+
+  /** Holds a statement back until earlier releases are complete, and while the locks may be lost. */
+  judge(): Admission {
+    const [session, connection] = [this.#session, this.#connection]
+    this.#sentAtMs = systemClock.nowMs()
+    if (connection?.work !== undefined) return { kind: 'wait', until: async () => void (await connection.work) }
+    if (connection?.isHolding !== true || session.watch.ending() === 'rollback' || connection.isAtHome()) return RUN
+    return { kind: 'wait', until: (signal) => awaitHome(session, connection, signal) }
+  }
+
+  /** Runs a lock statement at the home, and adds its outcome to the journal. */
+  async run(request: LockRequest, signal: AbortSignal): Promise<void> {
+    const session = this.#session
+    session.server.keepAwake()
+    const connection = await this.#connect(signal)
+    const running = connection.run(request, session.exchange.isIdle)
+    const reason = await superviseWait(session, connection, request.settings, signal)
+    const { outcome = NO_HOME, savepoint } = await running
+    const isCanceled = outcome instanceof SqlError && outcome.code === SQLSTATE.canceled
+    this.journal.add({ request: request.messages, outcome: isCanceled ? (reason ?? outcome) : outcome, savepoint })
+    if (outcome instanceof SqlError) return
+    // The statement has succeeded, so a cancel request comes too late.
+    session.endCancel()
+    if (request.takesSessionLock || request.takesTransactionLock)
+      this.freshness.noteGrant(connection.lsn, request.settings)
+  }
+
+  /** Releases what a statement in the session's own database would have released in one PostgreSQL. */
+  follow(release: Release): void {
+    if (release.tag === 'DISCARD ALL' || release.tag === 'SELECT 1')
+      return this.#connection?.release('select pg_catalog.pg_advisory_unlock_all()')
+    const savepoint = this.journal.follow(release)
+    if (savepoint !== undefined) this.#connection?.release(`rollback to ${savepoint}`)
+  }
+
+  /** Returns the release of the transaction's locks, for which its last responses wait. Undefined if there is nothing to do. */
+  commitWait(): (() => Promise<void>) | undefined {
+    const connection = this.#connection
+    if (connection === undefined || (!connection.isInTransaction && connection.work === undefined)) return undefined
+    return async () => {
+      connection.endTransaction()
+      await connection.work
+    }
+  }
+
+  endTransaction(): void {
+    this.isDeadlocked = false
+    if (this.journal.isEmpty) return
+    this.journal = new Journal()
+    this.freshness.endTransaction()
+    this.#connection?.endTransaction()
+  }
+
+  /** Called periodically. Closes an unused connection, and cancels a statement that waits for its own session's locks. */
+  review(): void {
+    const [connection, { server, exchange }, sentAtMs] = [this.#connection, this.#session, this.#sentAtMs]
+    connection?.closeIfUnused()
+    if (connection?.isHolding !== true || connection.work !== undefined || connection.address !== server.address) return
+    if (exchange.isAnswered || systemClock.nowMs() - sentAtMs < DEADLOCK_AFTER_MS) return
+    void waitsFor(connection, server.processId ?? 0).then((isWaiting) => {
+      if (!isWaiting || sentAtMs !== this.#sentAtMs) return
+      this.isDeadlocked = true
+      this.#cancelStatement()
+    })
+  }
+
+  /** Releases all locks of an ended session, once its own backend has ended too. */
+  close(): void {
+    const [connection, { socket }] = [this.#connection, this.#session.server.peer]
+    if (connection?.isHolding !== true) return connection?.close()
+    // A backend finishes its statement, and commits it, even if its client has left.
+    this.#cancelStatement()
+    if (socket.closed) connection.close()
+    else socket.once('close', () => connection.close())
+  }
+
+  #cancelStatement(): void {
+    const { server, exchange, upstream, events } = this.#session
+    if (exchange.isAnswered) return
+    void upstream
+      .steps(new AbortController().signal)((signal) => server.cancel(signal))
+      .catch(() => {})
+      .then(() => events.onResume())
+  }
+
+  async #connect(signal: AbortSignal): Promise<LockConnection> {
+    const session = this.#session
+    const { options } = session.upstream
+    const onLoss = (why: string): void =>
+      session.events.onEnd(new SqlError(SQLSTATE.ended, `${why}, and the session has advisory locks`, 'Connect again.'))
+    for (const endMs = systemClock.nowMs() + options.holdMs; systemClock.nowMs() < endMs;) {
+      if (this.#connection?.isClosed !== false) {
+        this.journal.forgetConnection()
+        this.#connection = await LockConnection.open(options, signal, onLoss).catch((error: unknown) => {
+          throw error instanceof SqlError && error.code === SQLSTATE.notNow ? NO_HOME : error
+        })
+        if (session.hasEnded) this.#connection.close()
+      }
+      await awaitHome(session, this.#connection, signal)
+      signal.throwIfAborted()
+      if (!this.#connection.isClosed) return this.#connection
+    }
+    throw NO_HOME
+  }
+}

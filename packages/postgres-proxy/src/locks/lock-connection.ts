@@ -1,0 +1,236 @@
+import { systemClock, unlessAborted } from '@meridian/loop'
+import { isValid, ownLogin } from '../fence-watch.ts'
+import { rowOf, ServerConnection, statement, SYNC } from '../server-connection.ts'
+import type { Row } from '../server-connection.ts'
+import { hold, stepsOf } from '../session/hold.ts'
+import type { Step } from '../session/hold.ts'
+import { timeoutsOf } from '../session/own-queries.ts'
+import type { PermitOptions } from '../session/permit.ts'
+import { CLIENT, errorOf, message, SERVER } from '../wire/messages.ts'
+import type { Outcome } from './journal.ts'
+import type { LockSettings } from './lock-settings.ts'
+import type { LockStatement } from './lock-statement.ts'
+
+/** A connection without locks stays open so long, because a login takes six round trips, ms. */
+const IDLE_MS = 10_000
+const MESSAGE_BYTES_MAX = 1024 * 1024
+/** The home frees the locks of an unreachable proxy after 90 s, long after that proxy has given the connection up. */
+const SETTINGS = Object.entries({
+  idle_session_timeout: '0',
+  idle_in_transaction_session_timeout: '0',
+  tcp_keepalives_idle: '60',
+  tcp_keepalives_interval: '10',
+  tcp_keepalives_count: '3',
+})
+const SET = 'select pg_catalog.set_config($1, $2, false)'
+const STATE = `select exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()),
+  pg_catalog.pg_current_wal_insert_lsn() - '0/0'`
+const NEVER = new AbortController().signal
+
+/** A lock statement as the lock connection gets it: a Query, or the messages from Parse to Sync. */
+export interface LockRequest extends LockStatement {
+  readonly messages: Buffer
+  readonly settings: LockSettings
+}
+
+/**
+ * A session's second connection, which holds its advisory locks at the home, the database that owns the global tables. It
+ * keeps a transaction open for transaction-level locks, with a savepoint before each statement.
+ */
+export class LockConnection {
+  /** Whether the connection holds a lock on which the client relies. */
+  isHolding = false
+  isInTransaction = false
+  /** An LSN that covers the home's commits from before the last statement ended. */
+  lsn = 0
+  readonly #server: ServerConnection
+  readonly #options: PermitOptions
+  readonly #step: Step
+  readonly #onLoss: (why: string) => void
+  readonly #subscription: Disposable
+  readonly #closed = new AbortController()
+  #mayHoldSessionLock = false
+  #isRunningRequest = false
+  #savepoints = 0
+  #work: Promise<unknown> | undefined
+  #usedAtMs = systemClock.nowMs()
+
+  private constructor(server: ServerConnection, options: PermitOptions, onLoss: (why: string) => void) {
+    const { destinations } = options
+    this.#server = server
+    this.#options = options
+    this.#step = stepsOf(options, NEVER)
+    this.#onLoss = onLoss
+    server.peer.listener = { onInput() {}, onDrain() {}, onClose: () => this.lose() }
+    this.#subscription = destinations.onChange(() => {
+      const home = destinations.find(destinations.homeKey)
+      if (typeof home !== 'string' && home.clientAddress !== server.address)
+        this.lose('the home is in another database now')
+    })
+  }
+
+  /** Logs in at the home. @param onLoss called if the connection ends while it holds a lock @throws as `hold` */
+  static async open(
+    options: PermitOptions,
+    signal: AbortSignal,
+    onLoss: (why: string) => void,
+  ): Promise<LockConnection> {
+    const own = ownLogin(options.login, 'meridian locks')
+    const login = { ...own, parameters: new Map([...own.parameters, ...SETTINGS]) }
+    const server = await hold(options, options.destinations.homeKey, signal, ({ clientAddress }, step) => {
+      options.destinations.watch(clientAddress, options.login)
+      return step((limited) => ServerConnection.open(clientAddress, login, limited))
+    })
+    return new LockConnection(server, options, onLoss)
+  }
+
+  get address(): string {
+    return this.#server.address
+  }
+
+  get isClosed(): boolean {
+    return this.#closed.signal.aborted
+  }
+
+  /** Resolves when the connection has finished its statements. Undefined if it has none. */
+  get work(): Promise<unknown> | undefined {
+    return this.#work
+  }
+
+  /** Whether a read lease proves that no other database has become the home. If not, this asks for one. */
+  isAtHome(): boolean {
+    const { destinations, login } = this.#options
+    const watch = destinations.watch(this.address, login)
+    const lease = watch.leaseOf(destinations.homeKey)
+    if (lease !== undefined && isValid(lease)) return true
+    watch.poll(destinations.homeKey)
+    return false
+  }
+
+  /**
+   * Runs a lock statement, which may wait without a limit. The outcome is undefined if the connection has ended.
+   *
+   * @param isAlone the statement is a whole transaction
+   */
+  async run(
+    { messages, settings, takesSessionLock, takesTransactionLock }: LockRequest,
+    isAlone: boolean,
+  ): Promise<{ outcome: Outcome | undefined; savepoint: string | undefined }> {
+    const begins = takesTransactionLock && !isAlone && !this.isInTransaction
+    this.isInTransaction ||= begins
+    const savepoint = this.isInTransaction ? `before_${++this.#savepoints}` : undefined
+    const before = [
+      statement(SET, ...timeoutsOf(this.#server).map((name) => [name, '0']), ...settings.copied),
+      ...(begins ? [statement('begin', [])] : []),
+      ...(savepoint === undefined ? [] : [statement(`savepoint ${savepoint}`, [])]),
+    ]
+    const outcome = await this.#enqueue(async () => {
+      this.#server.peer.socket.write(Buffer.concat([...before, SYNC, messages, message(CLIENT.query, STATE)]))
+      lastRow(await this.#readSoon())
+      this.#mayHoldSessionLock ||= takesSessionLock
+      this.#isRunningRequest = true
+      const responses = await this.#read()
+      this.#isRunningRequest = false
+      const state = await this.#readSoon()
+      const error = responses.find(([type]) => type === SERVER.error)
+      if (error === undefined) this.#noteState(lastRow(state))
+      else this.#noteState(await this.#query(savepoint === undefined ? STATE : `rollback to ${savepoint}; ${STATE}`))
+      return error === undefined ? Buffer.concat(responses) : errorOf(error)
+    })
+    return { outcome, savepoint }
+  }
+
+  /** Cancels the lock statement, if one is running. */
+  async cancel(): Promise<void> {
+    if (this.#isRunningRequest) await this.#step((signal) => this.#server.cancel(signal)).catch(() => this.lose())
+  }
+
+  /** Starts a statement that releases locks. */
+  release(sql: string): void {
+    void this.#enqueue(async () => this.#noteState(await this.#query(`${sql}; ${STATE}`)))
+  }
+
+  /** Starts to release the transaction-level locks. */
+  endTransaction(): void {
+    if (!this.isInTransaction) return
+    this.isInTransaction = false
+    this.isHolding &&= this.#mayHoldSessionLock
+    this.release('commit')
+  }
+
+  /** Returns the last row of a query, or undefined if the connection has ended. */
+  ask(sql: string): Promise<Row | undefined> {
+    return this.#enqueue(() => this.#query(sql))
+  }
+
+  closeIfUnused(): void {
+    const isUsed = this.isHolding || this.isInTransaction || this.#work !== undefined
+    if (!isUsed && systemClock.nowMs() - this.#usedAtMs > IDLE_MS) this.close()
+  }
+
+  /** Gives the connection up, and reports the loss of its locks. */
+  lose(why = 'the connection to the home was lost'): void {
+    if (this.isHolding) this.#onLoss(why)
+    this.close()
+  }
+
+  close(): void {
+    if (this.isClosed) return
+    this.#closed.abort()
+    this.isHolding = this.isInTransaction = false
+    this.#subscription[Symbol.dispose]()
+    // A backend that waits for a lock does not notice the end of its connection.
+    void this.cancel()
+    this.#server.close()
+  }
+
+  /** Runs one exchange at a time. After a failure nobody knows which locks are held, so the connection is given up. */
+  #enqueue<T>(exchange: () => Promise<T>): Promise<T | undefined> {
+    const work = Promise.resolve(this.#work)
+      .then(() => (this.isClosed ? undefined : exchange()))
+      .catch(() => void this.lose())
+      .finally(() => {
+        this.#usedAtMs = systemClock.nowMs()
+        if (this.#work === work) this.#work = undefined
+      })
+    this.#work = work
+    return work
+  }
+
+  async #query(sql: string): Promise<Row> {
+    // A cancel request that is still on its way must not hit this query.
+    while (this.#server.isCanceling) await systemClock.sleep(1, this.#closed.signal)
+    this.#server.peer.socket.write(message(CLIENT.query, sql))
+    return lastRow(await this.#readSoon())
+  }
+
+  #readSoon(): Promise<Buffer[]> {
+    return this.#step((signal) => unlessAborted(this.#read(), signal))
+  }
+
+  /** Reads up to ReadyForQuery, and returns the results, notices and errors. */
+  async #read(): Promise<Buffer[]> {
+    const responses: Buffer[] = []
+    for (;;) {
+      const whole = await this.#server.peer.next(MESSAGE_BYTES_MAX, this.#closed.signal)
+      const [type] = whole
+      if (type === SERVER.ready) return responses
+      if (type !== SERVER.parameter && type !== SERVER.parseComplete && type !== SERVER.bindComplete)
+        responses.push(whole)
+    }
+  }
+
+  #noteState([isHolding, lsn]: Row): void {
+    this.#closed.signal.throwIfAborted()
+    this.isHolding = isHolding === 't'
+    this.#mayHoldSessionLock &&= this.isHolding
+    this.lsn = Number(lsn)
+  }
+}
+
+/** @throws SqlError if one of the responses is an error */
+function lastRow(responses: readonly Buffer[]): Row {
+  const last = responses.findLast(([type]) => type === SERVER.dataRow || type === SERVER.error)
+  if (last?.[0] === SERVER.error) throw errorOf(last)
+  return last === undefined ? [] : rowOf(last)
+}

@@ -1,0 +1,55 @@
+// Reads the settings of a client's session that decide where a lock statement runs, what it means, and how long it may wait.
+
+import { PROXY_LOCKS } from '@meridian/postgres'
+import { maxAgeOf, ReadSettings, SETTINGS_SQL } from '../reads/settings.ts'
+import { statement } from '../server-connection.ts'
+import type { SessionContext } from '../session/context.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+
+/** The encoding comes first, because the other values are written in it. */
+const COPIED = ['client_encoding', 'standard_conforming_strings', 'search_path', 'role', 'lock_timeout']
+const COLUMNS = ['default_transaction_isolation', 'statement_timeout', 'deadlock_timeout', ...COPIED]
+/** Meridian's triggers take shared two-key locks, whose first keys differ only in their lowest 21 bits. */
+const HAS_OWN_LOCKS = `exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()
+  and not (objsubid = 2 and mode = 'ShareLock' and classid::pg_catalog.int8 >> 21 = ${PROXY_LOCKS >> 21}))`
+const CURRENT = COLUMNS.map((name) => `pg_catalog.current_setting('${name}')`).join(', ')
+
+export interface LockSettings {
+  /** The session shares its locks only with the sessions in its own database. */
+  readonly isRegional: boolean
+  /** The session's own connection holds an advisory lock. */
+  readonly hasOwnLocks: boolean
+  /** Whether the present transaction, and a transaction by default, reads a single snapshot. */
+  readonly keepsSnapshot: boolean
+  readonly keepsSnapshotByDefault: boolean
+  /** 0 means no limit. */
+  readonly statementTimeoutMs: number
+  readonly deadlockTimeoutMs: number
+  /** The names and values of the settings that the lock connection takes over. */
+  readonly copied: readonly (readonly string[])[]
+}
+
+/** Asks the session's database, inside the client's transaction if one is running. No response may be outstanding. */
+export async function readLockSettings(session: SessionContext, mayHaveOwnLocks: boolean): Promise<LockSettings> {
+  const { server, exchange } = session
+  const sql = `select ${mayHaveOwnLocks ? HAS_OWN_LOCKS : 'false'}, ${CURRENT}, * from (${SETTINGS_SQL}) settings`
+  const [row = []] = await session
+    .step((signal) => (exchange.isIdle ? server.ask([statement(sql, [])], signal) : server.peek(sql, [], signal)))
+    .catch((error: unknown) => {
+      if (server.isAsking)
+        session.events.onEnd(new SqlError(SQLSTATE.connectionFailure, 'the database did not answer the proxy'))
+      throw error
+    })
+  const [hasOwnLocks, defaultIsolation = '', statementTimeout = '0', deadlockTimeout = '1s', ...values] = row
+  const ofReads = new ReadSettings()
+  ofReads.note(values.slice(COPIED.length))
+  return {
+    isRegional: ofReads.regional.includes('locks'),
+    hasOwnLocks: hasOwnLocks === 't',
+    keepsSnapshot: ofReads.keepsSnapshot,
+    keepsSnapshotByDefault: !defaultIsolation.startsWith('read'),
+    statementTimeoutMs: Number(maxAgeOf(statementTimeout)),
+    deadlockTimeoutMs: Number(maxAgeOf(deadlockTimeout)),
+    copied: COPIED.map((name, at) => [name, values[at] ?? '']),
+  }
+}
