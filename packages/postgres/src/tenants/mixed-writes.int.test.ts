@@ -55,7 +55,11 @@ it('counts serializable writers of one tenant side by side, and notes nothing fo
   expect(await value(db, 'select count(*)::int from meridian.mixed_write')).toBe(0)
 
   await foldMixedWrites(db, 'bigint', false)
-  expect(await readMixedWrites(db, 'bigint', { tenants: [], pageToken: '' })).toEqual({ counts: [], nextPageToken: '' })
+  expect(await readMixedWrites(db, 'bigint', { tenants: [], pageToken: '' })).toEqual({
+    counts: [],
+    nextPageToken: '',
+    obstacle: 'Upgrade all agents.',
+  })
   await uninstall(db)
   expect(await value(db, `select to_regnamespace('meridian')`)).toBeUndefined()
 })
