@@ -222,7 +222,11 @@ export class Session {
     this.#isWithheld = !isCovered && context.phase.name !== 'aborting'
     const mayRead = (): boolean =>
       !server.isAsking && !server.hasBackgroundRequest && !this.#isWithheld && !context.hasEnded
-    while (server.peer.reader.advance(toClient) && mayRead() && takeAnswer(context, isCovered));
+    const isConfirmed = (): boolean => {
+      this.#isWithheld = !context.reads.mayPass(server.peer.reader.type)
+      return !this.#isWithheld
+    }
+    while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed() && takeAnswer(context, isCovered));
     const { phase } = context
     // In `rerouting` and `refused`, the database has refused a write for a tenant that it does not serve, and the error is
     // held back. `reroute` replays the transaction at the owner, once all responses are in.
