@@ -59,6 +59,10 @@ declare
   obstacle text;
 begin
   if (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true then return true; end if;
+  -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
+  if relation = to_regclass('meridian.claim') then
+    if meridian.claims_for(null) then return meridian.admit('0'::bigint); end if;
+  end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
   if is_first then
@@ -101,6 +105,7 @@ begin
   elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
     return;
   end if;
+  perform meridian.note_unclaimed(0);
   is_first := meridian.admit(tenant::bigint);
   if is_first and checks_commit then
     insert into meridian.replica_write default values returning ctid into scheduled;
@@ -163,6 +168,10 @@ begin
         nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
         nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
       from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
+    if c.was is null and c.root = 'meridian.claim'::regclass then
+      perform meridian.insert_claim(c.becomes);
+      continue;
+    end if;
     select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
       from jsonb_each_text(c.becomes) where c.becomes -> key is distinct from c.was -> key
         and not exists (select from pg_attribute where attrelid = c.root and attname = key::name and attgenerated <> '');
@@ -693,6 +702,18 @@ CREATE FUNCTION meridian.bound(end_key bytea) RETURNS bytea
     LANGUAGE sql IMMUTABLE
     RETURN COALESCE(NULLIF(end_key, '\x'::bytea), decode(repeat('ff'::text, 1025), 'hex'::text));
 
+CREATE FUNCTION meridian.can_claim(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  written integer := coalesce(nullif(current_setting('meridian.claims', true), ''), '0');
+begin
+  if tenant is null or meridian.claims_for(null) then return true; end if;
+  if written >= 500 or not meridian.stays_for_tenant('meridian.claim') then return false; end if;
+  perform set_config('meridian.claims', (written + 1)::text, true);
+  return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms());
+end $$;
+
 CREATE FUNCTION meridian.cascade(graves jsonb, tenant bigint) RETURNS void
     LANGUAGE plpgsql
     AS $_$
@@ -931,6 +952,60 @@ begin
     where c.relation = target);
 end $_$;
 
+CREATE FUNCTION meridian.claim_hash(key uuid, index_name text, value text) RETURNS uuid
+    LANGUAGE sql STABLE
+    RETURN (encode(substr(sha256((uuid_send(key) || convert_to((index_name || (value COLLATE "C")), 'UTF8'::name))), 1, 16), 'hex'::text))::uuid;
+
+CREATE FUNCTION meridian.claim_row() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    SET row_security TO 'off'
+    AS $_$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  i meridian.claimed_index;
+  query text;
+  old_value text collate "C";
+  new_value text collate "C";
+  old_tenant bigint;
+  new_tenant bigint;
+begin
+  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
+  if current_setting('meridian.migrating', true) = 'on' then return null; end if;
+  for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
+    select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
+      from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
+      where relation = root and pg_get_indexdef(i.index) = i.definition;
+    if not found or current_setting('meridian.rows', true) = 'unfenced' then
+      perform meridian.note_unclaimed(root);
+      continue;
+    end if;
+    if tg_op <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
+    if tg_op <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
+    continue when (old_value, old_tenant) is not distinct from (new_value, new_tenant);
+    if old_value is not null then perform meridian.settle_claim(i, old_value, old_tenant, old); end if;
+    if new_value is not null then perform meridian.settle_claim(i, new_value, new_tenant, new); end if;
+  end loop;
+  return null;
+end $_$;
+
+CREATE FUNCTION meridian.claims_for(tenant bigint) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  tenant := coalesce(tenant, '0');
+  return coalesce((select (high is null or tenant < high) and (id is null or state <> 'closed') from meridian.shard
+                   where low <= tenant order by low desc limit 1), false);
+end $$;
+
 CREATE FUNCTION meridian.commit_mixed() RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1052,9 +1127,10 @@ begin
   if known ->> 'versions' = versions then return known; end if;
   with parts as (
     select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
-    union all select start_key, end_key, document ->> 'state' = 'following' and document -> 'refusal' is null
+    union all select start_key, end_key, document ->> 'state' = 'following'
         and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
-      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies where document is not null
+      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies
+      where document is not null and document -> 'refusal' is null
   ), spans as (
     select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
   )
@@ -1641,6 +1717,20 @@ begin
     from pg_attribute where attrelid = root and attnum > 0 and not attisdropped and attgenerated <> 'v');
 end $_$;
 
+CREATE FUNCTION meridian.insert_claim(image jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  c meridian.claim := jsonb_populate_record(null::meridian.claim, image);
+begin
+  insert into meridian.claim select (c).* on conflict do nothing;
+  if found then return; end if;
+  perform meridian.refuse_duplicate(index_name) from meridian.claim
+    where (index_name, hash) = (c.index_name, c.hash) and (tenant = c.tenant) is not true;
+  -- The tenant's own earlier claim had not reached its database yet.
+  perform meridian.raise_conflict('a unique value');
+end $$;
+
 CREATE FUNCTION meridian.is_sound(stream text, tables text) RETURNS boolean
     LANGUAGE sql
     AS $_$
@@ -2109,6 +2199,18 @@ begin
     values (root, part, removed, added, case when removed is not null then hashtextextended(image::text collate "C", 0) end, tenant);
 end $_$;
 
+CREATE FUNCTION meridian.note_unclaimed(part oid) RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  entry text := concat(' ', part, ';');
+begin
+  if strpos(current_setting('meridian.unclaimed', true), entry) > 0 then return; end if;
+  perform set_config('meridian.unclaimed', concat(current_setting('meridian.unclaimed', true), entry), true);
+  insert into meridian.unclaimed_write select part where exists (select from meridian.claimed_index where part in (0, relation));
+end $$;
+
 CREATE FUNCTION meridian.now_ms() RETURNS bigint
     LANGUAGE sql
     RETURN ((date_part('epoch'::text, clock_timestamp()) * (1000)::double precision))::bigint;
@@ -2444,6 +2546,36 @@ begin
   end loop;
 end $_$;
 
+CREATE FUNCTION meridian.refresh_claimed() RETURNS TABLE(schema name, name name, statement text)
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $$
+#variable_conflict use_column
+begin
+  if not exists (select from meridian.claim_settings, meridian.installation, meridian.listed_table
+      where is_on and complete and relation = 'meridian.claim'::regclass) then
+    delete from meridian.claimed_index;
+    return;
+  end if;
+  with wanted as (select name, relation, index, definition, value_sql, holders_sql from meridian.spanning_indexes(), meridian.claim_settings
+      where obstacle is null and name <> all(exempt)),
+    dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
+  insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
+    on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
+  return query select nspname, relname, format('create or replace trigger "Meridian_claim" after insert or update or delete on %s
+      for each row execute function meridian.claim_row()', c.oid::regclass)
+    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
+      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
+end $$;
+
 CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -2452,6 +2584,22 @@ begin
     hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
+end $$;
+
+CREATE FUNCTION meridian.refuse_duplicate(index_name text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  r record;
+begin
+  select nspname, c.relname, x.relname as index,
+      (select string_agg(pg_get_indexdef(x.oid, k, true), ', ' order by k) from generate_series(1, indnkeyatts) k) as columns
+    into r from meridian.claimed_index i join pg_index on indexrelid = i.index join pg_class x on x.oid = indexrelid
+      join pg_class c on c.oid = indrelid join pg_namespace n on n.oid = c.relnamespace where i.name = index_name;
+  raise unique_violation using schema = concat(r.nspname), table = concat(r.relname), constraint = coalesce(r.index, index_name),
+    message = format('duplicate key value violates unique constraint "%s"', coalesce(r.index, index_name)),
+    detail = format('Key (%s)=(...) already exists.', r.columns),
+    hint = 'A row in another region has this value. ON CONFLICT does not see that row.';
 end $$;
 
 CREATE FUNCTION meridian.refuse_origin() RETURNS void
@@ -2553,6 +2701,7 @@ begin
   end if;
   if mode = 'O' then return; end if;
 
+  perform meridian.note_unclaimed(target);
   foreach tenant in array tenants loop
     execute format('select meridian.admit(%L)', tenant);
   end loop;
@@ -2657,6 +2806,46 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
+CREATE TABLE meridian.claimed_index (
+    name text NOT NULL COLLATE pg_catalog."C",
+    relation regclass NOT NULL,
+    index regclass NOT NULL,
+    definition text NOT NULL,
+    value_sql text NOT NULL,
+    holders_sql text NOT NULL,
+    since xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    is_filled boolean DEFAULT false NOT NULL
+);
+
+CREATE FUNCTION meridian.settle_claim(i meridian.claimed_index, value text, writer bigint, image anyelement) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  hashed uuid := meridian.claim_hash((select hash from meridian.claim where index_name = ''), i.name, value);
+  holder bigint;
+  is_held boolean;
+begin
+  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back.
+  if not (meridian.claims_for(writer) or writer is null and (current_setting('meridian.tentative', true) <> '') is true) then return; end if;
+  execute format($sql$select tenant, true from (%s offset 0) h where (meridian.claims_for(tenant::bigint) or tenant::bigint is null and (current_setting('meridian.tentative', true) <> '') is true)
+      order by tenant::bigint is distinct from $2 limit 1$sql$, i.holders_sql)
+    into holder, is_held using image, writer;
+  if hashed is null or not meridian.can_claim(writer) then
+    perform meridian.refuse_duplicate(i.name) from meridian.claim
+      where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
+    perform meridian.note_unclaimed(i.relation);
+  elsif is_held then
+    -- Between tenants of this database, the application's own index decides.
+    insert into meridian.claim as c values (i.name, hashed, holder) on conflict (index_name, hash)
+      do update set tenant = excluded.tenant, stamp = excluded.stamp where (meridian.claims_for(c.tenant) or c.tenant is null and (current_setting('meridian.tentative', true) <> '') is true);
+    if not found then perform meridian.refuse_duplicate(i.name); end if;
+  else
+    delete from meridian.claim where index_name = i.name and hash = hashed and (meridian.claims_for(tenant) or tenant is null and (current_setting('meridian.tentative', true) <> '') is true);
+    -- The claim may still be on its way from the home.
+    if not found then perform meridian.note_unclaimed(i.relation); end if;
+  end if;
+end $_$;
+
 CREATE FUNCTION meridian.skip() RETURNS trigger
     LANGUAGE plpgsql
     AS $$ begin return null; end $$;
@@ -2676,6 +2865,69 @@ begin
   end if;
   return not meridian.is_source(own, tenant) or set_config('meridian.accepted', '=' || tenant, true) is null;
 end $$;
+
+CREATE FUNCTION meridian.spanning_indexes() RETURNS TABLE(name text, relation regclass, index regclass, definition text, value_sql text, holders_sql text, obstacle text)
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $_$
+#variable_conflict use_column
+begin
+  return query with serials as materialized (select relation, number from (
+  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
+    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
+  union all select objid, refobjid, refobjsubid from pg_sequence
+    join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
+  union all select refobjid, attrelid, attnum from pg_depend
+    join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
+    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)) feeds join pg_sequence on seqrelid = sequence),
+  listed as materialized (select t.*, i.indexrelid from pg_index i
+    join meridian.listed_table t on t.relation = coalesce(pg_partition_root(i.indrelid), i.indrelid)
+    where i.indisunique and i.indisready and not i.indisexclusion and t.tenant_column <> '')
+  select regexp_replace(i.indexrelid::regclass::text, '^public[.]', ''), t.relation, i.indexrelid::regclass, pg_get_indexdef(i.indexrelid),
+    format('case when %s then case when %L or num_nulls(%s) = 0 then array[%s]::text end end', predicate, i.indnullsnotdistinct, parts, texts),
+    format('select a.tenant from (select %I, %s from %s where %s) a (tenant, %s), (select %2$s from (select ($1).*) %6$I) b (%5$s) where %7$s',
+      t.tenant_column, parts, t.relation, predicate, names, c.relname, matches),
+    case when i.indrelid <> t.relation then 'it is an index of a single partition'
+      when not is_hashable then 'its type, operator class or collation cannot be hashed' end
+  from listed t join pg_index i using (indexrelid) join pg_class c on c.oid = i.indrelid,
+    lateral (select array(select attname from pg_attribute where attrelid = i.indrelid and attnum = any((i.indkey::int2[])[0:i.indnkeyatts - 1])
+      and (attnotnull or not i.indnullsnotdistinct or attname = t.tenant_column)) as equal, coalesce(pg_get_expr(i.indpred, c.oid), 'true') as predicate offset 0) facts,
+    lateral (select string_agg(part, ', ' order by k) as parts, string_agg('v' || k, ', ' order by k) as names,
+        string_agg(canonical || ' collate "C"', ', ' order by k) as texts, every(canonical is not null) as is_hashable,
+        string_agg(format('(a.v%1$s operator(%2$s.=) b.v%1$s or %3$L and a.v%1$s is null and b.v%1$s is null)',
+          k, opcnamespace::regnamespace, i.indnullsnotdistinct), ' and ' order by k) as matches
+      from generate_series(0, i.indnkeyatts - 1) k join pg_opclass p on p.oid = i.indclass[k],
+        format('((%s)%s)', pg_get_indexdef(i.indexrelid, k + 1, false), ' collate ' || nullif(i.indcollation[k], 0)::regcollation::text) part,
+        lateral (select case
+          when exists (select from pg_collation where oid = i.indcollation[k] and not collisdeterministic) then null
+          when opcname in ('citext_ops', 'citext_pattern_ops') then format('lower(%s::text collate "default")', part)
+          when opcnamespace <> 'pg_catalog'::regnamespace then null
+          when opcintype = 'numeric'::regtype then format('trim_scale(%s::numeric)::text', part)
+          -- The digest of the labels changes this SQL when a label is renamed, so that the claims are rebuilt.
+          when opcintype = 'anyenum'::regtype then part || '::text /* ' || (select sum(hashtext(concat(e.oid, enumlabel)))
+            from pg_attribute join pg_enum e on enumtypid = atttypid where attrelid = i.indexrelid and attnum = k + 1) || ' */'
+          when opcintype = any('{text,bpchar,int2,int4,int8,bool,uuid,bytea,date,time,timestamp,timestamptz,inet,macaddr}'::regtype[])
+            then format('%s::%s::text', part, format_type(opcintype, -1)) end as canonical) form) keys
+  where not exists (select from pg_inherits where inhrelid = i.indexrelid) and t.tenant_column <> all(equal)
+    and predicate <> format('(%I IS NULL)', t.tenant_column)
+    and not exists (select from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
+      where attrelid = t.relation and attname = any(equal) and ((attrelid, attnum) in (table serials) or i.indisprimary
+        and case when atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\w*v[147]\w*)[(][)]$' end))
+    and not exists (select from pg_constraint f join meridian.listed_table parent on parent.relation = confrelid
+        join pg_attribute tenant on tenant.attrelid = confrelid and tenant.attname = parent.tenant_column
+        join pg_index u on u.indrelid = confrelid and u.indisunique and u.indpred is null
+      where conrelid = t.relation and (tenant.attnotnull or tenant.attnum = any(confkey)) and (u.indkey::int2[])[0:u.indnkeyatts - 1] <@ array(
+        select theirs from unnest(conkey, confkey) pair (ours, theirs) join pg_attribute a on a.attrelid = f.conrelid and a.attnum = ours
+        where a.attname = any(equal)));
+end $_$;
 
 CREATE FUNCTION meridian.stamp_of(publication text) RETURNS text
     LANGUAGE sql STABLE
@@ -2748,7 +3000,7 @@ begin
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
       select sum(hashtext(concat(oid, ' ', xmin))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
-        and tgname <> 'meridian_truncate' and tgfoid <> 'meridian.too_early'::regproc))) as parts
+        and tgname not in ('meridian_truncate', 'Meridian_claim') and tgfoid <> 'meridian.too_early'::regproc))) as parts
     from (
   with recursive part (root, oid) as (
     select relation, relation::oid from meridian.listed_table where tenant_column is not null
@@ -2998,6 +3250,22 @@ CREATE TABLE meridian.child_table (
     parent regclass NOT NULL,
     parent_column name NOT NULL,
     is_composite boolean NOT NULL
+);
+
+CREATE TABLE meridian.claim (
+    index_name text NOT NULL COLLATE pg_catalog."C",
+    hash uuid NOT NULL,
+    tenant bigint,
+    stamp uuid DEFAULT gen_random_uuid() NOT NULL
+);
+
+CREATE TABLE meridian.claim_settings (
+    single boolean DEFAULT true NOT NULL,
+    is_on boolean NOT NULL,
+    was_on boolean NOT NULL,
+    exempt text[] NOT NULL,
+    commit_obstacle text,
+    CONSTRAINT claim_settings_single_check CHECK (single)
 );
 
 CREATE UNLOGGED TABLE meridian.commit_turn (
@@ -3666,6 +3934,11 @@ CREATE UNLOGGED SEQUENCE meridian.unchecked
     NO MAXVALUE
     CACHE 1;
 
+CREATE UNLOGGED TABLE meridian.unclaimed_write (
+    relation oid NOT NULL
+)
+WITH (vacuum_truncate='false');
+
 CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
 );
@@ -3703,6 +3976,15 @@ ALTER TABLE ONLY meridian.boot
 
 ALTER TABLE ONLY meridian.child_table
     ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.claim
+    ADD CONSTRAINT claim_pkey PRIMARY KEY (index_name, hash);
+
+ALTER TABLE ONLY meridian.claim_settings
+    ADD CONSTRAINT claim_settings_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.claimed_index
+    ADD CONSTRAINT claimed_index_pkey PRIMARY KEY (name);
 
 ALTER TABLE ONLY meridian.copy
     ADD CONSTRAINT copy_pkey PRIMARY KEY (start_key);

@@ -41,6 +41,14 @@ export { holds, overlapping, union } from './db/key-sets.ts'
 export type { FenceMirror, ShardRow } from './stored/fence/mirror.ts'
 /** @internal */
 export { rowConstraintWarnings } from './setup/row-constraints.ts'
+/** @internal */
+export { CLAIMS_ON, readClaimSettings } from './stored/claims/settings.ts'
+/** @internal */
+export { readClaimStates } from './claims/states.ts'
+/** @internal */
+export type { ClaimState } from './claims/states.ts'
+/** @internal */
+export { switchClaims } from './setup/install/claims.ts'
 export { agentGrants } from './setup/install/agent-role.ts'
 export { install, installSteps } from './setup/install/install.ts'
 /** @internal */

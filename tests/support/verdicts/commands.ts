@@ -27,6 +27,7 @@ export const COMMANDS: readonly Question[] = [
   ['postgres verify shop --timeout 4s', NO_DATABASE, { stopped: ['exit 6', 'not checked: eu-west-shop-agent'] }],
   ['postgres rejoin shop --dry-run', NO_DATABASE],
   ['postgres recopy shop --dry-run', NO_DATABASE],
+  ['postgres claims shop', NO_DATABASE],
   ['postgres read-checks shop', NO_DATABASE],
   ['postgres check shop', NO_DATABASE],
   ['postgres adopt shop --tables FILES/tables.yaml --dry-run', NO_DATABASE],

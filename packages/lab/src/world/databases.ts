@@ -7,6 +7,7 @@ import { logFolder, PRIVATE_FILE, privateFolder, replaceFile } from '@meridian/d
 import type { Supervisor, Topology } from '@meridian/deploy'
 import {
   agentGrants,
+  CLAIMS_ON,
   createServerData,
   END_BLOCKER_SQL,
   findInstallation,
@@ -168,5 +169,9 @@ async function createTables(db: Database, { tables, keyType, create }: WorldPost
     await transaction(db, work, { search_path: 'public' })
   }
   // Migrations may have added, renamed and dropped tables since the first start.
-  await install(db, installed?.complete === true ? installed : tables, { keyType, adopt: position === 0 })
+  await install(db, installed?.complete === true ? installed : tables, {
+    keyType,
+    adopt: position === 0,
+    claims: CLAIMS_ON,
+  })
 }

@@ -5,6 +5,7 @@ import { watchPartitions } from '../assumptions/new-partitions.ts'
 import { SequenceWatch } from '../assumptions/sequences.ts'
 import { UncopyableRowWatch } from '../assumptions/uncopyable-rows.ts'
 import { AssumptionWatch } from '../assumptions/watch.ts'
+import { ClaimKeeper } from '../claims/claim-keeper.ts'
 import { NewTenants } from '../global/new-tenants.ts'
 import { Sweeper } from '../global/sweeper.ts'
 import { Coordinator } from '../mixed/coordinator.ts'
@@ -80,6 +81,12 @@ const mixedTransactions: Open = ({ session, reconciler: { peers } }, { config: {
   }
 }
 
+/** Keeps unique values unique in all regions. */
+const claims: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
+  const keeper = new ClaimKeeper({ session, peers, clock, log })
+  return { loops: [(signal) => keeper.run(signal)], breaches: () => keeper.notes }
+}
+
 /** Detects manual changes to tables, triggers, sequences and other objects, and repairs those that it can. */
 const assumptions: Open = ({ session, reconciler: { peers } }, { config: { database, clock, log } }) => {
   const watch = new AssumptionWatch({ session, clock, log })
@@ -140,6 +147,7 @@ export const FEATURES: readonly Open[] = [
   quarantine,
   globalTables,
   mixedTransactions,
+  claims,
   assumptions,
   uncopyableRows,
   materializedViews,

@@ -37,19 +37,25 @@ export interface Tables {
   readonly setting?: string
   /** Never in the file. Tombstones of deleted global rows are streamed, as one more global table. */
   readonly hasTombstones?: boolean
+  /** Never in the file. The claims of unique values are streamed, as one more global table. */
+  readonly hasClaims?: boolean
 }
 
 /** The table with the keys of deleted global rows, from which other regions run their ON DELETE actions. */
 export const TOMBSTONES: QualifiedName = { schema: 'meridian', name: 'tombstone' }
+
+/** The table that reserves each unique value for one tenant in all regions. */
+export const CLAIMS: QualifiedName = { schema: 'meridian', name: 'claim' }
 
 /** The tables that are fenced and streamed. A global one has the column {@link NO_TENANT}. */
 export const copiedTables = ({
   tables,
   global = [],
   hasTombstones,
-}: Pick<Tables, 'tables' | 'global' | 'hasTombstones'>): ShardedTable[] => [
+  hasClaims,
+}: Pick<Tables, 'tables' | 'global' | 'hasTombstones' | 'hasClaims'>): ShardedTable[] => [
   ...tables,
-  ...[...global, ...(hasTombstones ? [TOMBSTONES] : [])].map(({ schema, name }) => ({
+  ...[...global, ...(hasTombstones ? [TOMBSTONES] : []), ...(hasClaims ? [CLAIMS] : [])].map(({ schema, name }) => ({
     schema,
     name,
     column: NO_TENANT,

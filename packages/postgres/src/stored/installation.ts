@@ -5,7 +5,7 @@ import type { Database } from '../db/connection.ts'
 import { NO_TENANT } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
-import { TOMBSTONES } from '../db/tables-file.ts'
+import { CLAIMS, TOMBSTONES } from '../db/tables-file.ts'
 import type { Tables } from '../db/tables-file.ts'
 
 // Reads what `meridian postgres install` has recorded in a database: the version of Meridian's schema, and the kind of each
@@ -34,6 +34,8 @@ export interface Installation extends Tables {
 
 const isTombstoneTable = ({ schema, name }: QualifiedName): boolean =>
   schema === TOMBSTONES.schema && name === TOMBSTONES.name
+
+const isClaimTable = ({ schema, name }: QualifiedName): boolean => schema === CLAIMS.schema && name === CLAIMS.name
 
 /** Undefined if nothing is installed. @throws MeridianError VERSION_MISMATCH if a later version has installed it. */
 export async function findInstallation(db: Database): Promise<Installation | undefined> {
@@ -75,8 +77,11 @@ export async function findInstallation(db: Database): Promise<Installation | und
       column === null || column === NO_TENANT ? [] : [{ ...table, column }],
     ),
     shared: listed.flatMap(({ column, ...table }) => (column === null ? [table] : [])),
-    global: listed.flatMap(({ column, ...table }) => (column === NO_TENANT && !isTombstoneTable(table) ? [table] : [])),
+    global: listed.flatMap(({ column, ...table }) =>
+      column === NO_TENANT && !isTombstoneTable(table) && !isClaimTable(table) ? [table] : [],
+    ),
     ...(listed.some(isTombstoneTable) && { hasTombstones: true }),
+    ...(listed.some(isClaimTable) && { hasClaims: true }),
     local: more?.local ?? [],
     ...(more?.setting && { setting: more.setting }),
   }

@@ -4,6 +4,7 @@ import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import { wholeNumber } from '../../input/whole-number.ts'
 import type { AdoptOptions } from './adopt.ts'
+import type { ClaimsOptions } from './claims.ts'
 import { duration, lockTimeout, statementTimeout } from './duration-options.ts'
 import type { ForceOptions } from './force.ts'
 import type { InspectOptions } from './inspect.ts'
@@ -32,6 +33,7 @@ export function addPostgresCommands(program: Command): Command {
   addVerifyCommand(postgres)
   addRepairCommands(postgres)
   addReadChecksCommand(postgres)
+  addClaimsCommand(postgres)
   addForceCommands(postgres)
   withExamples(postgres, 'meridian postgres check postgres://agent@db/shop --tables shop.yaml')
   return postgres
@@ -192,6 +194,29 @@ function addReadChecksCommand(postgres: Command): void {
       (await import('./read-checks.ts')).runReadChecks(contextOf(self), named, options),
     )
   withExamples(checks, 'meridian postgres read-checks shop --on')
+}
+
+function addClaimsCommand(postgres: Command): void {
+  const claims = onDatabases(
+    postgres,
+    'claims',
+    'Show or switch the claims that keep values unique in all regions.',
+    'A unique index without the tenant column sees only the rows of its own database. With claims, the home also records ' +
+      'a hash of each value, and refuses a second writer. Name all databases of the keyspace.',
+  )
+  claims
+    .option('--on', 'switch them on; all agents and proxies must be upgraded')
+    .option('--off', 'switch them off: two regions may then accept the same value')
+    .option('--exempt <index...>', 'do not claim the values of these indexes, such as random tokens')
+    .option('--include <index...>', 'end the exemption of these indexes')
+    .action(async (named: string[], options: ClaimsOptions, self: Command) =>
+      (await import('./claims.ts')).runClaims(contextOf(self), named, options),
+    )
+  withExamples(
+    claims,
+    'meridian postgres claims shop --on',
+    'meridian postgres claims shop --exempt api_keys_token_key',
+  )
 }
 
 function addRepairCommands(postgres: Command): void {

@@ -6,7 +6,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { formatTable, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { SESSION_SETTINGS } from '../../db/session-settings.ts'
-import { TOMBSTONES } from '../../db/tables-file.ts'
+import { CLAIMS, TOMBSTONES } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import { identityFindings } from '../../setup/check/identity-findings.ts'
@@ -14,6 +14,8 @@ import { findReplicatedTable, findSharded } from '../../setup/check/table-findin
 import { childPlans } from '../../setup/children/child-steps.ts'
 import { withInstalledVia } from '../../setup/children/find-children.ts'
 import { fenceSteps } from '../../setup/install/install.ts'
+import { migrateClaimsSql } from '../../stored/claims/index-sql.ts'
+import { readClaimSettings } from '../../stored/claims/settings.ts'
 import { TRUNCATE_TRIGGER } from '../../stored/fence/fence-sql.ts'
 import { hasGlobalRows } from '../../stored/global/global-triggers.ts'
 import { ASSERT_TOMBSTONES } from '../../stored/global/tombstone-sql.ts'
@@ -127,6 +129,8 @@ export async function settle(
   const gainsTombstones =
     !installation.hasTombstones && (await hasGlobalRows(db, { ...installation, tables: tenantTables }))
   if (gainsTombstones) await run(listSql({ ...TOMBSTONES, kind: 'global' }))
+  const gainsClaims = gainsTombstones && (await readClaimSettings(db))?.wasOn === true
+  if (gainsClaims) await run(listSql({ ...CLAIMS, kind: 'global' }))
   const redefined = await rows<ShardedTable & { isFenced: boolean }>(
     db,
     `select nspname as schema, relname as name, tenant_column as column,
@@ -139,9 +143,13 @@ export async function settle(
   if (children.length > 0) await fillChildren(db, tenantTables, children, run)
   if (tables.length > 0) await ensureReplicaIdentity(db, keyType, tables, run)
   for (const table of tables) for (const { sql } of await fenceSteps(db, keyType, table)) await run(sql)
+  if (installation.hasClaims || gainsClaims)
+    await run(migrateClaimsSql(lockedSql(`in ('RowExclusiveLock', 'AccessExclusiveLock')`)))
   const altersSequences = await returnSequences(db, before, offset)
   // Nothing else has changed the list of tables since it was read.
-  const settled: Installation = gainsTombstones ? { ...installation, hasTombstones: true } : installation
+  const settled: Installation = gainsTombstones
+    ? { ...installation, hasTombstones: true, hasClaims: gainsClaims }
+    : installation
   await republish(db, before, settled)
   return { installation: settled, statements, altersSequences }
 }

@@ -2,6 +2,7 @@ import { RESERVED_ROLE } from '../../db/connection-slots.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName } from '../../db/quoting.ts'
+import { CLAIMS_ON, readClaimSettings } from '../../stored/claims/settings.ts'
 import { check } from '../check/check.ts'
 import type { Checked } from '../check/check.ts'
 import type { Finding } from '../check/finding.ts'
@@ -139,12 +140,15 @@ async function installAll(
   report: Report,
 ): Promise<void> {
   const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
+  const model = members.find((_, at) => checked[at]?.installed)
+  const claims = model === undefined ? CLAIMS_ON : await readClaimSettings(model.own)
   for (const [at, { name, agent, own, db }] of members.entries()) {
     if (serving?.has(agent) === true) continue
     const { keyType, hasRows } = checked[at] ?? {}
     if (keyType === undefined) throw new Error(`assertion: ${name} passed without a key type`)
     await install(own, tables, {
       keyType,
+      claims,
       adopt: hasRows === true || (isEmpty && at === 0),
       ...(lockTimeoutMs !== undefined && { timeoutMs: lockTimeoutMs }),
       onStep: ({ title }) => report(name, title),

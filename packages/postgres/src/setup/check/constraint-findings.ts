@@ -2,6 +2,7 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { NO_TENANT } from '../../db/keys.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
+import { claimedIndexesOf } from '../../stored/claims/settings.ts'
 import { findInstallation } from '../../stored/installation.ts'
 import type { ReplicatedTable } from '../catalog.ts'
 import { readRowConstraints } from '../row-constraints.ts'
@@ -19,7 +20,7 @@ export async function uniqueFindings(db: Database, table: ReplicatedTable): Prom
   const { tenant } = table
   // A table without a tenant column is global, and only one region writes it.
   if (tenant === undefined) return []
-  return (await readUniqueRules(db, table)).flatMap((rule) => {
+  const rules = (await readUniqueRules(db, table)).filter((rule) => {
     const equal = table.columns.filter(({ name }) => rule.equalColumns.includes(name))
     // Sequences get another offset in each region. A uuid counts only as a generated primary key: any other may come from a
     // client, or from another system.
@@ -28,13 +29,18 @@ export async function uniqueFindings(db: Database, table: ReplicatedTable): Prom
     )
     // A child table gets its tenant through the foreign key `via`, so rows with the same parent have the same tenant.
     const isOfOneParent = table.via?.key.columns.every((name) => rule.equalColumns.includes(name)) === true
-    if (isDistinct || isOfOneParent || rule.isInherited) return []
+    return !isDistinct && !isOfOneParent && !rule.isInherited
+  })
+  const claimed = rules.length === 0 ? [] : await claimedIndexesOf(db, quoteTable(table))
+  return rules.flatMap((rule) => {
+    if (claimed.includes(rule.name)) return []
+    const unless = rule.isExclusion ? '' : ', unless `meridian postgres claims` protects it'
     const lack = rule.isExclusion ? `${tenant.name} WITH =` : tenant.name
     const what = rule.isExclusion ? 'rows that conflict' : 'the same value'
     const effect = rule.isDeferrable
       ? 'both rows reach every database, because it is deferrable. Only check and verify show that'
       : 'standbys stop following these tenants'
-    const message = `lacks ${lack}, so it holds only within a region. If two regions write ${what}, ${effect}.`
+    const message = `lacks ${lack}, so it holds only within a region${unless}. If two regions write ${what}, ${effect}.`
     const found = warning('unique-across-tenants', formatTable(rule.table), `${rule.name} ${message}`)
     return inGeneral(found, `has a constraint or an index that ${message}`, rule.name)
   })

@@ -8,6 +8,8 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
 import type { ShardedTable, Tables } from '../../db/tables-file.ts'
 import { agentSql } from '../../stored/agent-sql.ts'
+import { readClaimSettings, storeClaimSettingsSql } from '../../stored/claims/settings.ts'
+import type { ClaimSettings } from '../../stored/claims/settings.ts'
 import {
   fenceSql,
   ROW_TRIGGERS,
@@ -42,6 +44,8 @@ export interface InstallOptions extends StepOptions {
    * decides this.
    */
   readonly adopt?: boolean
+  /** Whether unique values are claimed. Only the first installation uses this. By default, the agent asks the other databases. */
+  readonly claims?: ClaimSettings | undefined
 }
 
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
@@ -53,7 +57,8 @@ export async function install(db: Database, tables: Tables, options: InstallOpti
  * Plans the installation. Each table has its own transaction, because a single one would hold one lock while it waits for
  * the next.
  */
-export async function installSteps(db: Database, file: Tables, { keyType, adopt }: InstallOptions): Promise<Step[]> {
+export async function installSteps(db: Database, file: Tables, options: InstallOptions): Promise<Step[]> {
+  const { keyType, adopt } = options
   const before = await findInstallation(db)
   if (before !== undefined && (before.keyspace !== file.keyspace || before.keyType !== keyType)) {
     throw new MeridianError(
@@ -65,7 +70,11 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
-  const initialRows = before === undefined ? [insertInstallation, ...(adopt ? [unclaimed] : [])] : []
+  const claims = before === undefined ? options.claims : await readClaimSettings(db)
+  const initialRows =
+    before === undefined
+      ? [insertInstallation, ...(adopt ? [unclaimed] : []), ...(claims ? [storeClaimSettingsSql(claims)] : [])]
+      : []
   // What an administrator adds must belong to the agent's role too.
   const asOwner = await value<string>(
     db,
@@ -81,7 +90,8 @@ export async function installSteps(db: Database, file: Tables, { keyType, adopt 
   const steps = before?.isOutdated
     ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
     : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...initialRows)]
-  const copied = copiedTables({ ...file, hasTombstones: await hasGlobalRows(db, file) })
+  const hasTombstones = await hasGlobalRows(db, file)
+  const copied = copiedTables({ ...file, hasTombstones, hasClaims: hasTombstones && claims?.wasOn === true })
   const children = await childPlans(db, file.tables)
   for (const table of copied) {
     if (!children.some((child) => quoteTable(child.table) === quoteTable(table)))

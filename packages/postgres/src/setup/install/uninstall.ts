@@ -143,7 +143,8 @@ async function dropSchema(db: Database): Promise<Step> {
     return ids.length === 0 ? [] : [`drop ${kind} ${ids.map(({ id }) => id).join(', ')};`]
   }
   // These functions refer to a table, and the triggers of tables refer to other functions.
-  const isFirst = (name: string): boolean => ['open_token', 'next_mark', 'await_news', 'apply_news'].includes(name)
+  const isFirst = (name: string): boolean =>
+    ['open_token', 'next_mark', 'await_news', 'apply_news', 'settle_claim'].includes(name)
   const drops = [
     ...drop('function', isFirst),
     ...drop('table'),

@@ -101,6 +101,10 @@ declare
   obstacle text;
 begin
   if ${IS_NOTING} then return true; end if;
+  -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
+  if relation = to_regclass('meridian.claim') then
+    if meridian.claims_for(null) then return meridian.admit(${quoteText(homeTenant(type))}::${type}); end if;
+  end if;
   if strpos(current_setting('meridian.globals', true), entry) > 0 then return false; end if;
   perform set_config('meridian.globals', concat(current_setting('meridian.globals', true), entry), true);
   if is_first then

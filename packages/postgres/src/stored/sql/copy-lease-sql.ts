@@ -22,7 +22,7 @@ export interface CopyStatus {
    * - `owner`: its fence has every range. `ageMs` is 0 if all are open under a lease.
    * - `complete`: it follows the owners of the others.
    * - `coming`: it has, or is getting, rows of every range, but some copy does not follow its owner now.
-   * - `absent`: it keeps no copy of some range.
+   * - `absent`: it keeps no copy of some range, or has set a tenant aside because it cannot apply one of its rows.
    */
   readonly state: 'owner' | 'complete' | 'coming' | 'absent'
   /** In the states `owner` and `complete`: the database has every commit that is older than this. */
@@ -112,9 +112,10 @@ begin
   if known ->> 'versions' = versions then return known; end if;
   with parts as (
     select start_key, end_key, id is null or state = 'open' as counts, null as stream, lease from meridian.shard
-    union all select start_key, end_key, document ->> 'state' = 'following' and document -> 'refusal' is null
+    union all select start_key, end_key, document ->> 'state' = 'following'
         and document #> '{unproven,difference}' is null, coalesce(stream, ''), null
-      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies where document is not null
+      from (select *, lead(start_key, 1, '') over (order by start_key) as end_key from meridian.copy) copies
+      where document is not null and document -> 'refusal' is null
   ), spans as (
     select *, encode(start_key, 'hex') collate "C" as a, coalesce(nullif(encode(end_key, 'hex'), ''), 'g') collate "C" as b from parts
   )

@@ -46,6 +46,7 @@ begin
   end if;
   if mode = 'O' then return; end if;
 
+  perform meridian.note_unclaimed(target);
   foreach tenant in array tenants loop
     execute format('select meridian.admit(%L)', tenant);
   end loop;

@@ -44,6 +44,7 @@ begin
   elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
     return;
   end if;
+  perform meridian.note_unclaimed(0);
   is_first := meridian.admit(tenant::${type});
   if is_first and checks_commit then
     insert into meridian.replica_write default values returning ctid into scheduled;

@@ -4,6 +4,7 @@ import type { Database } from '../../db/connection.ts'
 import { byStart, keysOf } from '../../db/key-sets.ts'
 import { keyOfTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
+import { CLAIMS } from '../../db/tables-file.ts'
 import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { newId } from '../../stored/names.ts'
@@ -147,7 +148,8 @@ export async function* decode<P extends Part>(
     else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
     else if ('oid' in message) {
       const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
-      if (relation === undefined) continue
+      // The agents rebuild the claims of unique values from the rows.
+      if (relation === undefined || (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name)) continue
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         for (const part of partsOf(change, keyType, parts)) {

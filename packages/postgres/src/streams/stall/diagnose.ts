@@ -33,7 +33,7 @@ async function progressOf(db: Database, subscription: number): Promise<Progress 
         'lsn', case srsubstate when '${STATES.catchingUp}' then ${await originProgressSql(db, `s.oid || '_' || srrelid`)} end)
       from pg_subscription_rel join pg_class c on c.oid = srrelid join pg_namespace n on n.oid = relnamespace
         left join pg_stat_get_subscription(null) w on w.subid = srsubid and w.relid = srrelid left join pg_stat_activity a using (pid)
-      where srsubid = s.oid and (nspname <> 'meridian' or relname = 'tombstone') order by a.backend_start desc) as tables
+      where srsubid = s.oid and (nspname <> 'meridian' or relname in ('tombstone', 'claim')) order by a.backend_start desc) as tables
     from pg_subscription s where s.oid = $1`
   return (await rows<Progress>(db, sql, [subscription]))[0]
 }

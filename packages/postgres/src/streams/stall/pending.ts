@@ -65,8 +65,9 @@ export async function* pendingChanges(
         if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
         if (!('oid' in message)) continue
         const table = relations.get(message.oid)
-        // Stop at the mark. `meridian.tombstone` holds no marks, and is replicated like an application's table.
-        if (table === undefined || (table.schema === 'meridian' && table.name !== 'tombstone')) return yield batch
+        // Stop at the mark. Tombstones and claims are no marks, and are replicated like an application's rows.
+        if (table === undefined || (table.schema === 'meridian' && !['tombstone', 'claim'].includes(table.name)))
+          return yield batch
         const { kind, before, after = [] } = message
         const names = table.columns.map(({ name }) => name)
         const key = (before?.values ?? after).map((text, at) => (table.columns[at]?.isKey ? text : undefined))

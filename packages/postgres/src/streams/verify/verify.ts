@@ -6,7 +6,7 @@ import { holds, union } from '../../db/key-sets.ts'
 import { NO_TENANT, rangeIndexSql, rangesCondition } from '../../db/keys.ts'
 import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
-import { copiedTables, TOMBSTONES } from '../../db/tables-file.ts'
+import { CLAIMS, copiedTables, TOMBSTONES } from '../../db/tables-file.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
 import type { Relation } from '../../setup/catalog.ts'
@@ -155,9 +155,10 @@ export async function verify(databases: ReadonlyMap<string, Database>, options: 
     duplicates.push(...(await duplicatesIn(member, differentMax)))
   }
   const withoutStandby = owned.map(({ id }) => id).filter((id) => !followed.has(id))
-  // Users expect to see only their own tables, so Meridian's table of tombstones is shown only if it differs.
+  // Users expect to see only their own tables, so Meridian's tombstones and claims are shown only if they differ.
   const shown = comparisons.filter(
-    ({ table, different, hasMore }) => table !== formatTable(TOMBSTONES) || different.length > 0 || hasMore,
+    ({ table, different, hasMore }) =>
+      ![TOMBSTONES, CLAIMS].map(formatTable).includes(table) || different.length > 0 || hasMore,
   )
   return { comparisons: shown, withoutStandby, unchecked, duplicates, orphans, cascades, unlisted }
 }

@@ -54,7 +54,7 @@ export function replicationFindings(schema: Schema, table: Table, keyType: KeyTy
     .map((key) =>
       warning(
         'unique-across-tenants',
-        `${key.name} lacks ${tenantColumn}, so it holds only within a region. If two regions write the same value, standbys stop following these tenants.`,
+        `${key.name} lacks ${tenantColumn}, so it holds only within a region, unless \`meridian postgres claims\` protects it. If two regions write the same value, standbys stop following these tenants.`,
       ),
     )
   return [...identityFindings(table), ...keys, ...uniquenessWarnings]

@@ -31,7 +31,9 @@ export async function tableDigests(db: Database): Promise<TableDigests> {
          from pg_constraint where conrelid = c.oid and contype in ('c', 'f', 'p', 'u', 'x') and conparentid = 0
        union all select format('%s %s %s', pg_get_indexdef(indexrelid), indisvalid, indisreplident) from pg_index where indrelid = c.oid
        union all select relreplident::text) as parts
-     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.listed_table)`,
+     from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.listed_table)
+       -- Switching claims on is no change of the application's schema.
+       and (nspname, relname) <> ('meridian', 'claim')`,
   )
   return Object.fromEntries(
     tables.map((table) => [formatTable(table), sha256(JSON.stringify(table.parts.toSorted())).slice(0, 16)]),

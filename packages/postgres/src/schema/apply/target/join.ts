@@ -9,6 +9,7 @@ import { refused } from '../../../setup/check/finding.ts'
 import type { Finding } from '../../../setup/check/finding.ts'
 import { foreignKeyFindings } from '../../../setup/check/foreign-key-findings.ts'
 import { findReplicatedTable, findSharded, tableFindings } from '../../../setup/check/table-findings.ts'
+import { streamClaims } from '../../../setup/install/claims.ts'
 import { fenceSteps } from '../../../setup/install/install.ts'
 import { readInstallation } from '../../../stored/installation.ts'
 import { withShortLockWait } from '../../../stored/table-locks.ts'
@@ -90,6 +91,7 @@ async function streamTombstones(db: Database): Promise<void> {
   if (hasTombstones || global.length === 0) return
   for (const { sql } of await fenceSteps(db, keyType, { ...TOMBSTONES, column: NO_TENANT })) await db.query(sql)
   await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(TOMBSTONES), NO_TENANT])
+  await streamClaims(db)
 }
 
 async function revealSql(context: SchemaContext, table: Hidden): Promise<string[]> {

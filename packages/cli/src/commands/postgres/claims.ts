@@ -1,0 +1,75 @@
+import { readClaimSettings, readClaimStates, readInstallation, switchClaims } from '@meridian/postgres'
+import type { ClaimState, Database } from '@meridian/postgres'
+import { MeridianError } from '@meridian/topology'
+import { printable } from '../../print/printable.ts'
+import type { CommandContext } from '../../program/program.ts'
+import { withDatabases } from './databases.ts'
+import type { DatabaseOptions } from './databases.ts'
+
+export interface ClaimsOptions extends DatabaseOptions {
+  readonly on?: boolean
+  readonly off?: boolean
+  readonly exempt?: readonly string[]
+  readonly include?: readonly string[]
+}
+
+const TEXTS: Readonly<Record<ClaimState['state'], string>> = {
+  claimed: 'is claimed',
+  filling: 'is being filled by the agent. If that lasts, see meridian status',
+  exempt: 'is exempt',
+  off: 'is not protected: claims are off',
+  unprotected: 'is not protected: ',
+}
+
+export async function runClaims(
+  context: CommandContext,
+  named: readonly string[],
+  options: ClaimsOptions,
+): Promise<void> {
+  const { on, off, exempt, include } = options
+  if (on && off) throw new MeridianError('INVALID_ARGUMENT', 'give only one of --on and --off')
+  await withDatabases(context, named, options, async (all) => {
+    for (const db of all.values()) await readInstallation(db)
+    if (on || off || exempt || include) await change([...all.values()], options)
+    const databases = await Promise.all(
+      [...all].map(async ([database, db]) => ({
+        database,
+        isOn: (await readClaimSettings(db))?.isOn === true,
+        indexes: await readClaimStates(db),
+      })),
+    )
+    context.terminal.show(
+      () => ({ databases }),
+      () =>
+        databases
+          .flatMap(({ database, isOn, indexes }) => [
+            `${database}: claims are ${isOn ? 'on' : 'off'}.${indexes.length === 0 ? ' No index needs them.' : ''}`,
+            ...indexes.map(({ index, state, reason }) => `  ${index} ${TEXTS[state]}${reason ?? ''}`),
+          ])
+          .map((line) => printable(line)),
+    )
+  })
+}
+
+/** Gives all databases the same settings, also if an earlier run was interrupted. */
+async function change(all: readonly Database[], { on, off, exempt = [], include = [] }: ClaimsOptions): Promise<void> {
+  const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
+  const exempted = before.flatMap((each) => each.exempt)
+  const known = new Set([
+    ...exempted,
+    ...(await Promise.all(all.map(readClaimStates))).flat().map(({ index }) => index),
+  ])
+  const unknown = [...exempt, ...include].find((index) => !known.has(index))
+  if (unknown !== undefined)
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      `${unknown} is not an index that needs claims. Without options, this command lists them`,
+    )
+  const isOn = on === true || (!off && before.some((each) => each.isOn))
+  const settings = {
+    isOn,
+    wasOn: isOn || before.some(({ wasOn }) => wasOn),
+    exempt: [...new Set([...exempted, ...exempt])].filter((index) => !include.includes(index)),
+  }
+  for (const db of all) await switchClaims(db, settings)
+}

@@ -1,0 +1,206 @@
+import type { Clock, Logger } from '@meridian/loop'
+import { counted, getOrInsert, MeridianError, messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { askPeer } from '../assumptions/ask-peer.ts'
+import { rows, transaction, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { Connections, connectUntil } from '../db/connections.ts'
+import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
+import { HASH_KEY } from '../stored/claims/claim-sql.ts'
+import { readClaimSettings } from '../stored/claims/settings.ts'
+import type { Peer } from '../stored/peers.ts'
+import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
+import type { Session } from '../streams/session.ts'
+import { repairClaims } from './repair.ts'
+import type { Repaired } from './repair.ts'
+import { readClaimStates, unprotectedLines } from './states.ts'
+
+// A claim is a global row that reserves a unique value for one tenant. A trigger writes it together with the row, but the two
+// can still come to differ. Example: a takeover loses the row with the slug `summit`, while the home (the database that owns
+// the global rows) keeps its claim, and so refuses that slug for ever. So each agent compares the claims of its own tenants
+// with their rows: at its start, after a change of ownership or a migration, and after a write that could not claim.
+
+const POLL_EVERY_MS = 1_000
+/** The pause as a multiple of a poll's duration, because a repair reads whole tables. */
+const REST_PER_WORK = 4
+const PEER_MS_MAX = 30_000
+/** A failure that lasts longer than this is reported in the status. */
+const PATIENCE_MS = 30_000
+
+interface Facts {
+  /** Changes with the tables, their unique indexes and the settings of claims. */
+  readonly schema: string
+  /** Changes with the ranges of this database, the owner of the global rows, and the key of the hashes. */
+  readonly ownership: string
+  /** Null if claims were never switched on or off. */
+  readonly wasOn: boolean | null
+  readonly commitObstacle: string | null
+  readonly isPaused: boolean
+  /** Whether the database owns tenants, and has a running lease for all of them. */
+  readonly isOwner: boolean
+  readonly isHome: boolean
+  readonly home: NodeId | null
+  readonly hasKey: boolean
+  /** The indexes that were written without their claims since the last poll. */
+  readonly written: readonly string[]
+  /**
+   * For each claimed index, a text that changes with its definition and its trigger. It changes once more when the
+   * transactions have ended that were writing before the index was claimed.
+   */
+  readonly versions: Readonly<Record<string, string>>
+}
+
+const FACTS = `with noted as (delete from meridian.unclaimed_write returning relation)
+select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select xmin from meridian.claim_settings),
+    (select sum(hashtext(concat(indexrelid::regclass, i.xmin))) from pg_index i join meridian.listed_table on relation = indrelid where indisunique)) as schema,
+  concat_ws(' ', (select version from meridian.fence), home #>> '{position,term}', hashtext(${HASH_KEY}::text)) as ownership,
+  (select was_on from meridian.claim_settings) as "wasOn", (select commit_obstacle from meridian.claim_settings) as "commitObstacle",
+  ${MIGRATION_PAUSES} as "isPaused",
+  case when exists (select from meridian.listed_table where relation = 'meridian.claim'::regclass) then (
+    select every(coalesce(meridian.lease_end(lease) > meridian.now_ms(), false))
+    from (select distinct lease from meridian.shard where state <> 'closed') leases) end is true as "isOwner",
+  meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, ${HASH_KEY} is not null as "hasKey",
+  array(select name from meridian.claimed_index c where exists (select from noted n where n.relation in (0, c.relation))) as written,
+  (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
+   from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
+from (select (select document from meridian.copy where start_key = '') as home) copy`
+
+const OBSTACLE = 'select meridian.mixed_obstacle(null)'
+const STORE_OBSTACLE = 'update meridian.claim_settings set commit_obstacle = $1'
+
+/** The indexes that have claims, found without reading all claims. */
+const WITH_CLAIMS = `with recursive found (name) as (select '' collate "C"
+  union all select (select min(index_name) from meridian.claim where index_name > name) from found where name is not null)
+  select name from found where name <> ''`
+
+export interface ClaimKeeperOptions {
+  readonly session: Pick<Session, 'forSteps' | 'state'>
+  readonly peers: ReadonlyMap<NodeId, Peer>
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** The agent's job that fills and repairs claims, and reports duplicates and unprotected indexes. */
+export class ClaimKeeper {
+  readonly #options: ClaimKeeperOptions
+  readonly #homes = new Map<Peer, Connections>()
+  readonly #askedPeers = new Set<NodeId>()
+  /** The indexes whose claims may differ from the rows. */
+  readonly #due = new Set<string>()
+  /** The warning for each index with duplicates. It is undefined the first time, when the other claim may just be outdated. */
+  readonly #duplicates = new Map<string, string | undefined>()
+  #schema: string | undefined
+  #last: Facts | undefined
+  #unprotected: readonly string[] = []
+  #failure: { readonly text: string; readonly sinceMs: number } | undefined
+
+  constructor(options: ClaimKeeperOptions) {
+    this.#options = options
+  }
+
+  get notes(): (string | undefined)[] {
+    const { text, sinceMs = Infinity } = this.#failure ?? {}
+    const isLasting = this.#options.clock.nowMs() - sinceMs > PATIENCE_MS
+    return [...this.#duplicates.values(), ...this.#unprotected, isLasting ? text : undefined]
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { session, clock, log } = this.#options
+    for (;;) {
+      const begunMs = clock.nowMs()
+      let restMs = 0
+      try {
+        await session.forSteps.use((db) => this.#poll(db, signal))
+        this.#failure = undefined
+        restMs = REST_PER_WORK * (clock.nowMs() - begunMs)
+      } catch (error) {
+        signal.throwIfAborted()
+        const text = `the claims of unique values cannot be brought up to date: ${messageOf(error)}`
+        if (text !== this.#failure?.text) log.info({ reason: messageOf(error) }, 'cannot repair the claims yet')
+        this.#failure = { text, sinceMs: this.#failure?.sinceMs ?? begunMs }
+      }
+      await clock.sleep(Math.max(POLL_EVERY_MS, restMs), signal)
+    }
+  }
+
+  async #poll(db: Database, signal: AbortSignal): Promise<void> {
+    const [facts] = (await db.query<Facts>({ name: 'meridian claims', text: FACTS })).rows
+    if (facts === undefined) return
+    for (const index of facts.written) this.#due.add(index)
+    if (facts.isPaused) return
+    if (facts.wasOn === null) await this.#inheritSettings(db, signal)
+    if (facts.schema !== this.#schema || facts.written.length > 0) {
+      if (facts.wasOn) await refreshClaimed(db)
+      const states = await transaction(db, () => readClaimStates(db), { lock_timeout: '50ms' })
+      this.#unprotected = unprotectedLines(states, facts.wasOn !== null, this.#options.session.state.keyspace)
+      this.#schema = facts.schema
+    }
+    if (!facts.isOwner) return this.#duplicates.clear()
+    await this.#findDue(db, facts)
+    if (this.#due.size + Object.keys(facts.versions).length === 0) return
+    await (facts.isHome ? this.#workAtHome(db, facts) : this.#workAway(db, facts, signal))
+  }
+
+  async #workAtHome(db: Database, facts: Facts): Promise<void> {
+    if (facts.commitObstacle !== null) await db.query(STORE_OBSTACLE, [null])
+    if (!facts.hasKey)
+      await db.query(`insert into meridian.claim select '', gen_random_uuid() where ${HASH_KEY} is null`)
+    await this.#repair(db, db, facts)
+  }
+
+  async #workAway(db: Database, facts: Facts, signal: AbortSignal): Promise<void> {
+    const { peers, session } = this.#options
+    const peer = facts.home === null ? undefined : peers.get(facts.home)
+    if (typeof peer?.state !== 'object' || !facts.hasKey)
+      throw new MeridianError('UNAVAILABLE', 'this database does not receive the claims of the home')
+    const work = async (home: Database): Promise<void> => {
+      const obstacle = (await value<string>(db, OBSTACLE)) ?? (await value<string>(home, OBSTACLE)) ?? null
+      if (obstacle !== facts.commitObstacle) await db.query(STORE_OBSTACLE, [obstacle])
+      if (this.#due.size === 0) return
+      await home.query('select meridian.ask_readers()')
+      if (!(await value(home, 'select meridian.await_readers($1)', [session.state.node])))
+        throw new MeridianError('UNAVAILABLE', 'this database lags behind the home')
+      await this.#repair(db, home, facts)
+    }
+    const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
+    const open = (): Connections => new Connections(() => connectUntil(peer.address, options, signal))
+    await getOrInsert(this.#homes, peer, open).use(work, peer.silence)
+  }
+
+  /** Gives a newly installed database the settings of its keyspace. Otherwise it would replicate other tables than its peers. */
+  async #inheritSettings(db: Database, signal: AbortSignal): Promise<void> {
+    for (const [node, peer] of this.#options.peers) {
+      if (this.#askedPeers.has(node) || typeof peer.state !== 'object') continue
+      const settings = await askPeer(peer.address, readClaimSettings, PEER_MS_MAX, signal)
+      if (settings !== undefined) return switchClaims(db, settings)
+      this.#askedPeers.add(node)
+    }
+  }
+
+  async #findDue(db: Database, facts: Facts): Promise<void> {
+    const isAllDue = facts.ownership !== this.#last?.ownership
+    if (isAllDue) for (const { name } of await rows<{ name: string }>(db, WITH_CLAIMS)) this.#due.add(name)
+    for (const index of Object.keys({ ...this.#last?.versions, ...facts.versions }))
+      if (isAllDue || facts.versions[index] !== this.#last?.versions[index]) this.#due.add(index)
+    this.#last = facts
+  }
+
+  async #repair(db: Database, home: Database, { versions }: Facts): Promise<void> {
+    for (const index of this.#due) {
+      const repaired = await repairClaims(db, home, index)
+      if (repaired.duplicates === 0) this.#duplicates.delete(index)
+      else this.#duplicates.set(index, this.#duplicates.has(index) ? duplicateText(index, repaired) : undefined)
+      if (repaired.changes + repaired.duplicates > 0) continue
+      await db.query(
+        `update meridian.claimed_index set is_filled = true where name = $1 and since::text = split_part($2, ' ', 1) and not is_filled`,
+        [index, versions[index]],
+      )
+      this.#due.delete(index)
+    }
+  }
+}
+
+function duplicateText(index: string, { duplicates, example }: Repaired): string {
+  const holders = example?.map((tenant) => (tenant === null ? 'a global row' : `tenant ${tenant}`)).join(' and ')
+  return `the unique index ${index} has ${counted(duplicates, 'value')} that another region has too, such as one of ${holders}. Change or delete one of the two rows`
+}

@@ -1,0 +1,35 @@
+import { rows } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+
+/** Whether claims protect a unique index in which tenants of different regions can conflict. */
+export interface ClaimState {
+  readonly index: string
+  /** `filling`: the agent has yet to claim some existing values, or has found duplicates among them. */
+  readonly state: 'claimed' | 'filling' | 'exempt' | 'off' | 'unprotected'
+  /** Why an index is `unprotected`. */
+  readonly reason: string | null
+}
+
+const STATES = `select name as index, state, case state when 'unprotected' then reason end as reason
+  from meridian.spanning_indexes() s left join meridian.claimed_index c using (name, definition) left join meridian.claim_settings on true,
+    coalesce(obstacle, case when not exists (select from meridian.listed_table where tenant_column = '') then 'the keyspace has no global table' end,
+      'outside the home, values are claimed only after their commit. ' || rtrim(commit_obstacle, '.')) reason,
+    lateral (select case when name = any(exempt) then 'exempt' when not is_on then 'off' when reason is not null then 'unprotected'
+      when is_on is null then 'off' when is_filled or not exists (select from meridian.shard) then 'claimed' else 'filling' end as state) judged order by 1`
+
+export const readClaimStates = (db: Database): Promise<ClaimState[]> => rows(db, STATES)
+
+const NAMES_MAX = 3
+
+/** The warnings for `status`, one for each reason. @param isDecided the operator or `init` has switched claims on or off */
+export function unprotectedLines(states: readonly ClaimState[], isDecided: boolean, keyspace: string): string[] {
+  const open = states.filter(({ state }) => state === 'unprotected' || (state === 'off' && !isDecided))
+  return [...Map.groupBy(open, ({ reason }) => reason)].map(([reason, some]) => {
+    const names = some.slice(0, NAMES_MAX).map(({ index }) => index)
+    const more = some.length > NAMES_MAX ? ` and ${some.length - NAMES_MAX} more` : ''
+    const command = `meridian postgres claims ${keyspace}`
+    const remedy =
+      reason === null ? `. Prevent that: ${command} --on` : `: ${reason}. To accept that: ${command} --exempt INDEX`
+    return `two regions can accept the same value in the unique index ${names.join(', ')}${more}${remedy}`
+  })
+}

@@ -1,0 +1,43 @@
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { NO_TENANT } from '../../db/keys.ts'
+import { quoteTable } from '../../db/quoting.ts'
+import type { QualifiedName } from '../../db/quoting.ts'
+import { CLAIMS } from '../../db/tables-file.ts'
+import { readClaimSettings, storeClaimSettingsSql } from '../../stored/claims/settings.ts'
+import type { ClaimSettings } from '../../stored/claims/settings.ts'
+import { readInstallation } from '../../stored/installation.ts'
+import { withShortLockWait } from '../../stored/table-locks.ts'
+import { fenceSteps } from './install.ts'
+
+// Switches claims on in a running database. A claim is a global row that reserves a unique value for one tenant in all regions.
+
+/** Stores the settings. The database's agent then creates the triggers, and claims the existing values. */
+export function switchClaims(db: Database, settings: ClaimSettings): Promise<void> {
+  return withShortLockWait(db, [], async () => {
+    await db.query(`set local lock_timeout = '10s'; ${storeClaimSettingsSql(settings)}`)
+    await streamClaims(db)
+    await db.query('select from meridian.refresh_claimed()')
+  })
+}
+
+/** Starts replicating the table of claims, once they are switched on and the keyspace has global rows. */
+export async function streamClaims(db: Database): Promise<void> {
+  const { keyType, hasTombstones, hasClaims } = await readInstallation(db)
+  if (hasClaims || !hasTombstones || (await readClaimSettings(db))?.wasOn !== true) return
+  for (const { sql } of await fenceSteps(db, keyType, { ...CLAIMS, column: NO_TENANT })) await db.query(sql)
+  await db.query('insert into meridian.listed_table values ($1, $2)', [quoteTable(CLAIMS), NO_TENANT])
+}
+
+/** Makes the list of claimed indexes and their triggers fit the schema. It fails if a table stays locked for a moment. */
+export async function refreshClaimed(db: Database): Promise<void> {
+  const refresh = (): Promise<(QualifiedName & { statement: string })[]> =>
+    rows(db, 'select * from meridian.refresh_claimed()')
+  for (const table of await withShortLockWait(db, [], refresh)) {
+    const create = async (): Promise<void> => {
+      // A migration or `uninstall` may have come first.
+      if ((await refresh()).some(({ statement }) => statement === table.statement)) await db.query(table.statement)
+    }
+    await withShortLockWait(db, [table], create, 'share row exclusive')
+  }
+}

@@ -1,0 +1,159 @@
+import { homeTenant } from '../../db/keys.ts'
+import type { KeyType } from '../../db/keys.ts'
+import { quoteText } from '../../db/quoting.ts'
+import { exactly } from '../fence/admit-sql.ts'
+import { IS_RUNNING } from '../fence/forced-sql.ts'
+import { IS_MIGRATING } from '../fence/migrating.ts'
+import { IS_TENTATIVE } from '../mixed/protocol.ts'
+import { CLAIMED_INDEX_SQL, SAME_TEXT } from './index-sql.ts'
+
+// Keeps a unique value unique in all regions. Example: tenant 7 in us-east and tenant 8 in eu-west both insert the slug
+// `summit`. Each local index accepts it, and neither region can then apply the other's row. So a trigger also writes a claim:
+// a row of the global table `meridian.claim`, with a keyed hash of the value. All global rows commit in one database, the
+// home, where the primary key of that table refuses the second writer.
+//
+// A writer that cannot commit global rows, such as a direct session away from the home, is only checked against the claims
+// that its database has. It leaves a note, and the database's agent then repairs the claims (`claims/claim-keeper.ts`).
+
+/** SQL for the key of the hashes. It is stored as a claim without an index, so that it replicates and fails over with them. */
+export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`
+
+/** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
+const TENTATIVE_MAX = 500
+
+/** SQL: this transaction decides about the tenant's claims. One that writes global rows away from the home decides about theirs. */
+const decidesSql = (tenant: string): string =>
+  `(meridian.claims_for(${tenant}) or ${tenant} is null and (${IS_TENTATIVE}) is true)`
+
+/** The table of claims, and the trigger function that maintains it. The script is idempotent. */
+export const claimSql = (type: KeyType): string => `
+-- Each write changes the stamp, so the home detects a write that was based on an outdated copy of the claim.
+create table if not exists meridian.claim (
+  index_name text collate "C",
+  hash uuid,
+  tenant ${type}${exactly(type)},
+  stamp uuid not null default gen_random_uuid(),
+  primary key (index_name, hash)
+);
+-- The tables that were written without their claims, or 0 for any table. It has no key, so writers never block each other.
+create unlogged table if not exists meridian.unclaimed_write (relation oid not null) with (vacuum_truncate = false);
+${CLAIMED_INDEX_SQL}
+create or replace function meridian.note_unclaimed(part oid) returns void language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+  entry text := concat(' ', part, ';');
+begin
+  if strpos(current_setting('meridian.unclaimed', true), entry) > 0 then return; end if;
+  perform set_config('meridian.unclaimed', concat(current_setting('meridian.unclaimed', true), entry), true);
+  insert into meridian.unclaimed_write select part where exists (select from meridian.claimed_index where part in (0, relation));
+end $$;
+grant execute on function meridian.note_unclaimed to public;
+
+create or replace function meridian.claim_hash(key uuid, index_name text, value text) returns uuid language sql stable
+  return encode(substr(sha256(uuid_send(key) || convert_to(index_name || value collate "C", 'UTF8')), 1, 16), 'hex')::uuid;
+
+-- Whether this database has the latest rows of the tenant, and so decides about its claims. NULL stands for the global rows.
+create or replace function meridian.claims_for(tenant ${type}) returns boolean language plpgsql stable as $$
+begin
+  tenant := coalesce(tenant, ${quoteText(homeTenant(type))});
+  return coalesce((select (high is null or tenant < high${exactly(type)}) and (id is null or state <> 'closed') from meridian.shard
+                   where low${exactly(type)} <= tenant order by low${exactly(type)} desc limit 1), false);
+end $$;
+
+-- Raises the error of the application's own index. Drivers parse the columns from the detail. The home does not know the value.
+create or replace function meridian.refuse_duplicate(index_name text) returns void language plpgsql as $$
+declare
+  r record;
+begin
+  select nspname, c.relname, x.relname as index,
+      (select string_agg(pg_get_indexdef(x.oid, k, true), ', ' order by k) from generate_series(1, indnkeyatts) k) as columns
+    into r from meridian.claimed_index i join pg_index on indexrelid = i.index join pg_class x on x.oid = indexrelid
+      join pg_class c on c.oid = indrelid join pg_namespace n on n.oid = c.relnamespace where i.name = index_name;
+  raise unique_violation using schema = concat(r.nspname), table = concat(r.relname), constraint = coalesce(r.index, index_name),
+    message = format('duplicate key value violates unique constraint "%s"', coalesce(r.index, index_name)),
+    detail = format('Key (%s)=(...) already exists.', r.columns),
+    hint = 'A row in another region has this value. ON CONFLICT does not see that row.';
+end $$;
+
+-- Whether this transaction can write one more claim for the tenant.
+create or replace function meridian.can_claim(tenant ${type}) returns boolean language plpgsql as $$
+declare
+  written integer := coalesce(nullif(current_setting('meridian.claims', true), ''), '0');
+begin
+  if tenant is null or meridian.claims_for(null) then return true; end if;
+  if written >= ${TENTATIVE_MAX} or not meridian.stays_for_tenant('meridian.claim') then return false; end if;
+  perform set_config('meridian.claims', (written + 1)::text, true);
+  return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ${IS_RUNNING});
+end $$;
+
+-- Gives the claim of one value to the tenant that has the value now, or deletes it. It reads the table, because nested triggers
+-- and deferrable constraints can report the changes of a value out of order. "image" is a row of "writer" with that value.
+create or replace function meridian.settle_claim(i meridian.claimed_index, value text, writer ${type}, image anyelement) returns void language plpgsql as $$
+declare
+  hashed uuid := meridian.claim_hash(${HASH_KEY}, i.name, value);
+  holder ${type};
+  is_held boolean;
+begin
+  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back.
+  if not ${decidesSql('writer')} then return; end if;
+  execute format($sql$select tenant, true from (%s offset 0) h where ${decidesSql(`tenant::${type}`)}
+      order by tenant::${type} is distinct from $2 limit 1$sql$, i.holders_sql)
+    into holder, is_held using image, writer;
+  if hashed is null or not meridian.can_claim(writer) then
+    perform meridian.refuse_duplicate(i.name) from meridian.claim
+      where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
+    perform meridian.note_unclaimed(i.relation);
+  elsif is_held then
+    -- Between tenants of this database, the application's own index decides.
+    insert into meridian.claim as c values (i.name, hashed, holder) on conflict (index_name, hash)
+      do update set tenant = excluded.tenant, stamp = excluded.stamp where ${decidesSql('c.tenant')};
+    if not found then perform meridian.refuse_duplicate(i.name); end if;
+  else
+    delete from meridian.claim where index_name = i.name and hash = hashed and ${decidesSql('tenant')};
+    -- The claim may still be on its way from the home.
+    if not found then perform meridian.note_unclaimed(i.relation); end if;
+  end if;
+end $$;
+
+-- Inserts a claim that a transaction has written away from the home.
+create or replace function meridian.insert_claim(image jsonb) returns void language plpgsql as $$
+declare
+  c meridian.claim := jsonb_populate_record(null::meridian.claim, image);
+begin
+  insert into meridian.claim select (c).* on conflict do nothing;
+  if found then return; end if;
+  perform meridian.refuse_duplicate(index_name) from meridian.claim
+    where (index_name, hash) = (c.index_name, c.hash) and (tenant = c.tenant) is not true;
+  -- The tenant's own earlier claim had not reached its database yet.
+  perform meridian.raise_conflict('a unique value');
+end $$;
+
+create or replace function meridian.claim_row() returns trigger language plpgsql security definer ${SAME_TEXT} set row_security = off as $$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  i meridian.claimed_index;
+  query text;
+  old_value text collate "C";
+  new_value text collate "C";
+  old_tenant ${type};
+  new_tenant ${type};
+begin
+  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
+  if ${IS_MIGRATING} then return null; end if;
+  for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
+    select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
+      from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
+      where relation = root and pg_get_indexdef(i.index) = i.definition;
+    if not found or current_setting('meridian.rows', true) = 'unfenced' then
+      perform meridian.note_unclaimed(root);
+      continue;
+    end if;
+    if tg_op <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
+    if tg_op <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
+    continue when (old_value, old_tenant) is not distinct from (new_value, new_tenant);
+    if old_value is not null then perform meridian.settle_claim(i, old_value, old_tenant, old); end if;
+    if new_value is not null then perform meridian.settle_claim(i, new_value, new_tenant, new); end if;
+  end loop;
+  return null;
+end $$;
+revoke all on function meridian.settle_claim, meridian.refresh_claimed from public;
+`

@@ -1,0 +1,134 @@
+import { join } from 'node:path'
+import { writeFile } from 'node:fs/promises'
+import { tempDir } from '@meridian/testkit'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+// Tenant 57 is in `eu`. The proxy, the home and all other tenants are in `us`. Each test continues from the one before.
+
+const servers = sharedServers(2)
+const stack = new AsyncDisposableStack()
+let regions, connect, startProxy, urls
+const DUPLICATE = { code: '23505', constraint: 'one_slug', table: 'events' }
+const take = (tenant: number, slug: string) => `insert into events (tenant, slug) values (${tenant}, '${slug}')`
+const claims = (flags = '') => regions.command(`postgres claims ${urls.join(' ')} ${flags}`.trim())
+
+/** Waits until these databases have exactly the claims of these tenants. */
+const claimed = (tenants: number[], index = 'one_slug', sites = regions.sites) =>
+  regions.until(`${index} has claims of ${tenants.join()}`, async () => {
+    const sql = 'select tenant from meridian.claim where index_name = $1 order by 1'
+    const found = await Promise.all(sites.map((site) => site.sql(sql, [index])))
+    return found.every((rows) => rows.map(({ tenant }) => tenant).join() === tenants.join())
+  })
+
+beforeAll(async () => {
+  const schema = `${SCHEMA}; create table events (tenant bigint, id uuid default gen_random_uuid(), primary key (tenant, id),
+    slug text constraint one_slug unique, host bigint references people on delete cascade);
+    create table visits (tenant bigint, token text primary key); alter table visits replica identity full`
+  const tables = ['accounts', 'members', 'events', 'visits']
+  ;({ regions, connect, startProxy } = await startReading(stack, servers, { database: 'claims', schema, tables }))
+  urls = regions.sites.map(({ database }) => database.url())
+  await regions.us.sql(take(2, 'bystander'))
+  await regions.until('the move', () => regions.command('tenant move shop/57 --to eu --force'), MOVE_ABORTED)
+  await regions.settled()
+  await regions.fenceOpen(regions.eu, 57)
+}, 400_000)
+afterAll(() => stack.disposeAsync())
+
+it('serves other tenants while a duplicate has set two tenants aside', async () => {
+  const { us, eu } = regions
+  await regions.noted(us, /two regions can accept the same value in .*one_slug.* claims shop --on/)
+  await Promise.all([us.sql(`begin; ${take(1, 'summit')}`), eu.sql(`begin; ${take(57, 'summit')}`)])
+  await Promise.all([us.sql('commit'), eu.sql('commit')])
+  const state = `select meridian.watch_copy(false, 0) ->> 'state' as state`
+  for (const site of regions.sites)
+    await regions.until('the copy is incomplete', async () => (await site.sql(state))[0].state === 'absent')
+  const app = await connect()
+  expect(await one(app, `select tenant::int from events where slug = 'bystander'`)).toBe(2)
+  await us.sql(`update events set slug = 'other' where tenant = 1`)
+  for (const site of regions.sites)
+    await regions.until('the copy is complete', async () => (await site.sql(state))[0].state === 'complete')
+})
+
+it('claims the existing values when it is switched on', async () => {
+  await expect(claims('--exempt nothing')).rejects.toThrow(/nothing is not an index/)
+  expect(await claims('--on --exempt accounts_code_key')).toContain('accounts_code_key is exempt')
+  await regions.until('the claims are filled', async () => (await claims()).match(/one_slug is claimed/g)?.length === 2)
+  await claimed([1, 2, 57])
+  await regions.settled()
+  expect(await regions.differences()).toEqual([])
+})
+
+it('gives a value to the first of two regions that commits it, and frees it with its row', async () => {
+  const [us, eu] = [await connect(), await (await startProxy('eu')).connect()]
+  await Promise.all([us.query('begin'), eu.query('begin')])
+  await Promise.all([us.query(take(1, 'race')), eu.query(take(57, 'race'))])
+  await us.query('commit')
+  await expect(eu.query('commit')).rejects.toMatchObject(DUPLICATE)
+  await claimed([1, 1, 2, 57])
+  await us.query(`delete from events where tenant = 1 and slug = 'race'`)
+  await claimed([1, 2, 57])
+
+  // A row without a tenant is claimed too, also where it is written away from the home.
+  for (const sql of ['begin', take(57, 'race'), `insert into visits values (null, 'a')`, 'commit']) await eu.query(sql)
+  await claimed([1, 2, 57, 57])
+  expect(await regions.us.sql(`select tenant from meridian.claim where index_name = 'visits_pkey'`)).toEqual([
+    { tenant: null },
+  ])
+  await eu.query(`delete from events where tenant = 57 and slug = 'race'`)
+  await claimed([1, 2, 57])
+
+  // One request to the home could not carry the claims of a large statement.
+  await eu.query(`insert into events (tenant, slug) select 57, 'bulk' || n from generate_series(1, 600) n`)
+  await claimed([1, 2, ...Array(601).fill(57)])
+  await eu.query(`delete from events where tenant = 57 and slug like 'bulk%'`)
+  await claimed([1, 2, 57])
+})
+
+it('refuses the value of a tenant whose rows may not be in this region', async () => {
+  await regions.until('the restriction', () => regions.command('tenant restrict shop/57 --to eu --force'), MOVE_ABORTED)
+  const isGone = async () => (await regions.us.sql('select from events where tenant = 57')).length === 0
+  await regions.until('the copy is deleted', isGone)
+  await expect((await connect()).query(take(1, 'summit'))).rejects.toMatchObject(DUPLICATE)
+})
+
+it('claims for a direct writer away from the home, and releases after a cascade', async () => {
+  await regions.eu.sql(`insert into events (tenant, slug, host) values (57, 'direct', 2)`)
+  await claimed([1, 2, 57, 57])
+  await regions.us.sql('delete from people where id = 2')
+  await claimed([1, 2, 57])
+})
+
+it('follows a migration that drops an index, and fills a new one', async () => {
+  const file = join(stack.use(await tempDir('claims-')).path, 'migration.sql')
+  await writeFile(
+    file,
+    `begin; alter table events drop constraint one_slug, add code text constraint one_code unique;
+     update events set code = slug; commit`,
+  )
+  await regions.settled(0)
+  const psql = `${join(servers[0].programs.bin, 'psql')} -Xq -v ON_ERROR_STOP=1 -f ${file}`
+  await regions.command(`schema run shop --pause 60s ${urls.map((url) => `--database ${url}`).join(' ')} -- ${psql}`)
+  await claimed([])
+  await claimed([1, 2, 57], 'one_code')
+  expect(servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? [])).toEqual([])
+})
+
+it('rebuilds the claims that a takeover of the home has lost, and lists only the rows', async () => {
+  const { us, eu } = regions
+  await regions.settled(0)
+  await regions.fenceOpen(us, 3)
+  regions.cutStreams('us', true)
+  await us.sql(`insert into events (tenant, code) values (3, 'lost')`)
+  await eu.sql(`insert into events (tenant, code) values (57, 'kept')`)
+  regions.cutOff('us', true)
+  await regions.failOver('us')
+  await claimed([1, 2, 57, 57], 'one_code', [eu])
+  regions.cutOff('us', false)
+  const lost = JSON.stringify(await regions.lost())
+  expect(lost).toContain('events')
+  expect(lost).not.toContain('index_name')
+})
