@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 const CACHE = fileURLToPath(new URL('../../../../../.cache/drivers', import.meta.url))
 const PSYCOPG = '3.2.10'
 const ASYNCPG = '0.32.0'
+const PG_BOSS = '12.40.0'
 const JDBC = '42.7.8'
 
 /** A folder for PYTHONPATH. The first call installs psycopg and asyncpg with pip. */
@@ -34,18 +35,25 @@ export const obtainJdbc = (): Promise<string> =>
     `-DoutputDirectory=${to}`,
   ])
 
-/** Returns the path of the postgres.js module. The first call installs it with npm. */
-export async function obtainPostgresJs(version: string): Promise<string> {
-  const folder = await cached(`postgres-js-${version}`, (to) => [
+/** Returns a `node_modules` folder with this package. The first call installs it with npm. */
+async function obtainFromNpm(folder: string, spec: string): Promise<string> {
+  const prefix = await cached(folder, (to) => [
     'npm',
     'install',
     '--ignore-scripts',
     '--no-audit',
     `--prefix=${to}`,
-    `postgres@${version}`,
+    spec,
   ])
-  return join(folder, 'node_modules/postgres/src/index.js')
+  return join(prefix, 'node_modules')
 }
+
+/** Returns the path of the postgres.js module. */
+export const obtainPostgresJs = async (version: string): Promise<string> =>
+  join(await obtainFromNpm(`postgres-js-${version}`, `postgres@${version}`), 'postgres/src/index.js')
+
+/** Returns a `node_modules` folder with pg-boss. */
+export const obtainPgBoss = (): Promise<string> => obtainFromNpm(`pg-boss-${PG_BOSS}`, `pg-boss@${PG_BOSS}`)
 
 /** Builds the test program for pgx, and returns its path. Go downloads pgx, and keeps what it has compiled. */
 export async function obtainPgxShell(): Promise<string> {
