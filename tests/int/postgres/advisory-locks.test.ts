@@ -179,6 +179,19 @@ it.each([
   expect(Number(await after)).toBe(before + 1)
 })
 
+it.each([
+  ['us', 10],
+  ['eu', 11],
+])('lets the next holder see both halves of a mixed transaction from %s', async (region, id) => {
+  const [app, other] = [await connect(region), await connect('us')]
+  await run(app, 'begin read write', 'select from people', 'select pg_try_advisory_xact_lock(1)')
+  const read = `select count(*)::int from members join people on id = person where id = ${id}`
+  const found = other.query('select pg_advisory_lock(1)').then(() => one(other, read))
+  await untilWaiting()
+  await run(app, `insert into people values (${id})`, `insert into members values (57, ${id})`, 'commit')
+  expect(await found).toBe(1)
+})
+
 it('ends a deadlock between an advisory lock and a row in another database', async () => {
   await (await regions.eu.database.session('postgres')).query('grant set on parameter deadlock_timeout to app')
   const [holder, writer] = [await connect('us'), await connect('eu')]

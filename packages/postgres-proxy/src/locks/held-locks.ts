@@ -55,7 +55,10 @@ export class HeldLocks {
     const connection = await this.#connect(signal)
     const running = connection.run(request, session.exchange.isIdle)
     const reason = await superviseWait(session, connection, request.settings, signal)
-    const { outcome = NO_HOME, savepoint } = await running
+    const { outcome = reason ?? NO_HOME, savepoint } = await running
+    const home = session.destinations.find(session.destinations.homeKey)
+    // Without an outcome in the journal, the statement runs again, at the new home.
+    if (outcome === NO_HOME && typeof home !== 'string' && home.clientAddress !== connection.address) return
     const isCanceled = outcome instanceof SqlError && outcome.code === SQLSTATE.canceled
     this.journal.add({ request: request.messages, outcome: isCanceled ? (reason ?? outcome) : outcome, savepoint })
     if (outcome instanceof SqlError) return
