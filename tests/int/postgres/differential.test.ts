@@ -47,3 +47,9 @@ it.each(['us', 'eu'] as const)(
   },
   400_000,
 )
+
+it('requests whose statements each have one owner get the answers of one PostgreSQL when no database has all tenants', async () => {
+  const tally = newTally()
+  await play(world, restrictedStory(2, 'us', 60, false), tally)
+  expect(tally.answered).toBeGreaterThan(150)
+}, 400_000)

@@ -14,6 +14,8 @@ let regions, connect, us, eu
 const TOTAL = 'select sum(balance)::int from accounts'
 const PAY = 'update accounts set balance = balance + 1 where tenant = 1'
 const BY_NOTE = 'select array[tenant::int, inet_server_port()] from accounts where note = $1'
+const BY_PERSON = `select array[count(tenant)::int, inet_server_port()]
+  from people left join members on tenant = favorite where upper(name) = upper($1)`
 
 async function restrict(tenant: number, to: string, lacking): Promise<void> {
   const line = `tenant restrict shop/${tenant} --to ${to}`
@@ -23,7 +25,8 @@ async function restrict(tenant: number, to: string, lacking): Promise<void> {
 }
 
 beforeAll(async () => {
-  const schema = `${SCHEMA}; create unique index on accounts (note);
+  const schema = `${SCHEMA}; create unique index on accounts (note); create unique index on accounts (lower(note));
+    alter table people add name text, add favorite bigint;
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
@@ -33,6 +36,7 @@ beforeAll(async () => {
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
+  await regions.us.sql(`insert into people values (3, 'ann', 1), (4, 'bob', 57)`)
   // This role reaches the accounts only through the view, so the proxy's look-ups find nothing.
   for (const { database } of regions.sites)
     await (await database.session('postgres')).query('create role viewer role app')
@@ -86,6 +90,49 @@ it.each([`rollback; ${TOTAL}`, `rollback to s; ${TOTAL}`, `rollback to s; ${TOTA
   },
 )
 
+it('finds the tenant through a global row, also one that the transaction has written', async () => {
+  const app = await connect()
+  expect(await one(app, BY_PERSON, ['Ann'])).toEqual([1, us])
+  expect(await one(app, BY_PERSON, ['Bob'])).toEqual([1, eu])
+  expect(await one(app, BY_PERSON, ['nobody'])).toEqual([0, us])
+  const lock =
+    'select inet_server_port() from people join members on tenant = favorite where id = $1 for update of members'
+  expect([await one(app, lock, [3]), await one(app, lock, [4])]).toEqual([us, eu])
+  await app.query(`begin; ${PAY}; insert into people values (5, 'new', 1), (6, 'far', 57)`)
+  expect(await one(app, BY_PERSON, ['new'])).toEqual([1, us])
+  expect(await failure(app, BY_PERSON, ['far'])).toMatch(/^0A000 /)
+  await app.query('rollback')
+})
+
+it('gives no result if a global row has come to name a restricted tenant since it was looked up', async () => {
+  const [app, admin] = [await connect(), await regions.us.database.session('postgres')]
+  await app.query('begin')
+  // The statement waits for this lock before it takes its snapshot. The look-up of the person does not.
+  await admin.query('begin; lock public.members')
+  const late = failure(app, BY_PERSON.replace('$1', `'late'`))
+  const waits = `select true from pg_locks where relation = 'public.members'::regclass and not granted
+    and pid in (select pid from pg_stat_activity, pg_stat_clear_snapshot() where query ~ 'upper.name')`
+  await regions.until('it waits', () => one(admin, waits))
+  await admin.query(`insert into public.people values (7, 'late', 57); commit`)
+  expect(await late).toMatch(/^40001 .* may have changed while it ran/)
+  await app.query('rollback')
+  expect(await one(app, BY_PERSON, ['late'])).toEqual([1, eu])
+})
+
+it('reads and deletes across tenants after a write, unless another owner has a matching row', async () => {
+  const app = await connect()
+  const search = 'select count(*)::int from accounts where upper(note) = upper($1)'
+  for (const write of [PAY, 'update people set name = name where id = 3']) {
+    await app.query('begin')
+    await app.query(write)
+    expect([await one(app, search, ['Of 1']), await one(app, search, ['of nobody'])]).toEqual([1, 0])
+    expect(await one(app, BY_NOTE, ['of nobody'])).toBeUndefined()
+    expect((await app.query('delete from members where person in (1)')).rowCount).toBe(1)
+    expect(await failure(app, 'delete from members where person in (2)')).toMatch(/^0A000 /)
+    await app.query('rollback')
+  }
+})
+
 it('inserts a row without a tenant at the home', async () => {
   const app = await connect()
   expect(await one(app, 'insert into mails values (1, null) returning inet_server_port()')).toBe(us)
@@ -124,6 +171,8 @@ it('serves a local tenant while the complete copy is cut off, and holds a read o
   await app.query('update accounts set balance = balance + 1 where note = $1', ['of 1'])
   const total = one(waiting, TOTAL)
   expect(await one(app, BY_NOTE, ['of 1'])).toEqual([1, us])
+  expect(await one(app, BY_NOTE.replace('note = $1', 'lower(note) = lower($1)'), ['Of 1'])).toEqual([1, us])
+  expect(await one(app, BY_PERSON, ['ann'])).toEqual([1, us])
   regions.cutStreams('eu', false)
   expect(await total).toBe(before + 1)
 })
@@ -147,4 +196,23 @@ it('asks each owner for a key, and refuses a read of all tenants, when no databa
     /^0A000/,
   )
   expect(await one(app, 'select count(*)::int from accounts where tenant = 57')).toBe(2)
+})
+
+it('runs a join from a global row at the only owner that has rows for it, when no database has all', async () => {
+  const app = await connect()
+  const ofMember = `select distinct array[tenant::int, inet_server_port()] from accounts
+    where tenant in (select favorite from people where id = $1 union select tenant from members where person = $2)`
+  for (const first of ['select', 'begin']) {
+    await app.query(first)
+    expect(await one(app, ofMember, [1, 1])).toEqual([1, us])
+    expect(await one(app, ofMember, [2, 2])).toEqual([57, eu])
+    expect(await one(app, ofMember, [9, 9])).toBeUndefined()
+    expect((await app.query('update members set person = person where person = 2')).rowCount).toBe(1)
+    expect(await failure(app, ofMember, [3, 2])).toMatch(/^0A000 /)
+  }
+  await app.query('rollback')
+  await app.query('begin isolation level repeatable read')
+  expect(await one(app, BY_PERSON, ['ann'])).toEqual([1, us])
+  expect(await failure(app, ofMember, [1, 1])).toMatch(/^0A000 /)
+  await app.query('rollback')
 })

@@ -36,7 +36,7 @@ it(
   async () => {
     const tally = newTally()
     for (let seed = seedOf(), left = STORIES / 4; left > 0; left--, seed = (seed + 1) >>> 0) {
-      await play(world, restrictedStory(seed, seed % 2 === 0 ? 'us' : 'eu', 100), tally)
+      await play(world, restrictedStory(seed, seed % 2 === 0 ? 'us' : 'eu', 100, seed % 4 < 2), tally)
       const story = storyOf(seed, { works: 150, moves: 0, lagsMs: [100, 300] }, await world.oids())
       const steps = story.steps.map((step) => ({ ...step, mayBeRefused: true }))
       await play(world, { ...story, steps: [{ kind: 'begin', condition: 'restriction' }, ...steps] }, tally)

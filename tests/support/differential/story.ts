@@ -32,6 +32,9 @@ export type Mover = 'home' | 'tenant'
 /** `outage`: `us` applies nothing from `eu`. `restriction`: `us` keeps no copy of tenant 21. */
 export type Condition = 'outage' | 'restriction'
 
+/** `us` keeps no copy of tenant 21, and `eu` none of tenant 11, so that no database has all. */
+export type TwoRestrictions = 'pair of restrictions'
+
 /** The proxy of a region, or `impatient`: a second proxy of `us` with a short hold time. */
 export type ProxyName = Region | 'impatient'
 
@@ -58,7 +61,7 @@ export type Step =
   /** That region applies nothing of its stream meanwhile. */
   | { readonly kind: 'lag'; readonly region: Region; readonly ms: number }
   /** Unlike a lag, a condition lasts until the story ends it, so no retry escapes it. */
-  | { readonly kind: 'begin' | 'end'; readonly condition: Condition }
+  | { readonly kind: 'begin' | 'end'; readonly condition: Condition | TwoRestrictions }
 
 export interface Story {
   /** Of the proxy. */

@@ -13,7 +13,7 @@ import { PostgresProxy, routesOf, Users } from '../../../packages/postgres-proxy
 import { MOVE_ABORTED, RANGE_CHANGING } from '../command-error.ts'
 import { startPostgresRegions } from '../postgres-regions.ts'
 import type { PostgresRegions, Site } from '../postgres-regions.ts'
-import type { Condition, Mover, ProxyName, Region } from './story.ts'
+import type { Condition, Mover, ProxyName, Region, TwoRestrictions } from './story.ts'
 
 /** The first is at the home, the second begins there, and the third stays in `eu`. */
 export const TENANTS: readonly number[] = [1, 11, 21]
@@ -193,19 +193,25 @@ export class World implements AsyncDisposable {
   }
 
   /** Begins a condition, which lasts until `endCondition`. */
-  async begin(condition: Condition): Promise<void> {
-    const { command, until, settled, us } = this.#regions
+  async begin(condition: Condition | TwoRestrictions): Promise<void> {
+    const { command, until, settled, us, eu } = this.#regions
     if (condition === 'outage') {
       this.#endCondition = await this.#stopApplying('us')
       return
     }
-    const setStandbys = async (list: string): Promise<void> => {
-      await until('the standbys change', () => command(`replication set shop/21 --standbys ${list}`), RANGE_CHANGING)
+    const copies = [{ tenant: 21, standby: 'us', site: us }]
+    if (condition === 'pair of restrictions') copies.push({ tenant: 11, standby: 'eu', site: eu })
+    const setStandbys = (tenant: number, list: string): Promise<unknown> =>
+      until('the standbys change', () => command(`replication set shop/${tenant} --standbys ${list}`), RANGE_CHANGING)
+    this.#endCondition = async () => {
+      for (const { tenant, standby } of copies) await setStandbys(tenant, standby)
+      await settled()
     }
-    this.#endCondition = () => setStandbys('us').then(() => settled())
-    await setStandbys('none')
     const isAbsent = `select where meridian.watch_copy(false, 0)::text ~ 'absent'`
-    await until('the copy is given up', async () => (await us.sql(isAbsent)).length > 0)
+    for (const { tenant, site } of copies) {
+      await setStandbys(tenant, 'none')
+      await until('the copy is given up', async () => (await site.sql(isAbsent)).length > 0)
+    }
   }
 
   async endCondition(): Promise<void> {

@@ -1,7 +1,8 @@
 // If one tenant is restricted to eu-west and another to us-east, no database has all rows. A statement such as
 // `SELECT * FROM events WHERE slug = $1` can still be answered: its transaction visits one owner after the other, until a
 // look-up (a query for the tenant of the row with that key) finds the row. The statement finds no row only if the databases
-// that lacked it own all tenants between them.
+// that lacked it own all tenants between them. Probes (`probe-check.ts`) go first. This search serves what they cannot, such
+// as tables with row-level security, because it has the session's settings.
 
 import { holds, union } from '@meridian/postgres'
 import type { Named, StatementAnalysis } from '@meridian/postgres/statements'

@@ -90,6 +90,8 @@ function extentOf(
   if (session.hasFailed || at.isSerializable || at.asksOwnership === true || at.mayOwnAll) return undefined
   const isOutage = kind === 'wait' && at.copy === 'late' && at.hasPolled && !hasCopyLease(view)
   if (kind !== 'refuse' && kind !== 'forward' && !isOutage) return undefined
+  // A probe that is unlikely to help must not take the transaction's snapshot before the copy has caught up.
+  if (isOutage && settings.keepsSnapshot && probePlan.selection !== 'local') return undefined
   // A queue's FOR UPDATE would work only until two regions have jobs at once, so it is better refused from the start.
   if ((locks.has('tenant') || ownerOnly !== undefined) && reach === 'open')
     return probePlan.selection === 'local' ? 'local' : undefined

@@ -224,7 +224,13 @@ function mayLeaveOut(state: CheckState, analysis: StatementAnalysis, { statement
   const mustStay = recorder.hasWritten && !state.session.transaction.globalWrite.mayBeReplayed
   if (exchange.isIdle || hasFailed || mustStay || keepsSnapshot || keepsToOwned) return false
   if (!statement.shape.isAtomic || analysis.targetPins !== undefined || !isPlainRead(analysis)) return false
-  if (view.state === 'absent') return !analysis.touches.has('global') || isAtHome(state)
+  // A read of copied global rows is repeated, unless no database has all tenants, in which case no other could run it.
+  if (view.state === 'absent')
+    return (
+      !analysis.touches.has('global') ||
+      isAtHome(state) ||
+      (destinations.owners.length > 0 && destinations.owners.every(({ holdsAll }) => !holdsAll))
+    )
   return destinations.owners.some(({ holdsAll }) => !holdsAll)
 }
 

@@ -6,8 +6,8 @@ import { quoteName, quoteTable, quoteText } from '../db/quoting.ts'
 import type { CaseFunction, Comparison } from './predicates.ts'
 import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
 
-/** A probe that matches more rows, or finds more different values, has no result. */
-const [ROWS_MAX, VALUES_MAX] = [100_000, 1_000]
+/** A probe that matches more rows, or finds more different values or a longer one, has no result. */
+const [ROWS_MAX, VALUES_MAX, VALUE_BYTES_MAX] = [100_000, 1_000, 128]
 
 /** Values as text, without NULL. Undefined means that they could be any. */
 export type Values = readonly string[] | undefined
@@ -15,7 +15,7 @@ export type Values = readonly string[] | undefined
 /** What is known about one execution of a statement. */
 export interface Known {
   comparedIn(comparison: Comparison): Values
-  valuesOf(column: PlannedColumn): Values
+  joinedFrom(column: PlannedColumn): Values
   mayBeNull(parameter: number): boolean
 }
 
@@ -32,7 +32,7 @@ export function conditionOf(filter: Filter, use: PlannedUse, known: Known): stri
   if (filter.kind === 'null-parameter') return known.mayBeNull(filter.parameter)
   const column = quoteName(filter.column)
   if (filter.kind === 'is') return `${column} is ${filter.value}`
-  const values = filter.kind === 'join' ? known.valuesOf(filter.source) : known.comparedIn(filter)
+  const values = filter.kind === 'join' ? known.joinedFrom(filter.source) : known.comparedIn(filter)
   if (values === undefined || values.length === 0) return values === undefined
   const { operator = '=', ofColumn, ofValue }: Partial<Comparison> = filter.kind === 'join' ? {} : filter
   const type = `pg_catalog.${filter.type === 'bigint' ? 'int8' : filter.type}`
@@ -53,6 +53,7 @@ export function valuesSql({ table, tenant }: PlannedUse, column: string, conditi
   return `select coalesce(pg_catalog.json_agg(distinct v), '[]')
     from (select ${value}::pg_catalog.text from ${quoteTable(table)} where ${condition} limit ${ROWS_MAX + 1}) found (v)
     having pg_catalog.count(*) operator(pg_catalog.<=) ${ROWS_MAX} and pg_catalog.count(distinct v) operator(pg_catalog.<=) ${VALUES_MAX}
+      and (pg_catalog.max(pg_catalog.octet_length(v)) operator(pg_catalog.>) ${VALUE_BYTES_MAX}) is not true
       and not pg_catalog.row_security_active(${quoteText(quoteTable(table))})
       and pg_catalog.to_regclass(${quoteText(`pg_temp.${quoteName(table.name)}`)}) is null`
 }

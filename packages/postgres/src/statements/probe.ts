@@ -19,6 +19,8 @@ import type { Bound } from './values.ts'
 
 /** The limits for the round trips of one statement, for those of them that go to other regions, and for its keys. */
 const [ROUNDS_MAX, REMOTE_ROUNDS_MAX, LOOK_UPS_MAX] = [24, 3, 1_000]
+/** After it has handled values of this size, the search takes all further ones as unknown, so that it holds up no other session. */
+const CHARS_MAX = 1024 * 1024
 
 /** The single value that each query has returned. It is undefined if the query has failed or returned no row. */
 export type Results = readonly (string | undefined)[]
@@ -66,6 +68,8 @@ export class Probing implements Known {
   readonly #asked = new Map<string, string>()
   readonly #localResults = new Map<string, Values>()
 
+  #charsLeft = CHARS_MAX
+
   constructor(analyzed: AnalyzedText, parameters: readonly Bound[], databases: ProbedDatabases) {
     this.#analyzed = analyzed
     this.#parameters = parameters
@@ -81,7 +85,7 @@ export class Probing implements Known {
     await this.#readPins()
     for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
       this.#propagate()
-      const tenants = unionOf(this.#tenantColumns.map((column) => this.valuesOf(column)))
+      const tenants = unionOf(this.#tenantColumns.map((column) => this.#valuesOf(column)))
       if ((tenants && (areHere(tenants) || canGoTo(tenants))) || rounds === ROUNDS_MAX) return tenants
       const queries = this.#nextQueries()
       const local = queries.filter(({ isLocal }) => isLocal)
@@ -102,10 +106,20 @@ export class Probing implements Known {
   }
 
   comparedIn(comparison: Comparison): Values {
-    return comparedValues(comparison, this.#analyzed.literals, this.#parameters)
+    return this.#withinLimit(() => comparedValues(comparison, this.#analyzed.literals, this.#parameters))
   }
 
-  valuesOf(column: PlannedColumn): Values {
+  joinedFrom(source: PlannedColumn): Values {
+    return this.#withinLimit(() => this.#valuesOf(source))
+  }
+
+  #withinLimit(read: () => Values): Values {
+    const values = this.#charsLeft > 0 ? read() : undefined
+    for (const value of values ?? []) this.#charsLeft -= value.length + 1
+    return values
+  }
+
+  #valuesOf(column: PlannedColumn): Values {
     return this.#values.get(idOf(column))
   }
 
@@ -134,7 +148,7 @@ export class Probing implements Known {
   }
 
   #isHere(column: PlannedColumn): boolean {
-    const tenants = this.valuesOf(column)
+    const tenants = this.#valuesOf(column)
     return tenants !== undefined && this.#databases.areHere(tenants)
   }
 
@@ -149,7 +163,7 @@ export class Probing implements Known {
     for (let hasChanged = true; hasChanged;) {
       hasChanged = false
       for (const column of this.#tenantColumns) {
-        const [use, before] = [this.#uses[column.use], this.valuesOf(column)]
+        const [use, before] = [this.#uses[column.use], this.#valuesOf(column)]
         const tenants = this.#better(before, use && this.#tenantsBy(use.filter, use))
         this.#values.set(idOf(column), tenants)
         hasChanged ||= tenants !== before
@@ -165,7 +179,7 @@ export class Probing implements Known {
     if (filter.kind === 'null-parameter') return this.mayBeNull(filter.parameter) ? undefined : []
     const tenant = filter.column === use.tenant?.column ? use.tenant : undefined
     if (filter.kind === 'is') return tenant && filter.value === 'null' ? [homeTenant(tenant.type)] : undefined
-    const values = filter.kind === 'join' ? this.valuesOf(filter.source) : this.comparedIn(filter)
+    const values = filter.kind === 'join' ? this.joinedFrom(filter.source) : this.comparedIn(filter)
     const isEquality = filter.kind === 'join' || (filter.operator === '=' && !filter.ofColumn && !filter.ofValue)
     return values?.length === 0 || (tenant && isEquality) ? values : undefined
   }
