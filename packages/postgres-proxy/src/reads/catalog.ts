@@ -13,6 +13,7 @@ import type { AnalyzedText, SeenStatements } from '@meridian/postgres/statements
 import { messageOf } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { ownLogin } from '../fence-watch.ts'
+import { lockStatementOf } from '../locks/lock-statement.ts'
 import { ScanPool } from '../scan/scan-pool.ts'
 import { INLINE_BYTES_MAX } from '../scan/scan.ts'
 import type { Scan, ScanContext } from '../scan/scan.ts'
@@ -168,7 +169,12 @@ export class SharedCatalog {
     const { sql = '' } = prepared
     if (sql.length > INLINE_BYTES_MAX && prepared.scanned?.analyzed === undefined) return undefined
     const analyzed = this.analyze(prepared, server)
-    if (this.#analyzer === undefined && (this.#waitingChars += sql.length + 1) <= WAITING_MAX) this.#waiting.push(sql)
+    if (
+      this.#analyzer === undefined &&
+      lockStatementOf(prepared) === undefined &&
+      (this.#waitingChars += sql.length + 1) <= WAITING_MAX
+    )
+      this.#waiting.push(sql)
     return analyzed
   }
 

@@ -121,10 +121,10 @@ describe('what each database has for itself', () => {
   it('is counted for the preview of a move', async () => {
     const statements = new SeenStatements()
     await using counting = await regions.startProxy({ statements })
-    await (await counting.connect()).query('select pg_advisory_xact_lock(9)')
+    await (await counting.connect()).query('select pg_advisory_xact_lock(9) from (select) one')
     await (await counting.connect({ database: 'shop' })).query('notify news')
     expect(statements.list().map(({ need, text }) => `${need} ${text}`)).toEqual([
-      'owner-at-home select pg_advisory_xact_lock(?)',
+      'owner-at-home select pg_advisory_xact_lock(?) from (select) one',
       'at-home notify news',
     ])
   })

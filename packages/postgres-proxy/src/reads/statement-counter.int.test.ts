@@ -25,7 +25,7 @@ async function countsOf(queries: readonly string[], database = 'shop'): Promise<
 }
 
 const WRITE = `update notes set body = 'secret' where tenant = 1`
-const ADVISORY = 'select pg_advisory_xact_lock(1)'
+const ADVISORY = 'select pg_advisory_xact_lock(1) from (select) one'
 const GLOBAL = 'insert into people values (5)'
 const ALL = 'select count(*) from notes'
 const upsert = (rows: string): string => `insert into notes ${rows} on conflict (id, body) do nothing`
@@ -38,10 +38,17 @@ it.each([
   [['begin', ADVISORY, 'commit and chain', WRITE], ['at-home']],
   [[ADVISORY, WRITE], ['at-home']],
   [['begin', WRITE, GLOBAL], ['mixed-write']],
-  [['begin', 'select from notes where tenant = 1 for update', GLOBAL], ['tenant-with-home']],
+  [['begin', 'select from notes where tenant = 1 for update', GLOBAL], ['mixed-write']],
+  [['begin', 'select from people for update', WRITE], ['tenant-with-home']],
+  [['begin', 'select pg_advisory_xact_lock(1)', WRITE], []],
+  [['begin', WRITE, `${ALL} where body = 'a'`], ['complete-copy probed']],
+  [
+    [`${ALL} join people p on p.id = tenant where p.id in (select id from people where id = 1 or id = 2)`],
+    ['row-in-copy forwarded'],
+  ],
   [[WRITE, ALL], ['complete-copy forwarded']],
   [['begin', WRITE, ALL], ['complete-copy owner']],
-  [['begin', GLOBAL, ALL], ['complete-copy']],
+  [['begin', GLOBAL, ALL], ['complete-copy forwarded']],
   [[upsert(`(tenant, id, body) values (1, 2, lower('a'))`)], ['complete-copy owner']],
   [[upsert(`values (1, 2, 'a'), (2, 3, 'a')`)], ['rows-of-one-owner']],
   [[upsert(`select n, n, 'a' from generate_series(1, 2) n`)], ['rows-of-one-owner']],

@@ -1,6 +1,7 @@
 import { systemClock } from '@meridian/loop'
 import { TransactionNeeds } from '@meridian/postgres/statements'
 import type { PerDatabase, StatementAnalysis } from '@meridian/postgres/statements'
+import { lockStatementOf } from '../locks/lock-statement.ts'
 import type { Statement } from '../sql/statements.ts'
 import { IDLE } from '../wire/messages.ts'
 import { isCatalogFresh } from './catalog.ts'
@@ -19,6 +20,9 @@ export class StatementCounter {
   /** Counts a statement that has been analyzed for its route. */
   count(session: CheckedSession, analysis: StatementAnalysis, regional: readonly PerDatabase[]): void {
     const needs = this.#enter(session) ? (this.#block ??= new TransactionNeeds()) : new TransactionNeeds()
+    // A statement that only takes or releases advisory locks works in every region.
+    const { statement } = session.watch
+    if (analysis.regional !== undefined && statement !== undefined && lockStatementOf(statement) !== undefined) return
     for (const needed of needs.next(analysis, session.tenancy.current !== undefined, regional))
       session.destinations.catalog.seen.count(analysis, needed)
   }

@@ -1,10 +1,11 @@
 import { codeOf, counted, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { quoteName } from '../db/quoting.ts'
+import { quoteName, quoteTable } from '../db/quoting.ts'
 import { Analyzer } from './analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
+import type { Catalog } from './catalog.ts'
 import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 import { shownText } from './seen.ts'
@@ -36,17 +37,20 @@ export interface Forecast {
   readonly refusedAfterMove: readonly RankedStatement[]
   /** Statements that may be refused once a region no longer has a copy of every tenant, even if another region has one. */
   readonly refusedAfterRestriction: readonly RankedStatement[]
-  /** Statements that such a region forwards to an owner with a copy of every tenant. They are refused if there is none. */
+  /** Statements that such a region forwards to an owner with a copy of every tenant. They are refused if there is none.
+   * One with the route `probed` is refused only if its rows have two owners, too. */
   readonly forwardedAfterRestriction: readonly RankedStatement[]
   /** Statements that need a current copy of all tenants, and so wait while another region is unreachable. */
   readonly waitingInOutage: readonly RankedStatement[]
   /**
-   * Statements that run only at the home, the region that writes global tables: advisory locks, LISTEN and NOTIFY, for
+   * Statements that run only at the home, the region that writes global tables: LISTEN and NOTIFY, for
    * example. They are also refused in a session whose tenant has left the home.
    */
   readonly refusedAwayFromHome: readonly RankedStatement[]
   /** Updates that assign the tenant column. Only their values tell whether they change it. */
   readonly review: readonly RankedStatement[]
+  /** CREATE UNIQUE INDEX statements, with which a database could find rows without asking other regions. */
+  readonly indexes: readonly string[]
 }
 
 interface History {
@@ -110,15 +114,40 @@ async function readHistory(db: Database): Promise<History> {
   }
 }
 
+/** Whether a statement is one SELECT that only takes advisory locks, which the proxy serves in every region. */
+const isPlainLock = ({ shape, touches, perDatabase, isOpaque }: StatementAnalysis): boolean =>
+  !isOpaque &&
+  touches.size === 0 &&
+  perDatabase.join() === 'locks' &&
+  /^\s*select\b(?!.*\bselect\b).*advisory_/is.test(shape)
+
+/** Returns the indexes that would confine a statement that compares a unique column by `upper` or `lower`. */
+function missingIndexes({ probePlan }: StatementAnalysis, catalog: Catalog): string[] {
+  return (probePlan?.uses ?? []).flatMap(({ table, tenant, pins, filter }) => {
+    if (tenant === undefined || pins !== undefined || filter.kind !== 'and') return []
+    const keys = catalog.tables.get(table.name)?.find(({ stored }) => stored.schema === table.schema)?.keys
+    return filter.parts.flatMap((part) =>
+      part.kind === 'comparison' && part.operator === '=' && part.ofColumn && keys?.has(part.column)
+        ? `create unique index on ${quoteTable(table)} (${part.ofColumn}(${quoteName(part.column)}));`
+        : [],
+    )
+  })
+}
+
+const isServed = ({ route }: RankedStatement): boolean => route === 'forwarded' || route === 'probed'
+
 /** Reads `pg_stat_statements` and the catalog, and changes nothing. @param tables the kinds that the tables will have */
 export async function forecast(db: Database, tables: Parameters<typeof parseCatalog>[1]): Promise<Forecast> {
   const { statements, since, unknown } = await readHistory(db)
   const judged: { analysis: StatementAnalysis; calls: number }[] = []
+  const indexes = new Set<string>()
   if (statements.length > 0) {
-    const analyzer = new Analyzer(parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables))
+    const catalog = parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables)
+    const analyzer = new Analyzer(catalog)
     for (const { query, calls } of statements) {
       const { verdict: analysis } = analyzer.analyze(query)
-      if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query)) continue
+      if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query) || isPlainLock(analysis)) continue
+      for (const sql of missingIndexes(analysis, catalog)) indexes.add(sql)
       const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {
@@ -155,11 +184,12 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     since,
     refusedAfterMove: having('one-owner', 'tenant-at-home', 'rows-of-one-owner'),
     refusedAfterRestriction: having('rows-of-one-owner', 'complete-copy', 'row-in-copy').filter(
-      ({ route }) => route !== 'forwarded',
+      (each) => !isServed(each),
     ),
-    forwardedAfterRestriction: needy.filter(({ route }) => route === 'forwarded'),
+    forwardedAfterRestriction: needy.filter(isServed),
     waitingInOutage: having('rows-of-one-owner', 'complete-copy'),
     refusedAwayFromHome: having('at-home'),
+    indexes: [...indexes].toSorted(),
     review: ranked(({ setsTenant }) => (setsTenant ? [{ need: null, why: 'assigns the tenant column' }] : [])),
   }
 }

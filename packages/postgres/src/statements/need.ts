@@ -18,11 +18,12 @@ import type { StatementAnalysis } from './analysis.ts'
  * - `tenant-at-home`: it writes or locks rows of a tenant, and also what stays behind when the tenant moves.
  * - `rows-of-one-owner`: it writes rows of any tenant. It needs a complete copy, and the rows must have one owner.
  * - `complete-copy`: it may read rows of any tenant. So its database must have a current copy of all of them.
- * - `row-in-copy`: it names a row by its key, or reads a tenant and cannot go to its owner. So its database must have the rows.
+ * - `row-in-copy`: it finds its tenant by a key or a global row, or reads a tenant and cannot go to its owner. So its
+ *   database must have the rows.
  * - `at-home`: it uses an advisory lock, LISTEN or NOTIFY, or holds global rows and cannot leave. So its database must be the home.
  * - `owner-at-home`: the same in a session with a tenant. So the home must own that.
  * - `tenant-with-home`: its transaction writes or locks both a tenant and global rows. So the home must own that tenant.
- * - `mixed-write`: the same, and it writes both. The home counts such transactions for each tenant.
+ * - `mixed-write`: the same, and it writes the global rows. The home counts such transactions for each tenant.
  */
 export type Need =
   | 'one-owner'
@@ -44,8 +45,9 @@ export interface Needed {
    *
    * - `forwarded`: any owner with a copy of all tenants, because the proxy can forward the statement there.
    * - `owner`: also the owner of the tenant that the transaction writes or locks.
+   * - `probed`: none, as long as the statement's rows have one owner, because the proxy can ask all owners for them.
    */
-  readonly route?: 'forwarded' | 'owner' | undefined
+  readonly route?: 'forwarded' | 'owner' | 'probed' | undefined
 }
 
 /** Describes the use of each thing that databases do not share, as a phrase that continues "This statement". */
@@ -101,6 +103,11 @@ export function needsOf(
 }
 
 function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
+  const { probePlan } = analysis
+  const isProbed =
+    probePlan?.selection !== undefined &&
+    (analysis.writes.size === 0 || (probePlan.hasOnlyTarget && analysis.writes.size === 1))
+  if (isProbed && (need === 'complete-copy' || need === 'rows-of-one-owner')) return 'probed'
   if (need !== 'complete-copy' && need !== 'row-in-copy') return undefined
   const { regional, perDatabase, unproven, targetPins, writes, bySettings } = analysis
   if (need === 'complete-copy' && (targetPins !== undefined || writes.has('tenant'))) return 'owner'
@@ -112,7 +119,9 @@ function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
 function needOfRows(analysis: StatementAnalysis): Need | undefined {
   const { reach, pins, writes, locks, regional, ownerOnly, unproven } = analysis
   if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
-  if (reach === 'open') {
+  const isFoundLocally =
+    analysis.probePlan?.selection === 'local' && writes.size === 0 && analysis.targetPins === undefined
+  if (reach === 'open' && !isFoundLocally) {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     // COPY FROM STDIN needs no copy of other tenants, but cannot be replayed at another owner.
     if (analysis.copyTenant !== undefined) return 'tenant-at-home'
@@ -122,7 +131,7 @@ function needOfRows(analysis: StatementAnalysis): Need | undefined {
   // The statement also uses something that does not move with its tenant, such as a local table or global rows.
   const staysBehind = regional !== undefined || needsOwnerOf(analysis, 'global')
   if (staysBehind && needsOwnerOf(analysis, 'tenant')) return 'tenant-at-home'
-  return staysBehind || pins.some(({ key }) => key) ? 'row-in-copy' : undefined
+  return staysBehind || reach === 'open' || pins.some(({ key }) => key) ? 'row-in-copy' : undefined
 }
 
 function reasonOf(
@@ -131,6 +140,7 @@ function reasonOf(
 ): string {
   const key = pins.find((pin) => pin.key)?.key
   if (need === 'row-in-copy' && key) return `names its tenant only by ${key.table}.${key.column}`
+  if (need === 'row-in-copy' && why !== undefined) return 'names its tenants only indirectly'
   if (need === 'one-owner') return unproven ?? `${ownerOnly ?? 'locks rows'}, and ${why}`
   if (copyTenant !== undefined) return 'uses COPY FROM, which cannot go to another region'
   const other = regional ?? homeOnly ?? (writes.has('global') ? 'writes global rows' : 'locks global rows')

@@ -127,7 +127,8 @@ function isSelective(planned: readonly PlannedUse[], uses: readonly Use[], where
     for (const [at, { table }] of uses.entries()) {
       const { filter = TRUE, pins } = planned[at] ?? {}
       const isPinned = pins?.every(({ key }) => where === 'remote' || key === undefined) === true
-      if (!selected.has(at) && (isPinned || selects(filter, table))) selected.add(at)
+      const mayHideRows = (table.stored.policies?.length ?? 0) > 0
+      if (!selected.has(at) && (isPinned || (!mayHideRows && selects(filter, table)))) selected.add(at)
     }
   }
   return planned.every(({ tenant }, at) => tenant === undefined || selected.has(at))

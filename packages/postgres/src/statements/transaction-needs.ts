@@ -4,7 +4,7 @@ import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 
 // Statements that each work after a move can still fail together, because a transaction runs in one database. For example,
-// `select pg_advisory_xact_lock(1)` binds its transaction to the session's database, so a following UPDATE cannot go to the
+// `NOTIFY news` binds its transaction to the session's database, so a following UPDATE cannot go to the
 // owner of its tenant.
 
 /** How a transaction holds rows. The verb continues "This transaction". */
@@ -20,6 +20,8 @@ export class TransactionNeeds {
   /** What binds the transaction to the database of its session, such as `uses NOTIFY`. */
   #regional: string | undefined
   #createsTenant = false
+  /** A write of global rows can be repeated in any database, but their locks exist only at the home. */
+  #locksGlobal = false
   /** The needs of the whole transaction that one of its statements has been given. */
   readonly #given: Need[] = []
 
@@ -31,6 +33,7 @@ export class TransactionNeeds {
     this.#tenant = holdOf(analysis, 'tenant', this.#tenant)
     // With a named tenant, `needsOf` covers global row locks, advisory locks, notifications and local tables.
     if (!hasTenant || analysis.writes.has('global')) this.#global = holdOf(analysis, 'global', this.#global)
+    this.#locksGlobal ||= !hasTenant && analysis.locks.has('global')
     if (!hasTenant) this.#regional ??= analysis.regional
     for (const needed of this.#together()) {
       if (this.#given.includes(needed.need)) continue
@@ -45,7 +48,7 @@ export class TransactionNeeds {
   #bound(needed: Needed): Needed {
     const { need, why, route } = needed
     if (route !== 'forwarded') return needed
-    const other = this.#regional ?? (this.#global && `${this.#global} global rows`)
+    const other = this.#regional ?? (this.#locksGlobal ? 'locks global rows' : undefined)
     if (other !== undefined) return { need, why: `${why}, in a transaction that ${other}` }
     // A key is assumed to belong to the tenant that the transaction holds, so its owner has the row.
     if (this.#tenant === undefined || need === 'row-in-copy') return needed
@@ -61,8 +64,8 @@ export class TransactionNeeds {
     if (tenant && regional) add('tenant-at-home', `${tenant} rows of a tenant`, regional)
     if (global && regional) add('at-home', `${global} global rows`, regional)
     if (tenant && global) {
-      const need = tenant === 'writes' && global === 'writes' ? 'mixed-write' : 'tenant-with-home'
-      add(need, `${tenant} rows of a tenant`, `${global} global rows`)
+      const need = this.#locksGlobal ? 'tenant-with-home' : 'mixed-write'
+      add(need, `${tenant} rows of a tenant`, `${this.#locksGlobal ? 'locks' : global} global rows`)
     }
     return needs
   }

@@ -13,6 +13,8 @@ interface Fate {
 /** Returns undefined for a statement that the change does not harm. */
 type FateOf = (statement: Pick<SeenStatement, 'need' | 'route'>) => Fate | undefined
 
+const NO_COMPLETE_COPY = 'because no owner would have a copy of all tenants'
+
 const refused = (effect: string | undefined): Fate | undefined =>
   effect === undefined ? undefined : { kind: 'refused', effect }
 
@@ -45,11 +47,22 @@ export function fatesOf(ranges: readonly Placement[], outcome: Outcome): (region
       if (need === 'mixed-write' || need === 'tenant-with-home')
         return lost.has('owner-at-home') ? refused(`for tenants that ${home.owner} would not own`) : undefined
       const effect = lost.get(need)
+      if (route === 'probed') {
+        if (need === 'rows-of-one-owner' && lost.has('one-owner')) return refused('if its rows have two owners')
+        const cause = effect ?? (endsForwarding ? NO_COMPLETE_COPY : undefined)
+        const when = need === 'complete-copy' && after.complete.length > 0 ? ' after a write' : ''
+        return cause === undefined
+          ? undefined
+          : {
+              kind: 'forwarded',
+              effect: `to the other owners ${cause}, and refused${when} if its rows have two owners`,
+            }
+      }
       if (route !== 'forwarded') return refused(route === 'owner' ? (effect ?? atOwner) : effect)
-      // Without a complete copy, the proxy asks one owner after the other for the row.
+      // Without a complete copy, the proxy asks the other owners for the row.
       if (need === 'row-in-copy' && after.complete.length === 0)
         return effect === undefined ? undefined : { kind: 'forwarded', effect: `to the other owners ${effect}` }
-      if (endsForwarding) return refused('because no owner would have a copy of all tenants')
+      if (endsForwarding) return refused(NO_COMPLETE_COPY)
       if (effect === undefined || after.complete.length === 0) return refused(effect)
       return { kind: 'forwarded', effect: `to ${after.complete.join(' or ')} ${effect}` }
     }

@@ -236,4 +236,15 @@ it('inspect ranks the statements that would break, and says what it cannot see',
     forwardedAfterRestriction: { length: 5 },
     waitingInOutage: [{ text: 'select count(*) from flips', calls: 5 }, {}, {}, {}, {}],
   })
+
+  await admin.query('create unique index on public.checks (name); select pg_stat_statements_reset()')
+  await app.query('select from checks where upper(name) = upper($1)', ['a'])
+  await app.query('select pg_advisory_xact_lock(1)')
+  const [index] = /create unique index .*upper.*/.exec((await inspect(...out)).stdout) ?? []
+  await admin.query(index)
+  expect(JSON.parse((await inspect('--json')).stdout).statements).toMatchObject({
+    indexes: [],
+    waitingInOutage: [],
+    refusedAwayFromHome: [],
+  })
 })

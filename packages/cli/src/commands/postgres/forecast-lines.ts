@@ -40,7 +40,11 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
       `${title}: ${counted(statements.length, 'statement')}${more > 0 ? ` (${more} more with --all)` : ''}`,
       ...shown.flatMap((each) => {
         const when =
-          statements === refusedAfterMove && each.need === 'rows-of-one-owner' ? 'if its rows have two owners: ' : ''
+          statements === refusedAfterMove && each.need === 'rows-of-one-owner'
+            ? 'if its rows have two owners: '
+            : each.route === 'probed'
+              ? 'needs no complete copy if its rows have one owner: '
+              : ''
         const why = statements === review ? [] : [' '.repeat(INDENT) + fit(`${when}it ${each.why}`)]
         return [`${String(each.calls).padStart(INDENT - 2)}  ${fit(each.text)}`, ...why]
       }),
@@ -49,6 +53,8 @@ export function forecastLines(forecast: Forecast, width: number | undefined): st
   return [
     `Of ${counted(calls, 'call')} on tenant tables since ${since?.slice(0, 10)}, if their sessions name no tenant:`,
     ...lines,
+    ...(forecast.indexes.length > 0 ? ['With these indexes, a region finds its own rows without asking others:'] : []),
+    ...forecast.indexes.map((sql) => `  ${sql}`),
     ...(forwarded.length > 0
       ? [
           'Forwarding crosses the WAN. It needs an owner with a copy of all tenants, and a transaction that has not written.',

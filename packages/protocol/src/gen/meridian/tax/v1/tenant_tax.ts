@@ -281,7 +281,7 @@ export interface SeenStatement {
   agoMs: number;
   /**
    * Which database must have the rows. "forwarded": any with a copy of all tenants. "owner": also the owner of the tenant that
-   * the transaction writes. Absent: the session's database.
+   * the transaction writes. "probed": none, if the statement's rows have one owner. Absent: the session's database.
    */
   route?: string | undefined;
 }
