@@ -57,7 +57,7 @@ export async function awaitHome(session: SessionContext, id: string): Promise<bo
     const [[outcome] = []] = await session.step((signal) => askOwn(server, signal, () => server.ask(messages, signal)))
     if (outcome === 'replicated' || outcome === 'committed') return outcome === 'replicated'
     if (outcome !== undefined)
-      throw new SqlError(SQLSTATE.outcomeUnknown, 'its global rows are lost (see meridian quarantine list)')
+      throw new SqlError(SQLSTATE.outcomeUnknown, 'its global rows may be lost (see meridian quarantine list)')
   }
   throw new SqlError(SQLSTATE.outcomeUnknown, 'the home has not confirmed its global rows yet (see meridian status)')
 }
