@@ -237,7 +237,7 @@ it('ends a session whose lock is lost, and cancels its running write', async () 
   ]
   await brake.query('begin')
   const before = await one(brake, `${balance(57)} for update`)
-  const backend = `from pg_stat_activity where pid = ${await one(app, 'select pg_backend_pid()')}`
+  const backend = `from pg_stat_activity where pid = ${Number(await one(app, 'select pg_backend_pid()'))}`
   await app.query('select pg_advisory_lock(1)')
   const written = failure(app, pay(57))
   await until(eu, `select wait_event_type = 'Lock' ${backend}`)

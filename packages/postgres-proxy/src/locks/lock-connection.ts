@@ -188,7 +188,9 @@ export class LockConnection {
   #enqueue<T>(exchange: () => Promise<T>): Promise<T | undefined> {
     const work = Promise.resolve(this.#work)
       .then(() => (this.isClosed ? undefined : exchange()))
-      .catch(() => void this.lose())
+      .catch((): undefined => {
+        this.lose()
+      })
       .finally(() => {
         this.#usedAtMs = systemClock.nowMs()
         if (this.#work === work) this.#work = undefined

@@ -54,8 +54,8 @@ export async function superviseWait(
     else if (statementTimeoutMs > 0 && nowMs - startMs >= statementTimeoutMs) reason ??= TIMED_OUT
     else if (nowMs - checkedAtMs >= deadlockTimeoutMs) {
       checkedAtMs = nowMs
-      if (await blocked.isDeadlock(session).catch((error: unknown) => void session.events.onEnd(error)))
-        reason ??= DEADLOCK
+      const isDeadlock = await blocked.isDeadlock(session).catch((error: unknown) => session.events.onEnd(error))
+      if (isDeadlock === true) reason ??= DEADLOCK
     }
     if (reason !== undefined) await connection.cancel()
   }
