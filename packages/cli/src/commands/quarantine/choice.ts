@@ -34,6 +34,7 @@ export function isChosen(lost: WholeTransaction, { tenants, outage }: Choice): b
     }
   }
   const isOfTenant = (keys: KeyRange): boolean => tenants.length === 0 || tenants.some((each) => overlap(each, keys))
+  if (lost.lostWith !== undefined) return [...lost.keys, lost.lostWith].some(isOfTenant) && isOfOutage(lost.lostWith)
   return lost.keys.some(isOfTenant) && lost.keys.some(isOfOutage)
 }
 

@@ -28,6 +28,8 @@ export interface WholeTransaction extends LostTransaction {
   readonly tenants: readonly (string | null)[]
   /** Where its tenant is not known: all keys that it may have changed. */
   readonly keys: readonly LostKeys[]
+  /** For the global rows of a transaction outside the home: the keys of its tenant, whose takeover has lost them. */
+  readonly lostWith?: LostKeys
   /** Why transactions are missing from the list. Present only in such an entry. */
   readonly unlisted: string | undefined
   readonly lsn: number | undefined
@@ -36,6 +38,7 @@ export interface WholeTransaction extends LostTransaction {
 /** As the agent writes it. Before 0.6.0 it had no `lsn`, `places` and `keys`. */
 interface Document {
   readonly changes?: readonly { readonly tenant: string | null; readonly newTenant?: string }[]
+  readonly ofTenant?: string
   readonly lsn?: number
   readonly places?: readonly number[]
   readonly unlisted?: string
@@ -91,6 +94,7 @@ function transactionsOf({ region, node, entries }: NodeEntries, type: KeyType): 
       indexes: parts.map(({ index }) => index),
       tenants: [...new Set(parts.flatMap(tenantsOf))],
       keys: parts.flatMap((part) => keysOf(part, type)),
+      ...(document.ofTenant !== undefined && { lostWith: { ...spanOf(type, document.ofTenant), ...termOf(first) } }),
       unlisted: transaction.id === UNLISTED ? (document.unlisted ?? 'Transactions may be missing.') : undefined,
       lsn: document.lsn,
     }
@@ -108,9 +112,14 @@ function documentOf({ document }: LostTransaction): Document {
 const tenantsOf = ({ document: { changes } }: Part): (string | null)[] =>
   changes?.flatMap(({ tenant, newTenant }) => (newTenant === undefined ? [tenant] : [tenant, newTenant])) ?? [null]
 
+const termOf = ({ entry }: Part): Omit<LostKeys, keyof KeyRange> => ({
+  generation: entry.entry?.token?.generation ?? 0n,
+  supersededBy: entry.supersededBy,
+})
+
 function keysOf(part: Part, type: KeyType): LostKeys[] {
-  const { entry, transaction, document } = part
-  const term = { generation: entry.entry?.token?.generation ?? 0n, supersededBy: entry.supersededBy }
+  const { transaction, document } = part
+  const term = termOf(part)
   if (transaction.id !== UNLISTED)
     return [...new Set(tenantsOf(part))].map((each) => ({ ...spanOf(type, each), ...term }))
   const [start = '', end = ''] = document.keys ?? []

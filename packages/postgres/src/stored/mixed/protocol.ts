@@ -50,10 +50,11 @@ export interface MixedRefusal {
 /**
  * - `replicated`: both databases have committed, and all reachable regions have the global rows.
  * - `committed`: both have committed.
+ * - `unsure`: both have committed, but the home had no lease. If it was taken over, it lists the global rows as lost.
  * - `aborted`: neither commits.
  * - `lost`: the origin has committed, but the home has not, and the global rows are in the list of lost transactions.
  */
-export type MixedOutcome = 'replicated' | 'committed' | 'aborted' | 'lost'
+export type MixedOutcome = 'replicated' | 'committed' | 'unsure' | 'aborted' | 'lost'
 
 /** A setting that is `on` from a transaction's first tentative write, and `withdrawn` at its commit. */
 export const TENTATIVE = 'meridian.tentative'

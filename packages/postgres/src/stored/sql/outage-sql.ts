@@ -13,8 +13,9 @@ export const KEPT_SINCE_MS = `${NOW_MS} - ${KEPT_DAYS} * 86400000.0`
  * an entry that only says that the list is incomplete.
  */
 export const LOST_TENANTS = `
-  select distinct shard, n, generation, superseded_by, id, committed_ms, change ->> 'tenant' as tenant
-  from meridian.lost left join json_array_elements(document::json -> 'changes') change on true`
+  select distinct shard, n, generation, superseded_by, id, committed_ms, coalesce("ofTenant", change ->> 'tenant') as tenant
+  from meridian.lost cross join json_to_record(document::json) as parts ("ofTenant" text, changes json)
+    left join json_array_elements(changes) change on true`
 
 export const OUTAGE_SQL = `
 -- Keys that this database opened after a takeover.

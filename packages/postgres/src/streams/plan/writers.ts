@@ -1,5 +1,6 @@
 import { formatByteSize, formatMs } from '@meridian/topology'
 import { quoteText } from '../../db/quoting.ts'
+import { GID_PREFIX } from '../../stored/mixed/protocol.ts'
 import { isStreamName } from '../../stored/names.ts'
 import type { Overview, Writer } from '../../stored/state.ts'
 import type { Facts } from './step.ts'
@@ -25,13 +26,16 @@ function describe({ pid, gid, database, ageMs }: Writer): { readonly what: strin
     : { what: `a prepared transaction ${open}`, remedy: `\`rollback prepared ${quoteText(gid)}\`` }
 }
 
-const advice = (remedy: string): string => `Commit it, or give it up in that database with ${remedy}`
+const advice = ({ gid }: Writer, remedy: string): string =>
+  gid?.startsWith(GID_PREFIX) === true
+    ? `It waits for the database that its name shows. Only if that is lost for good, give it up with ${remedy}`
+    : `Commit it, or give it up in that database with ${remedy}`
 
 /** A message that names the transaction which delays a new slot in this database. Undefined if none is old enough. */
 export function blockingWriter({ node, writers: [oldest] }: Overview): string | undefined {
   if (oldest === undefined || oldest.ageMs < BLOCKING_MS) return undefined
   const { what, remedy } = describe(oldest)
-  return `no copy can begin: at ${node}, ${what}. ${advice(remedy)}`
+  return `no copy can begin: at ${node}, ${what}. ${advice(oldest, remedy)}`
 }
 
 /**
@@ -46,5 +50,5 @@ export function forgottenWriter({ local, limits }: Pick<Facts, 'local' | 'limits
   const bytes = slots.length === 0 ? 0 : Math.min(...slots.map(({ retainedBytes }) => retainedBytes))
   if (oldest.ageMs < FORGOTTEN.ms && bytes < limits.slotBytesMax * FORGOTTEN.share) return undefined
   const { what, remedy } = describe(oldest)
-  return `${what}. Until it ends, the server keeps its WAL (${formatByteSize(bytes)} so far), and no standby can begin a copy. ${advice(remedy)}`
+  return `${what}. Until it ends, the server keeps its WAL (${formatByteSize(bytes)} so far), and no standby can begin a copy. ${advice(oldest, remedy)}`
 }

@@ -148,6 +148,7 @@ export async function retire(context: StepContext, ownerships: readonly Ownershi
   const fenceRows = fenceRowsOver(context, ownerships)
   await drain(context, fenceRows)
   await removeShards(context.db, fenceRows)
+  if (context.local.hasGlobalRows) await awaitMixedCommits(context.db)
   await announce(context, (at) => ownerships.map((ownership) => withBarrier(at, ownership, 'retired')))
 }
 
