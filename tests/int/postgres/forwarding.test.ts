@@ -28,11 +28,12 @@ beforeAll(async () => {
   const schema = `${SCHEMA}; create unique index on accounts (note); create unique index on accounts (lower(note));
     alter table people add name text, add favorite bigint;
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
+    create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
     schema,
-    tables: ['accounts', 'members', 'mails'],
+    tables: ['accounts', 'members', 'mails', 'labels'],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
@@ -138,6 +139,29 @@ it('inserts a row without a tenant at the home', async () => {
   expect(await one(app, 'insert into mails values (1, null) returning inet_server_port()')).toBe(us)
   expect(await one(app, 'insert into mails values (2, $1) returning inet_server_port()', [null])).toBe(us)
   expect(await one(app, 'insert into mails values (3, $1) returning inet_server_port()', [57])).toBe(eu)
+})
+
+it('upserts by an id that any tenant may have, unless the conflicting row has another owner', async () => {
+  const app = await connect()
+  const upsert =
+    'insert into mails values ($1, $2) on conflict (id) do update set tenant = mails.tenant returning inet_server_port()'
+  for (let round = 0; round < 2; round++)
+    expect([await one(app, upsert, [11, 1]), await one(app, upsert, [12, 57])]).toEqual([us, eu])
+  await app.query(`begin; ${PAY}`)
+  expect(await failure(app, upsert, [12, 1])).toMatch(/^0A000 /)
+  await app.query('rollback')
+})
+
+it('finds the tenant by a parent only if that has one', async () => {
+  const app = await connect()
+  await app.query('insert into mails values (21, null)')
+  await app.query('insert into mails values (22, 1)')
+  for (const row of ['1, 21', '57, 21', '1, 22']) await app.query(`insert into labels values (${row})`)
+  const count = 'select array[count(*)::int, inet_server_port()] from labels where mail = $1'
+  expect([await one(app, count, [21]), await one(app, count, [22])]).toEqual([
+    [2, eu],
+    [1, us],
+  ])
 })
 
 it('copies rows of a local tenant, and stores no row of the restricted one', async () => {

@@ -49,8 +49,8 @@ it.each([
   [[WRITE, ALL], ['complete-copy forwarded']],
   [['begin', WRITE, ALL], ['complete-copy owner']],
   [['begin', GLOBAL, ALL], ['complete-copy forwarded']],
-  [[upsert(`(tenant, id, body) values (1, 2, lower('a'))`)], ['complete-copy owner']],
-  [[upsert(`values (1, 2, 'a'), (2, 3, 'a')`)], ['rows-of-one-owner']],
+  [[upsert(`(tenant, id, body) values (1, 2, lower('a'))`)], ['complete-copy probed']],
+  [[upsert(`values (1, 2, 'a'), (2, 3, 'a')`)], ['rows-of-one-owner probed']],
   [[upsert(`select n, n, 'a' from generate_series(1, 2) n`)], ['rows-of-one-owner']],
 ])('counts the needs of %j', async (queries, expected) => {
   const seen = (await countsOf(queries)).list()

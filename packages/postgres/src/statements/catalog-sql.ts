@@ -15,6 +15,7 @@ export interface Hook {
   /** A list of expressions, or the definition of a rule. */
   readonly source: string | null
   readonly isRule?: boolean
+  readonly isTrigger?: boolean
 }
 
 /** A policy of row-level security, with its USING expression. */
@@ -156,7 +157,7 @@ const FOREIGN_KEYS = `
     convalidated as "isValid", case when confdeltype = 'c' then 'delete' when confdeltype in ('n', 'd') then 'update' end as "onDelete",
     case when confupdtype in ('c', 'n', 'd') then 'update' end as "onUpdate"
   from pg_constraint where conrelid = c.oid and contype = 'f'`
-const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule" from (
+const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule", starts_with(name, 'the trigger ') as "isTrigger" from (
   select 'the trigger ' || tgname as name, ${callsOf('pg_trigger', 't.oid')} as source,
       array_remove(array[case when tgtype & 4 > 0 then 'insert' end, case when tgtype & 40 > 0 then 'delete' end,
                          case when tgtype & 16 > 0 then 'update' end], null) as on

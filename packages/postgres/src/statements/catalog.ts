@@ -34,6 +34,8 @@ export interface Table {
   readonly caseKeys: ReadonlySet<string>
   /** Foreign keys that stay within a tenant, by their column. */
   readonly parents: Map<string, { readonly table: Table; readonly column: string }>
+  /** Foreign keys that stay within a tenant unless they refer to a row that has none. */
+  readonly optionalParents: Table['parents']
   /** The triggers, policies, rules, defaults and constraints that run code, including those of the partitions. */
   readonly hooks: (Hook & { readonly on: readonly Access[] })[]
   /** The foreign keys that refer to this table and have an ON DELETE or ON UPDATE action. */
@@ -111,6 +113,7 @@ function tableOf(stored: StoredRelation, listed: Listed | undefined): Table {
       ),
     ),
     parents: new Map(),
+    optionalParents: new Map(),
     hooks: [...stored.hooks],
     cascades: [],
   }
@@ -156,6 +159,8 @@ export function parseCatalog(json: string, tables?: Pick<Tables, 'tables' | 'glo
       // tenant.
       const staysWithin = column !== target.tenant && hasOnlyTenantRows(table) && hasOnlyTenantRows(target)
       if (staysWithin || own === viaOf(table)) table.parents.set(own, { table: target, column })
+      else if (column !== target.tenant && hasOnlyTenantRows(table))
+        table.optionalParents.set(own, { table: target, column })
     }
   }
   return {

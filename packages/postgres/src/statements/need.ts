@@ -1,6 +1,7 @@
 import type { TableKind } from './catalog.ts'
 import type { PerDatabase } from './effects.ts'
 import { partsOf } from './parts.ts'
+import type { ProbePlan } from './probe-plan.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
 // Derives from a statement's analysis where tenants must live for the statement to keep working.
@@ -102,12 +103,12 @@ export function needsOf(
   return needs
 }
 
+/** Returns where probes are likely to find a statement's tenants, if they serve it outside a transaction block too. */
+const selectionOf = ({ probePlan, writes }: StatementAnalysis): ProbePlan['selection'] =>
+  writes.size === 0 || (writes.size === 1 && probePlan?.hasOnlyTarget === true) ? probePlan?.selection : undefined
+
 function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
-  const { probePlan } = analysis
-  const isProbed =
-    probePlan?.selection !== undefined &&
-    (analysis.writes.size === 0 || (probePlan.hasOnlyTarget && analysis.writes.size === 1))
-  if (isProbed && (need === 'complete-copy' || need === 'rows-of-one-owner')) return 'probed'
+  if (selectionOf(analysis) !== undefined && (need === 'complete-copy' || need === 'rows-of-one-owner')) return 'probed'
   if (need !== 'complete-copy' && need !== 'row-in-copy') return undefined
   const { regional, perDatabase, unproven, targetPins, writes, bySettings } = analysis
   if (need === 'complete-copy' && (targetPins !== undefined || writes.has('tenant'))) return 'owner'
@@ -119,8 +120,7 @@ function routeOf(analysis: StatementAnalysis, need: Need): Needed['route'] {
 function needOfRows(analysis: StatementAnalysis): Need | undefined {
   const { reach, pins, writes, locks, regional, ownerOnly, unproven } = analysis
   if (reach === 'none') return unproven === undefined ? undefined : 'one-owner'
-  const isFoundLocally =
-    analysis.probePlan?.selection === 'local' && writes.size === 0 && analysis.targetPins === undefined
+  const isFoundLocally = selectionOf(analysis) === 'local' && analysis.targetPins === undefined
   if (reach === 'open' && !isFoundLocally) {
     if (locks.has('tenant') || (ownerOnly ?? unproven) !== undefined) return 'one-owner'
     // COPY FROM STDIN needs no copy of other tenants, but cannot be replayed at another owner.

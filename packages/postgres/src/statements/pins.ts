@@ -73,9 +73,11 @@ function isReusable({ columns }: Table, column: string): boolean {
   return type !== 'uuid' && hasGeneratedId !== true
 }
 
-function keyOf(table: Table, column: string, ofColumn?: CaseFunction): NonNullable<Pin['key']> {
+function keyOf(table: Table, column: string, ofColumn?: CaseFunction, needsTenant = false): NonNullable<Pin['key']> {
   const { stored, label, tenant = '', columns } = table
-  const wanted = `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
+  const wanted = needsTenant
+    ? `${quoteName(tenant)}::text`
+    : `(${tenantSql(columns.get(tenant)?.type ?? 'text', tenant)})::text`
   const key = ofColumn ? `pg_catalog.${ofColumn}(${quoteName(column)})` : quoteName(column)
   const sql = `select ${wanted} from ${quoteTable(stored)} where ${key} operator(pg_catalog.=) `
   const mayHideSql = `select (pg_catalog.row_security_active(${quoteText(quoteTable(stored))}) or exists (${sql}null))::text`
@@ -119,6 +121,16 @@ function pinBy({ target, type }: Equality, slots: readonly Slot[], costMax: numb
     if (cost <= costMax && table.keys.has(column) && !isNewRow) return { ...pin, key: keyOf(table, column) }
   }
   return undefined
+}
+
+/** Returns a pin that holds only if each of its look-ups finds a parent that has a tenant. Only probes can use it. */
+export function pinByOptionalParent(condition: Condition): Pin[] | undefined {
+  if (!('target' in condition) || 'use' in condition.source || condition.target.use.insert) return undefined
+  const { target, source: slots, type } = condition
+  const { table, column = '' } = target.use.table.optionalParents.get(target.name) ?? {}
+  return table?.keys.has(column)
+    ? [{ slots, type, isInserted: false, key: keyOf(table, column, undefined, true) }]
+    : undefined
 }
 
 /** Returns the pin of a condition such as `upper(slug) = upper($1)`, if its left side has a unique index. */

@@ -5,7 +5,7 @@ import type { KeyType } from '../db/keys.ts'
 import type { QualifiedName } from '../db/quoting.ts'
 import type { Table } from './catalog.ts'
 import type { Findings } from './findings.ts'
-import { pinsOf, sharesTenant, useOf } from './pins.ts'
+import { pinByOptionalParent, pinsOf, sharesTenant, useOf } from './pins.ts'
 import type { Condition, Pin } from './pins.ts'
 import type { Predicate } from './predicates.ts'
 import type { Use } from './scope.ts'
@@ -56,13 +56,17 @@ const tenantOf = ({ tenant, columns }: Table): PlannedUse['tenant'] =>
 
 /** Returns the plan for a single statement whose uses are all known, or undefined if probes cannot find its tenants. */
 export function probePlanOf(found: Findings): ProbePlan | undefined {
-  const uses = [...found.uses.keys()]
-  const isUnfit = (use: Use): boolean =>
-    use.insert === 'blind' ||
-    found.usesInRoutines.has(use) ||
-    use.table.columns.get(use.table.tenant ?? '')?.type === null
-  if (uses.length > USES_MAX || found.conditions.length > SIZE_MAX || uses.some(isUnfit)) return undefined
-  const [conditions, pins] = [Map.groupBy(found.conditions, useOf), pinsOf(found.conditions, new Map())]
+  if (found.uses.size > USES_MAX || found.conditions.length > SIZE_MAX) return undefined
+  const [uses, all]: [Use[], Condition[]] = [[], [...found.conditions]]
+  for (const use of found.uses.keys()) {
+    if (found.usesInRoutines.has(use) || use.table.columns.get(use.table.tenant ?? '')?.type === null) return undefined
+    const parts = use.insert === 'blind' ? partsOfUpsert(use, found.conditions) : { uses: [use], conditions: [] }
+    uses.push(...parts.uses)
+    all.push(...parts.conditions)
+  }
+  const conditions = Map.groupBy(all, useOf)
+  if (uses.some((use) => !conditions.has(use))) return undefined
+  const pins = pinsOf(all, new Map())
   let size = 0
 
   const join = (column: string, type: KeyType, source: Use, name: string): Filter => {
@@ -95,12 +99,31 @@ export function probePlanOf(found: Findings): ProbePlan | undefined {
   for (const use of uses) {
     const { schema, name } = use.table.stored
     const [filter, isInserted] = [allOf(conditions.get(use)), use.insert !== undefined]
-    planned.push({ table: { schema, name }, tenant: tenantOf(use.table), filter, pins: pins.get(use), isInserted })
+    const own = pins.get(use) ?? conditions.get(use)?.map(pinByOptionalParent).find(Boolean)
+    planned.push({ table: { schema, name }, tenant: tenantOf(use.table), filter, pins: own, isInserted })
     if (uses.length > USES_MAX || size > SIZE_MAX) return undefined
   }
-  if (found.uses.keys().some((use) => !conditions.has(use))) return undefined
   const selection = (['local', 'remote'] as const).find((where) => isSelective(planned, uses, where))
   return { uses: planned, size, hasOnlyTarget: found.uses.size === 1 && found.targets.size === 1, selection }
+}
+
+/** Divides an INSERT that may conflict with a row of any tenant into its new rows, and a read of the rows in its way. */
+function partsOfUpsert(upsert: Use, all: readonly Condition[]): { uses: Use[]; conditions: Condition[] } {
+  const { table, arbiters } = upsert
+  const [inserted, existing]: [Use, Use] = [{ table, insert: 'upsert' }, { table }]
+  const valuesFor = (use: Use, isWanted: (column: string) => boolean): Condition[] =>
+    all.flatMap((each) =>
+      'target' in each && each.target.use === upsert && !('use' in each.source) && isWanted(each.target.name)
+        ? { ...each, target: { ...each.target, use } }
+        : [],
+    )
+  // An index may take NULLs as equal, or compare text by another collation. A trigger may change the values.
+  const isExact = (name: string): boolean =>
+    table.columns.get(name)?.notNull === true && table.columns.get(name)?.type !== 'text'
+  const hasTrigger = table.hooks.some(({ on, isTrigger }) => isTrigger === true && on.includes('insert'))
+  const branches = arbiters?.map((columns) => valuesFor(existing, (name) => columns.includes(name) && isExact(name)))
+  const conflicts = branches && !hasTrigger ? [{ use: existing, branches }] : []
+  return { uses: [inserted, existing], conditions: [...valuesFor(inserted, () => true), ...conflicts] }
 }
 
 /** Whether few rows share a value of this column. That is assumed for ids, and for the columns of unique indexes. */

@@ -14,6 +14,8 @@ export interface Use {
   readonly table: Table
   /** For the target of an INSERT: `plain` without ON CONFLICT. `blind` if its rows may conflict with those of any tenant. */
   readonly insert?: 'plain' | 'upsert' | 'blind'
+  /** The columns of each unique index that ON CONFLICT may use. */
+  readonly arbiters?: readonly (readonly string[])[] | undefined
   /** The inserted rows are of new tenants, or of none. */
   readonly isSignUp?: boolean
   /** The INSERT is in the client's own text, and its VALUES has one row. */

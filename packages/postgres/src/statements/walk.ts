@@ -405,13 +405,13 @@ export class Walk {
       rows.map((row) => (isAligned ? row[names.indexOf(name)] : undefined))
     const isLeftOut = (name: string): boolean =>
       select === undefined || !names.includes(name) || valuesOf(name).every((each) => each && 'SetToDefault' in each)
-    const insert = conflictsOf(statement, table, isLeftOut)
+    const { insert, arbiters } = conflictsOf(statement, table, isLeftOut)
     const tenant = table.stored.followsParent ? undefined : table.columns.get(table.tenant ?? '')
     // A sign-up leaves the tenant column to its default, which is a new id or NULL. A row with NULL is a global row.
     const isDefault = tenant !== undefined && (tenant.hasGeneratedId || !tenant.notNull) && isLeftOut(tenant.name)
     const isSignUp = isDefault || (tenant?.notNull === false && valuesOf(tenant.name).every(isNull))
     const isOneRow = select?.valuesLists?.length === 1 && this.#source.query === undefined
-    const use: Use = { table, insert, isSignUp: isSignUp && insert === 'plain', isOneRow }
+    const use: Use = { table, insert, arbiters, isSignUp: isSignUp && insert === 'plain', isOneRow }
     this.#access(table, 'insert')
     if (rest.onConflictClause?.targetList) this.#write(table, 'update', assigned(rest.onConflictClause.targetList))
     // DO NOTHING skips a row that the copy still has, although its owner may have deleted it.
@@ -559,8 +559,8 @@ function conflictsOf(
   { onConflictClause }: InsertStmt,
   table: Table,
   isLeftOut: (column: string) => boolean,
-): NonNullable<Use['insert']> {
-  if (onConflictClause === undefined) return 'plain'
+): Pick<Use, 'arbiters'> & { insert: NonNullable<Use['insert']> } {
+  if (onConflictClause === undefined) return { insert: 'plain' }
   const { conname, indexElems } = onConflictClause.infer ?? {}
   const inferred = indexElems?.map((node) => ('IndexElem' in node ? (node.IndexElem.name ?? '') : ''))
   const named = table.stored.uniques.filter(({ name }) => conname === undefined || name === conname)
@@ -569,6 +569,6 @@ function conflictsOf(
     name === table.tenant ||
     table.parents.has(name) ||
     (table.columns.get(name)?.hasGeneratedId === true && isLeftOut(name))
-  const isKnown = conname === undefined || named.length > 0
-  return isKnown && arbiters.every((columns) => columns.some(separates)) ? 'upsert' : 'blind'
+  if (conname !== undefined && named.length === 0) return { insert: 'blind' }
+  return { insert: arbiters.every((columns) => columns.some(separates)) ? 'upsert' : 'blind', arbiters }
 }
