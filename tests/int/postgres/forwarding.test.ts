@@ -26,7 +26,7 @@ async function restrict(tenant: number, to: string, lacking): Promise<void> {
 
 beforeAll(async () => {
   const schema = `${SCHEMA}; create unique index on accounts (note); create unique index on accounts (lower(note));
-    alter table people add name text, add favorite bigint;
+    alter table people add name text, add favorite bigint; alter table members add joined timestamptz default now();
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
@@ -130,6 +130,17 @@ it('reads and deletes across tenants after a write, unless another owner has a m
     expect(await one(app, BY_NOTE, ['of nobody'])).toBeUndefined()
     expect((await app.query('delete from members where person in (1)')).rowCount).toBe(1)
     expect(await failure(app, 'delete from members where person in (2)')).toMatch(/^0A000 /)
+    await app.query('rollback')
+  }
+})
+
+it('deletes old rows if only this database has any', async () => {
+  const app = await connect('shop', '-ctimezone=Asia/Tokyo -cdatestyle=German')
+  for (const time of [`now() - interval '1 year'`, 'current_timestamp - $1::interval', `'2001-01-01 00:00Z'`]) {
+    await app.query(`begin; update members set joined = '2000-01-01' where tenant = 1`)
+    const deleted = await app.query(`delete from members where joined <= ${time}`, time.includes('$') ? ['1 hour'] : [])
+    expect(deleted.rowCount).toBe(1)
+    expect(await failure(app, 'delete from members where joined < now()')).toMatch(/^0A000 /)
     await app.query('rollback')
   }
 })

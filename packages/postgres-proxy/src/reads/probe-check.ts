@@ -180,7 +180,7 @@ async function probe(
   const askBeside = (queries: readonly string[]): Promise<Results> => askAt(address, queries)
   const confirm = async (): Promise<boolean> => {
     if (await probing.isUnchanged(askBeside)) return true
-    const again = new Probing(analyzed, parameters, { ...databases, askHere: askBeside, canGoTo: () => false })
+    const again = probing.again({ ...databases, askHere: askBeside, canGoTo: () => false })
     return placeOf(session, await again.findTenants()).owner === 'here'
   }
   const confirmation = (): Promise<boolean> => confirm().catch(() => false)

@@ -1,6 +1,6 @@
 // Recognizes the simple conditions on one column that a probe can repeat, such as `upper(code) = upper($1)`. A probe is a query
 // for the tenants that have matching rows (see `probe.ts`). It runs in other sessions and databases than its statement, so
-// only conditions whose result depends on no setting, clock or code of the application are recognized.
+// only conditions whose result depends on no setting and no code of the application are recognized.
 
 import type { A_Expr, Node } from 'libpg-query'
 import type { KeyType } from '../db/keys.ts'
@@ -21,6 +21,8 @@ export interface Comparison {
   readonly type: KeyType | 'timestamptz'
   readonly ofColumn?: CaseFunction | undefined
   readonly ofValue?: CaseFunction | undefined
+  /** The value is `now()`, plus or minus the interval in `slots`. The statement's own session must compute it. */
+  readonly fromNow?: '+' | '-'
 }
 
 export type Predicate =
@@ -86,7 +88,9 @@ function comparisonOf(
   if (!target || !type || !OPERATORS[type].includes(operator) || catalog.ownOperators.has(operator)) return undefined
   const changesCase = (ofColumn ?? ofValue) !== undefined
   if (changesCase ? type !== 'text' : operator === '=' && type !== 'timestamptz') return undefined
-  const slots = type === 'timestamptz' ? timestampSlots(right, constants) : constants.slotsOf(right, type)
+  const relative = type === 'timestamptz' && /^[<>]=?$/.test(operator) && relativeTime(right, catalog, constants)
+  if (relative) return { target, predicate: { kind: 'comparison', column: target.name, operator, type, ...relative } }
+  const slots = type === 'timestamptz' ? timeSlots(right, type, constants) : constants.slotsOf(right, type)
   return (
     slots && {
       target,
@@ -102,10 +106,34 @@ function withoutCase(node: Node | undefined, catalog: Catalog): [Node | undefine
   return (name === 'upper' || name === 'lower') && !catalog.routines.has(name) ? [node.FuncCall.args[0], name] : [node]
 }
 
-function timestampSlots(node: Node | undefined, constants: Constants): Slot[] | undefined {
+/** Returns the slot of a literal or parameter, which may be cast to this type. */
+function timeSlots(node: Node | undefined, type: 'timestamptz' | 'interval', constants: Constants): Slot[] | undefined {
   const cast = node !== undefined && 'TypeCast' in node ? node.TypeCast : undefined
-  const isExact =
-    /^(?:pg_catalog\.)?timestamptz$/.test(namesOf(cast?.typeName?.names).join('.')) && !cast?.typeName?.typmods
-  const value = isExact ? cast?.arg : node
+  const name = namesOf(cast?.typeName?.names).join('.')
+  const value = [type, `pg_catalog.${type}`].includes(name) && !cast?.typeName?.typmods ? cast?.arg : node
   return value === undefined || 'TypeCast' in value ? undefined : constants.slotsOf(value, 'text')
+}
+
+function isNow(node: Node | undefined, catalog: Catalog): boolean {
+  if (node !== undefined && 'SQLValueFunction' in node) return node.SQLValueFunction.op === 'SVFOP_CURRENT_TIMESTAMP'
+  return (
+    node !== undefined &&
+    'FuncCall' in node &&
+    namesOf(node.FuncCall.funcname).join() === 'now' &&
+    !catalog.routines.has('now')
+  )
+}
+
+/** Recognizes `now()`, and `now()` plus or minus an interval. */
+function relativeTime(
+  node: Node | undefined,
+  catalog: Catalog,
+  constants: Constants,
+): Pick<Comparison, 'slots' | 'fromNow'> | undefined {
+  if (isNow(node, catalog)) return { slots: [], fromNow: '+' }
+  if (node === undefined || !('A_Expr' in node) || !isNow(node.A_Expr.lexpr, catalog)) return undefined
+  const [fromNow, slots] = [namesOf(node.A_Expr.name).join(), timeSlots(node.A_Expr.rexpr, 'interval', constants)]
+  return slots && (fromNow === '+' || fromNow === '-') && !catalog.ownOperators.has(fromNow)
+    ? { slots, fromNow }
+    : undefined
 }

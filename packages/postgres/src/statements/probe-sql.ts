@@ -64,3 +64,11 @@ export function valuesIn(results: readonly (string | undefined)[]): Values {
   const values = results.flatMap((json) => JSON.parse(json) as (string | null)[])
   return [...new Set(values.filter((value) => value !== null))].toSorted()
 }
+
+/** Returns a query for the time that a comparison with `now()` means, in a form that no setting changes. */
+export function timeSql({ operator, fromNow }: Comparison, [interval = '0']: readonly string[]): string {
+  // Outside a transaction block, the statement has a later `now()` than its probes.
+  const margin = operator.startsWith('<') ? '1 minute' : '0'
+  return `select pg_catalog.json_build_array(pg_catalog.now() operator(pg_catalog.${fromNow}) interval ${quoteText(interval)}
+    operator(pg_catalog.+) interval '${margin}')`
+}

@@ -12,7 +12,7 @@ import { homeTenant, rangesCondition } from '../db/keys.ts'
 import type { AnalyzedText } from './analyzer.ts'
 import type { Comparison } from './predicates.ts'
 import type { Filter, PlannedColumn, PlannedUse } from './probe-plan.ts'
-import { conditionOf, valuesIn, valuesSql } from './probe-sql.ts'
+import { conditionOf, timeSql, valuesIn, valuesSql } from './probe-sql.ts'
 import type { Known, Values } from './probe-sql.ts'
 import { comparedValues, namedBy } from './values.ts'
 import type { Bound } from './values.ts'
@@ -49,8 +49,7 @@ const idOf = ({ use, column }: PlannedColumn): string => `${use} ${column}`
 
 const sqlOf = ({ use, target, condition }: Query): string => valuesSql(use, target.column, condition)
 
-const sourcesOf = (filter: Filter): PlannedColumn[] =>
-  'parts' in filter ? filter.parts.flatMap(sourcesOf) : filter.kind === 'join' ? [filter.source] : []
+const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts.flatMap(leavesOf) : [filter])
 
 /** The search for the tenants of one execution of a statement. */
 export class Probing implements Known {
@@ -68,6 +67,8 @@ export class Probing implements Known {
   readonly #asked = new Map<string, string>()
   readonly #localResults = new Map<string, Values>()
 
+  /** The value of each comparison with `now()`. */
+  #times: ReadonlyMap<Comparison, Values> | undefined
   #charsLeft = CHARS_MAX
 
   constructor(analyzed: AnalyzedText, parameters: readonly Bound[], databases: ProbedDatabases) {
@@ -83,6 +84,7 @@ export class Probing implements Known {
     const { areHere, canGoTo, askOthers } = this.#databases
     if (this.#uses.length === 0) return undefined
     await this.#readPins()
+    this.#times ??= await this.#readTimes()
     for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
       this.#propagate()
       const tenants = unionOf(this.#tenantColumns.map((column) => this.#valuesOf(column)))
@@ -105,7 +107,18 @@ export class Probing implements Known {
     })
   }
 
+  /** Returns a new search for the same execution, which may use other sessions. */
+  again(databases: ProbedDatabases): Probing {
+    const next = new Probing(this.#analyzed, this.#parameters, databases)
+    next.#times = this.#times
+    return next
+  }
+
   comparedIn(comparison: Comparison): Values {
+    return comparison.fromNow === undefined ? this.#givenIn(comparison) : this.#times?.get(comparison)
+  }
+
+  #givenIn(comparison: Comparison): Values {
     return this.#withinLimit(() => comparedValues(comparison, this.#analyzed.literals, this.#parameters))
   }
 
@@ -127,6 +140,17 @@ export class Probing implements Known {
     const value = this.#parameters[parameter - 1]?.value
     // A composite value whose fields are all NULL passes IS NULL too. As text it is in parentheses, and in binary it ends in -1.
     return !value || value.includes('(') || (value.length > 8 && value.readInt32BE(value.length - 4) === -1)
+  }
+
+  async #readTimes(): Promise<Map<Comparison, Values>> {
+    const queries = new Map<Comparison, string>()
+    for (const each of this.#uses.flatMap(({ filter }) => leavesOf(filter))) {
+      if (each.kind !== 'comparison' || each.fromNow === undefined) continue
+      const intervals = this.#givenIn(each)
+      if (intervals !== undefined) queries.set(each, timeSql(each, intervals))
+    }
+    const results = queries.size === 0 ? [] : await this.#databases.askHere([...queries.values()])
+    return new Map(queries.keys().map((comparison, at) => [comparison, valuesIn([results[at]])]))
   }
 
   /** Notes the tenants that the statement names itself, or by the keys of rows that this database has. */
@@ -195,7 +219,7 @@ export class Probing implements Known {
       const source = tenant && { use: target.use, column: tenant.column }
       const isLocal = source === undefined || this.#isHere(source)
       if (isLocal && target.column === tenant?.column) continue
-      for (const each of sourcesOf(filter)) wanted.set(idOf(each), each)
+      for (const each of leavesOf(filter)) if (each.kind === 'join') wanted.set(idOf(each.source), each.source)
       const ownTenants: Filter[] = tenant && source && isLocal ? [{ kind: 'join', ...tenant, source }] : []
       const condition = String(conditionOf({ kind: 'and', parts: [filter, ...ownTenants] }, use, this))
       if (condition !== 'true' && condition !== this.#asked.get(id)) queries.push({ target, use, condition, isLocal })

@@ -42,7 +42,8 @@ const NUMERIC = 1700
 const LIMITS = { arrayBytes: 512 * 1024, bytes: 4 * 1024 * 1024, values: 10_000 }
 /** The most bytes of values in one comparison that a probe repeats. */
 const COMPARED_BYTES_MAX = 64 * 1024
-const TIMESTAMPTZ = 1184
+/** The OIDs of `timestamptz` and `interval`. */
+const TIME_OIDS: readonly number[] = [1184, 1186]
 /** Matches a time with its offset, which means the same under all settings. */
 const EXACT_TIME = /^\d{4}-\d\d-\d\d[ T]\d\d:[\d:.]+(?:Z|[+-][\d:]+)$/
 const UUID_BYTES = 16
@@ -119,13 +120,13 @@ function slotValues(
 function timeValue(slot: Slot, literals: AnalyzedText['literals'], parameters: readonly Bound[]): Value {
   if ('literal' in slot) return literals[slot.literal]
   const { value, isBinary, type = -1 } = parameters[slot.parameter - 1] ?? {}
-  const isTime = type === TIMESTAMPTZ || (UNTYPED.has(type) && !slot.isRepeated)
+  const isTime = TIME_OIDS.includes(type) || (UNTYPED.has(type) && !slot.isRepeated)
   return value && (isTime && !isBinary ? textOf(value) : undefined)
 }
 
 /** Returns the values other than NULL with which an execution compares a column, or undefined if one is uncertain. */
 export function comparedValues(
-  { slots, type }: Comparison,
+  { slots, type, fromNow }: Comparison,
   literals: AnalyzedText['literals'],
   parameters: readonly Bound[],
 ): string[] | undefined {
@@ -139,7 +140,8 @@ export function comparedValues(
     .filter((value) => value !== null)
   const isCertain = (value: Value): value is string =>
     typeof value === 'string' &&
-    (type === 'timestamptz' ? EXACT_TIME.test(value) : type === 'text' ? !value.includes('\0') : isValue(type, value))
+    !value.includes('\0') &&
+    (type === 'timestamptz' ? fromNow !== undefined || EXACT_TIME.test(value) : type === 'text' || isValue(type, value))
   return values.every(isCertain) ? values : undefined
 }
 
