@@ -968,6 +968,7 @@ CREATE FUNCTION meridian.claim_row() RETURNS trigger
     SET standard_conforming_strings TO 'on'
     SET jit TO 'off'
     SET row_security TO 'off'
+    SET enable_seqscan TO 'off'
     AS $_$
 declare
   root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);

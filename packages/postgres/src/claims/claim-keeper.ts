@@ -8,6 +8,7 @@ import { Connections, connectUntil } from '../db/connections.ts'
 import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
 import { readClaimSettings } from '../stored/claims/settings.ts'
+import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
 import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
 import type { Session } from '../streams/session.ts'
@@ -65,6 +66,9 @@ select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select x
    from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
 from (select (select document from meridian.copy where start_key = '') as home) copy`
 
+/** A transaction that stays prepared at the home may yet commit claims, also for rows that a takeover has lost. */
+const IN_DOUBT = `select exists (select from pg_prepared_xacts
+  where database = current_database() and starts_with(gid, '${GID_PREFIX}') and prepared < now() - interval '2 s')`
 const OBSTACLE = 'select meridian.mixed_obstacle(null)'
 const STORE_OBSTACLE = 'update meridian.claim_settings set commit_obstacle = $1'
 
@@ -145,22 +149,19 @@ export class ClaimKeeper {
     if (facts.commitObstacle !== null) await db.query(STORE_OBSTACLE, [null])
     if (!facts.hasKey)
       await db.query(`insert into meridian.claim select '', gen_random_uuid() where ${HASH_KEY} is null`)
-    await this.#repair(db, db, facts)
+    if (this.#due.size > 0) await this.#repair(db, db, facts)
   }
 
   async #workAway(db: Database, facts: Facts, signal: AbortSignal): Promise<void> {
-    const { peers, session } = this.#options
-    const peer = facts.home === null ? undefined : peers.get(facts.home)
-    if (typeof peer?.state !== 'object' || !facts.hasKey)
+    const peer = facts.home === null ? undefined : this.#options.peers.get(facts.home)
+    if (typeof peer?.state !== 'object' || !facts.hasKey) {
+      if (this.#due.size === 0) return
       throw new MeridianError('UNAVAILABLE', 'this database does not receive the claims of the home')
+    }
     const work = async (home: Database): Promise<void> => {
       const obstacle = (await value<string>(db, OBSTACLE)) ?? (await value<string>(home, OBSTACLE)) ?? null
       if (obstacle !== facts.commitObstacle) await db.query(STORE_OBSTACLE, [obstacle])
-      if (this.#due.size === 0) return
-      await home.query('select meridian.ask_readers()')
-      if (!(await value(home, 'select meridian.await_readers($1)', [session.state.node])))
-        throw new MeridianError('UNAVAILABLE', 'this database lags behind the home')
-      await this.#repair(db, home, facts)
+      if (this.#due.size > 0) await this.#repair(db, home, facts)
     }
     const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
     const open = (): Connections => new Connections(() => connectUntil(peer.address, options, signal))
@@ -186,11 +187,17 @@ export class ClaimKeeper {
   }
 
   async #repair(db: Database, home: Database, { versions }: Facts): Promise<void> {
+    const isInDoubt = await value<boolean>(home, IN_DOUBT)
+    if (home !== db) {
+      await home.query('select meridian.ask_readers()')
+      if (!(await value(home, 'select meridian.await_readers($1)', [this.#options.session.state.node])))
+        throw new MeridianError('UNAVAILABLE', 'this database lags behind the home')
+    }
     for (const index of this.#due) {
       const repaired = await repairClaims(db, home, index)
       if (repaired.duplicates === 0) this.#duplicates.delete(index)
       else this.#duplicates.set(index, this.#duplicates.has(index) ? duplicateText(index, repaired) : undefined)
-      if (repaired.changes + repaired.duplicates > 0) continue
+      if (isInDoubt || repaired.changes + repaired.duplicates > 0) continue
       await db.query(
         `update meridian.claimed_index set is_filled = true where name = $1 and since::text = split_part($2, ' ', 1) and not is_filled`,
         [index, versions[index]],

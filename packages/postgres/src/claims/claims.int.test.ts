@@ -105,6 +105,26 @@ it('takes writes after DDL by hand, and repairs their claims', async () => {
   expect(await claimants(index)).toEqual([3, 4])
 })
 
+it.each(['text', 'uuid'])('claims for %s tenants, and forgets a dropped index', async (keyType) => {
+  const other = await server.createDatabase(
+    `of_${keyType}`,
+    `create table t (tenant ${keyType}, v int constraint once unique)`,
+  )
+  const own = await other.connect()
+  await install(own, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['t'] }), {
+    keyType,
+    adopt: true,
+    claims: CLAIMS_ON,
+  })
+  await refreshClaimed(own)
+  await own.query(`insert into public.t values (gen_random_uuid(), 1); insert into meridian.claim values ('', gen_random_uuid());
+    insert into public.t values (gen_random_uuid(), 2), (null, 3)`)
+  expect((await repairClaims(own, own, 'once')).changes).toBe(1)
+  await own.query('alter table public.t drop v; delete from public.t')
+  await refreshClaimed(own)
+  expect((await repairClaims(own, own, 'once')).changes).toBe(3)
+})
+
 it('hides the key from a role that owns no table, and can be uninstalled', async () => {
   expect(await value(db, `select has_table_privilege('public', 'meridian.claim', 'select')`)).toBe(false)
   await uninstall(db)

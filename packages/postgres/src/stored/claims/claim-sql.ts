@@ -127,7 +127,8 @@ begin
   perform meridian.raise_conflict('a unique value');
 end $$;
 
-create or replace function meridian.claim_row() returns trigger language plpgsql security definer ${SAME_TEXT} set row_security = off as $$
+create or replace function meridian.claim_row() returns trigger language plpgsql security definer ${SAME_TEXT}
+  set row_security = off set enable_seqscan = off as $$
 declare
   root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
   i meridian.claimed_index;

@@ -3,6 +3,8 @@ import type { ShardId } from '@meridian/topology'
 import type { Database } from '../../db/connection.ts'
 import { byStart } from '../../db/key-sets.ts'
 import { homeTenant, keyOfTenant } from '../../db/keys.ts'
+import { CLAIMS } from '../../db/tables-file.ts'
+import { isSame } from '../../setup/catalog.ts'
 import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import type { Position, Ownership, VoidCopy } from '../../stored/state.ts'
@@ -89,6 +91,11 @@ export async function saveRows(context: StepContext, actions: Batch<ActionOf<'sa
   for (const action of saved) await saveCopy(context, owner, action)
 }
 
+/** The replicated tables with rows of these copies, except for the claims of unique values, which the agents rebuild. */
+async function savedTables(db: Database, copies: readonly VoidCopy[]): ReturnType<typeof tablesOf> {
+  return (await tablesOf(db, copies, false)).filter(({ table }) => !isSame(table, CLAIMS))
+}
+
 async function differingCopies(
   db: Database,
   owner: Database,
@@ -96,8 +103,8 @@ async function differingCopies(
 ): Promise<Set<VoidCopy | undefined>> {
   const { keyType } = await readInstallation(db)
   const differing = new Set<VoidCopy | undefined>()
-  // `false` leaves out the tables that are not replicated. `ownRows` yields the rows that only this database has.
-  for (const { column = '', rows } of await tablesOf(db, copies, false)) {
+  // `ownRows` yields the rows that only this database has.
+  for (const { column = '', rows } of await savedTables(db, copies)) {
     for await (const found of ownRows(rows, db, owner))
       for (const row of found)
         differing.add(copies[lastAtOrBelow(copies, keyOfTenant(keyType, row[column] ?? homeTenant(keyType)))])
@@ -119,7 +126,7 @@ async function saveCopy(
   const collect = async (): Promise<string[] | undefined> => {
     const documents: string[] = []
     let chars = 0
-    for (const { table, column = '', rows } of await tablesOf(db, [copy], false)) {
+    for (const { table, column = '', rows } of await savedTables(db, [copy])) {
       for await (const found of ownRows(rows, db, owner)) {
         const { schema, name } = table
         const changes = found.map((row) => ({
