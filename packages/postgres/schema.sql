@@ -1032,7 +1032,14 @@ begin
   delete from meridian.tentative_image;
   perform set_config('meridian.tentative', 'withdrawn', true);
   if changes = '[]' then return; end if;
-  body := convert_to(jsonb_build_object('tenant', tenant, 'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+  if tenant is null then
+    -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
+    select low into tenant from meridian.shard
+      where meridian.open_token(low::text) = coalesce(nullif(current_setting('meridian.token', true), ''), token) limit 1;
+    if found then perform meridian.admit(tenant::bigint); end if;
+  end if;
+  body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
+    'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
   if length(body) > 4194304 then
     raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
@@ -1054,7 +1061,7 @@ begin
   end loop;
   perform meridian.await_vote(id);
   -- The home commits on the word of the decision row, so that row must survive a crash whatever the session has set.
-  if current_setting('synchronous_commit') <> 'remote_apply' then perform meridian.durable(); end if;
+  if current_setting('synchronous_commit') <> 'remote_apply' then set local synchronous_commit = on; end if;
 end $_$;
 
 CREATE FUNCTION meridian.compile_child(target regclass) RETURNS void
@@ -1155,6 +1162,8 @@ CREATE FUNCTION meridian.decision_for(request uuid, prepared text) RETURNS text
     LANGUAGE plpgsql
     AS $$
 begin
+  -- A physical standby lacks the lock, and may lack the decision row.
+  if pg_is_in_recovery() then raise exception 'meridian: this database is a standby'; end if;
   if not pg_try_advisory_xact_lock_shared(1296388716, hashtext(request::text)) then return null; end if;
   perform from meridian.mixed_decision join meridian.mixed_request using (id) where id = request and gid = prepared;
   return case when found then 'commit' else 'rollback' end;
@@ -2354,7 +2363,7 @@ declare
   r record;
 begin
   -- If the BEGIN before this call had failed, the rows would commit at once.
-  assert current_setting('meridian.will_prepare', true) = 'on';
+  if current_setting('meridian.will_prepare', true) is distinct from 'on' then raise sqlstate '25P01'; end if;
   if obstacle is not null then
     raise exception using errcode = '0A000', hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: the home cannot commit global rows together with a tenant of another region';

@@ -16,6 +16,9 @@ import type { Decision } from './two-phase.ts'
 const LOCK_TIMEOUT = '2s'
 const CONFLICTS = new Set(['55P03', '40P01', '57014'])
 const UNDEFINED_FUNCTION = '42883'
+/** Whether the fence would let a running writer of global rows commit now. */
+const HAS_LEASE = `select state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()
+  from meridian.shard where start_key = '' and id is not null`
 
 /** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
 export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
@@ -75,12 +78,15 @@ export async function finishAt(
   decision: Decision,
 ): Promise<Exclude<MixedOutcome, 'lost'>> {
   if (decision === 'rollback') return endPrepared(db, gid, decision).then(() => 'aborted')
-  const [, hasCommitted, , isReplicated] = await Promise.all([
+  const [hasLease, , hasCommitted, , isReplicated] = await Promise.all([
+    value<boolean>(db, HAS_LEASE),
     endPrepared(db, gid, decision),
     value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request]),
     db.query('select meridian.ask_readers()'),
     value<boolean>(db, 'select meridian.await_readers($1) and meridian.await_readers()', [origin]),
   ])
   if (hasCommitted !== true) return 'aborted'
+  // No trigger fences COMMIT PREPARED. Another region may have taken the global rows over without these.
+  if (hasLease !== true) return 'unsure'
   return isReplicated === true ? 'replicated' : 'committed'
 }

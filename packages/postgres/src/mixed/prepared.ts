@@ -14,20 +14,20 @@ export interface Gid {
   /** The node whose database runs the application's transaction. */
   readonly origin: string
   readonly request: string
-  /** The first tenant that the transaction has written. Null if there is none, and undefined if it is too long. */
-  readonly tenant: string | null | undefined
+  /** A tenant whose move waits for this transaction. Null if there is none, or it is too long. */
+  readonly tenant: string | null
 }
 
 /** Returns an identifier that no other attempt has. */
 export function newGid({ origin, request, tenant }: Gid): string {
   const head = `${GID_PREFIX}${origin}/${request}/${randomBytes(4).toString('hex')}`
-  const whole = `${head}/${typeof tenant === 'string' ? `=${encodeURIComponent(tenant)}` : ''}`
+  const whole = tenant === null ? head : `${head}/${encodeURIComponent(tenant)}`
   return whole.length > GID_LENGTH_MAX ? head : whole
 }
 
 export function parseGid(gid: string): Gid {
   const [, origin = '', request = '', , tenant] = gid.split('/')
-  return { origin, request, tenant: tenant === '' ? null : tenant && decodeURIComponent(tenant.slice(1)) }
+  return { origin, request, tenant: tenant === undefined ? null : decodeURIComponent(tenant) }
 }
 
 /** Commits or rolls back. The agents of the origin and of the home may both try, so the transaction need not exist any more. */

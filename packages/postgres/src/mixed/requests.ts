@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { homeTenant } from '../db/keys.ts'
+import { homeTenant, keySql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { durably } from '../stored/durably.ts'
 import { runningLock } from '../stored/mixed/protocol.ts'
@@ -77,20 +77,27 @@ export function storeOutcome(db: Database, type: KeyType, id: string, outcome: M
   })
 }
 
+/**
+ * The entry counts as a loss of the transaction's tenant, in the takeover that has ended this database's generation. So the
+ * lists of that tenant and of that outage have it. Its time is that of the request, so it precedes the tenant's rows.
+ */
 async function listAsLost(db: Database, type: KeyType, id: string): Promise<void> {
   const tables = [...(await tableFacts(db)).values()]
-  const sql = `select document -> 'changes' from meridian.mixed_request where id = $1 for update`
-  const changes = ((await value<ChangedRow[]>(db, sql, [id])) ?? [])
+  const sql = 'select document from meridian.mixed_request where id = $1 for update'
+  const request = await value<{ tenant: string | null; changes: ChangedRow[] }>(db, sql, [id])
+  const tenant = request?.tenant ?? homeTenant(type)
+  const changes = (request?.changes ?? [])
     .filter(({ schema, table }) => schema !== 'meridian' || table === 'tombstone')
     .map((row) => changeOf(row, tables, homeTenant(type)))
   if (changes.length === 0) return
   const { rowCount } = await db.query(
     `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
-     select shard, generation, generation, id, at_ms, $2, $3 from meridian.mixed_request,
-       (select document ->> 'shard' as shard, coalesce(document #>> '{position,generation}', '1')::bigint as generation
-        from meridian.copy where document is not null order by start_key limit 1) first
+     select shard, generation, generation + 1, document ->> 'xid', at_ms, $2, $3 from meridian.mixed_request,
+       (select document ->> 'shard' as shard from meridian.copy where document is not null order by start_key limit 1) first,
+       (select coalesce(document #>> '{position,generation}', '1')::bigint as generation from meridian.copy
+        where start_key <= ${keySql(type, '$4::text')} order by start_key desc limit 1) owned
      where id = $1`,
-    [id, JSON.stringify({ changes }), scriptOf(changes, tables)],
+    [id, JSON.stringify({ changes, ofTenant: tenant }), scriptOf(changes, tables), tenant],
   )
   if (rowCount === 0)
     throw new Error('its global rows are lost, and this database has no range under which to list them')

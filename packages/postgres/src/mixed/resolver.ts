@@ -2,7 +2,6 @@ import { counted, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
-import { homeTenant } from '../db/keys.ts'
 import { quoteText } from '../db/quoting.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { MixedParts } from './coordinator.ts'
@@ -78,14 +77,12 @@ export class Resolver {
           (answer) => answer ?? 'running',
           () => 'unreachable',
         ),
-      hasOriginLostTenant: async () =>
-        tenant === null || (tenant !== undefined && (await this.#isOpenOutside(origin, tenant))),
-      hasLostHome: () => this.#isOpenOutside(self, homeTenant(session.state.keyType)),
+      hasOriginLostTenant: async () => tenant !== null && (await this.#isOpenOutside(origin, tenant)),
     })
     if (decision === undefined)
-      return `only the database of ${origin} knows whether to commit. If it is lost for good, run: ROLLBACK PREPARED ${quoteText(gid)}`
+      return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
     const end = async (db: Database): Promise<void> => {
-      await db.query(`select set_config('synchronous_commit', meridian.durable(), false)`)
+      await db.query('set synchronous_commit = on')
       await endPrepared(db, gid, decision)
       await db.query('set synchronous_commit = local')
     }

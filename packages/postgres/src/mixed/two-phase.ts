@@ -46,19 +46,17 @@ export async function coordinate(port: OriginPort): Promise<void> {
 /** What the home's agent can find out about one of its prepared transactions. */
 export interface HomePort {
   askOrigin(): Promise<Decision | 'running' | 'unreachable'>
-  /** Whether another database than the origin writes the tenant now, or the transaction has written none. */
+  /** Whether another database than the origin writes the tenant now. */
   hasOriginLostTenant(): Promise<boolean>
-  /** Whether another database writes the global rows now. */
-  hasLostHome(): Promise<boolean>
 }
 
 /**
- * Decides a prepared transaction that the origin's agent has left behind. Undefined means that it must stay. Only a takeover,
- * and never a timeout, ends the wait for the origin. If the origin has committed after all, it lists the rows as lost.
+ * Decides a prepared transaction that the origin's agent has left behind. Undefined means that it must stay. Only a takeover
+ * of the origin, and never a timeout, ends the wait for it. If the origin has committed after all, it lists the rows as lost.
  */
 export async function resolve(port: HomePort): Promise<Decision | undefined> {
   const answer = await port.askOrigin()
   if (answer === 'running') return undefined
   if (answer !== 'unreachable') return answer
-  return (await port.hasOriginLostTenant()) || (await port.hasLostHome()) ? 'rollback' : undefined
+  return (await port.hasOriginLostTenant()) ? 'rollback' : undefined
 }

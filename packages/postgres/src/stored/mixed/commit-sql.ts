@@ -128,7 +128,14 @@ begin
   delete from meridian.tentative_image;
   perform set_config('${TENTATIVE}', 'withdrawn', true);
   if changes = '[]' then return; end if;
-  body := convert_to(jsonb_build_object('tenant', tenant, 'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+  if tenant is null then
+    -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
+    select low into tenant from meridian.shard
+      where meridian.open_token(low::text) = coalesce(nullif(current_setting('meridian.token', true), ''), token) limit 1;
+    if found then perform meridian.admit(tenant::${type}); end if;
+  end if;
+  body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
+    'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
   if length(body) > ${MIXED.bytesMax} then
     raise exception using errcode = '0A000', hint = '${SPLIT}',
       message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
@@ -150,7 +157,7 @@ begin
   end loop;
   perform meridian.await_vote(id);
   -- The home commits on the word of the decision row, so that row must survive a crash whatever the session has set.
-  if current_setting('synchronous_commit') <> 'remote_apply' then perform meridian.durable(); end if;
+  if current_setting('synchronous_commit') <> 'remote_apply' then set local synchronous_commit = on; end if;
 end $$;
 
 -- Calls commit_mixed after all other deferred triggers, which need the tentative rows, and may write more. It schedules itself
@@ -193,7 +200,7 @@ declare
   r record;
 begin
   -- If the BEGIN before this call had failed, the rows would commit at once.
-  assert current_setting('meridian.will_prepare', true) = 'on';
+  if current_setting('meridian.will_prepare', true) is distinct from 'on' then raise sqlstate '25P01'; end if;
   if obstacle is not null then
     raise exception using errcode = '0A000', hint = obstacle || ' Or: ${SPLIT}',
       message = 'meridian: the home cannot commit global rows together with a tenant of another region';
@@ -220,6 +227,8 @@ end $$;
 -- What the home must do with a prepared transaction: commit or rollback. NULL while its transaction here is still running.
 create or replace function meridian.decision_for(request uuid, prepared text) returns text language plpgsql as $$
 begin
+  -- A physical standby lacks the lock, and may lack the decision row.
+  if pg_is_in_recovery() then raise exception 'meridian: this database is a standby'; end if;
   if not pg_try_advisory_xact_lock_shared(${runningLock('request')}) then return null; end if;
   perform from meridian.mixed_decision join meridian.mixed_request using (id) where id = request and gid = prepared;
   return case when found then 'commit' else 'rollback' end;

@@ -15,18 +15,20 @@ const UNFINISHED = `select home from meridian.mixed_decision join meridian.mixed
 /**
  * Waits until the home has committed the global rows of the frozen tenants' mixed transactions (see `protocol.ts`). A home
  * that finds a tenant at another owner, and cannot reach this database, concludes that there was a takeover, and rolls back.
- * So a planned move must not go on before this.
+ * So a planned move must not go on before this. After a takeover, the list of lost transactions is not complete before this.
  *
+ * @param signal ends the wait, so that a move which is called off does not keep its tenants frozen
  * @throws MeridianError RANGE_BUSY
  */
-export async function awaitMixedCommits(db: Database): Promise<void> {
+export async function awaitMixedCommits(db: Database, signal?: AbortSignal): Promise<void> {
   for (const endMs = performance.now() + WAIT_MS; ; await delay(POLL_EVERY_MS)) {
     const home = await value<string>(db, UNFINISHED)
     if (home === undefined) return
+    signal?.throwIfAborted()
     if (performance.now() > endMs)
       throw new MeridianError(
         'RANGE_BUSY',
-        `the freeze waits until ${home} has committed the global rows of a transaction`,
+        `this database waits until ${home} has confirmed the global rows of a transaction`,
       )
   }
 }
