@@ -130,7 +130,7 @@ export async function freeze(context: StepContext, steps: readonly ActionOf<'fre
     ),
   )
   const { db, local } = context
-  if (local.hasGlobalRows) await awaitMixedCommits(db)
+  if (local.hasGlobalRows) await awaitMixedCommits(db, context.calledOff)
   // The barrier records which global (tenantless) rows the new owner needs. Read the state again, because the tenants'
   // last transactions may have seen global rows that arrived after the plan.
   const drained = local.hasGlobalRows ? await withHomeLsns(db, await observe(db)) : local
