@@ -28,8 +28,12 @@ export class ResultGate {
     if (!RESULTS.has(type)) return true
     this.#isConfirming = true
     void Promise.all(this.#due.splice(0).map((confirm) => confirm())).then((outcomes) => {
-      if (outcomes.includes(false))
+      if (outcomes.includes(false)) {
+        // A lease that a move has just recalled would still let the result pass. An era that is over does not.
+        transaction.permit?.reads(undefined)
+        transaction.permit?.reads({ untilMs: -Infinity, isOver: true })
         transaction.permit?.lose('the rows that lead to the tenants of a statement may have changed while it ran')
+      }
       this.#isConfirming = false
       server.peer.listener?.onInput()
     })
