@@ -24,16 +24,28 @@ async function restrict(tenant: number, to: string, lacking): Promise<void> {
   await regions.until('the copy is deleted', isGone)
 }
 
+/** Deletes an account's cards, of which it has none, and then writes the account, as the cascade of an ORM does. */
+async function expectDeletesAtParent(): Promise<void> {
+  const app = await connect()
+  for (const code of Object.values(CODE)) {
+    await app.query('begin')
+    expect((await app.query('delete from cards where code in ($1)', [code])).rowCount).toBe(0)
+    expect((await app.query('delete from accounts where code in ($1)', [code])).rowCount).toBe(1)
+    await app.query('rollback')
+  }
+}
+
 beforeAll(async () => {
   const schema = `${SCHEMA}; create unique index on accounts (note); create unique index on accounts (lower(note));
     alter table people add name text, add favorite bigint; alter table members add joined timestamptz default now();
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create table labels (tenant bigint, mail int references mails, primary key (tenant, mail));
+    create table cards (tenant bigint, code uuid references accounts (code), primary key (tenant, code));
     create view shown as select tenant, note from accounts; grant select, update on shown to public`
   ;({ regions, connect } = await startReading(stack, servers, {
     database: 'forwarding',
     schema,
-    tables: ['accounts', 'members', 'mails', 'labels'],
+    tables: ['accounts', 'members', 'mails', 'labels', 'cards'],
   }))
   ;[us, eu] = servers.map(({ port }) => port)
   await regions.us.sql(`update accounts set note = 'of ' || tenant`)
@@ -133,6 +145,8 @@ it('reads and deletes across tenants after a write, unless another owner has a m
     await app.query('rollback')
   }
 })
+
+it('sends a write that matches no row to the owner of the parent that it names', expectDeletesAtParent)
 
 it('deletes old rows if only this database has any', async () => {
   const app = await connect('shop', '-ctimezone=Asia/Tokyo -cdatestyle=German')
@@ -251,3 +265,5 @@ it('runs a join from a global row at the only owner that has rows for it, when n
   expect(await failure(app, ofMember, [1, 1])).toMatch(/^0A000 /)
   await app.query('rollback')
 })
+
+it('finds the owner of a parent without children when no database has all tenants', expectDeletesAtParent)

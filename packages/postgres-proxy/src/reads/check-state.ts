@@ -65,6 +65,8 @@ export class CheckedTransaction {
 export interface Probed {
   readonly tenants: readonly string[] | undefined
   readonly confirmation?: Confirmation
+  /** The list may be incomplete, and only chooses another database. */
+  readonly isOnlyRoute?: boolean
 }
 
 /** The statement that is being judged. */

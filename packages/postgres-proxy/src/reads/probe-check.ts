@@ -48,8 +48,12 @@ export function probedOwner(
   if (extent === undefined) return undefined
   if (!session.exchange.isAnswered) return AGAIN
   if (pending.probed?.[extent] !== undefined) {
-    const { tenants, confirmation } = pending.probed[extent]
+    const { tenants, confirmation, isOnlyRoute } = pending.probed[extent]
     const owned = placeOf(session, tenants)
+    if (isOnlyRoute === true && owned.owner === 'here') {
+      pending.probed = undefined
+      return AGAIN
+    }
     if (owned.owner === 'here' || owned.owner === 'frozen') pending.confirmation = confirmation
     else if (owned.owner !== 'elsewhere' || !mayGo(state, analyzed.verdict, at)) return undefined
     // A complete copy can serve the later reads of the transaction too.
@@ -171,6 +175,7 @@ async function probe(
   }
   const probing = new Probing(analyzed, parameters, databases)
   const tenants = await probing.findTenants()
+  if (probing.isOnlyRoute) return { tenants, isOnlyRoute: true }
   if (tenants === undefined || !probing.hasFollowedJoins || keepsSnapshot(session, settings)) return { tenants }
   // Outside a transaction block, a write has committed before its tenants could be confirmed.
   if (analysis.writes.size > 0 && session.exchange.status !== IN_TRANSACTION)

@@ -55,6 +55,8 @@ const leavesOf = (filter: Filter): Filter[] => ('parts' in filter ? filter.parts
 export class Probing implements Known {
   /** The result depends on other columns than tenant columns, so a commit in this database can make it incomplete. */
   hasFollowedJoins = false
+  /** The result may lack tenants. It only chooses the database in which the statement is probed again. */
+  isOnlyRoute = false
   readonly #analyzed: AnalyzedText
   readonly #parameters: readonly Bound[]
   readonly #databases: ProbedDatabases
@@ -83,6 +85,9 @@ export class Probing implements Known {
   async findTenants(): Promise<Values> {
     const { areHere, canGoTo, askOthers } = this.#databases
     if (this.#uses.length === 0) return undefined
+    const ofParents = await this.#findDistantKeys()
+    this.isOnlyRoute = ofParents !== undefined
+    if (this.isOnlyRoute) return ofParents
     await this.#readPins()
     this.#times ??= await this.#readTimes()
     for (let [rounds, remoteRounds] = [0, 0]; ; rounds++) {
@@ -140,6 +145,20 @@ export class Probing implements Known {
     const value = this.#parameters[parameter - 1]?.value
     // A composite value whose fields are all NULL passes IS NULL too. As text it is in parentheses, and in binary it ends in -1.
     return !value || value.includes('(') || (value.length > 8 && value.readInt32BE(value.length - 4) === -1)
+  }
+
+  /**
+   * Returns the tenants of a write's keys, if one other owner has them. `delete from pings where check_id = 7` must go to the
+   * owner of that check even if it has no pings, because the transaction cannot leave afterwards.
+   */
+  async #findDistantKeys(): Promise<Values> {
+    const [{ writes, locks }, { askOthers, areHere, canGoTo }] = [this.#analyzed.verdict, this.#databases]
+    if (!askOthers || !(writes.has('tenant') || locks.has('tenant')) || !canGoTo([])) return undefined
+    const named = namedBy(this.#analyzed, this.#parameters)
+    if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return undefined
+    const found = [...(await askOthers(() => named.lookUps)).flat(), ...(await this.#databases.askHere(named.lookUps))]
+    const tenants = [...named.tenants, ...found.filter((tenant) => tenant !== undefined)]
+    return !areHere(tenants) && canGoTo(tenants) ? tenants : undefined
   }
 
   async #readTimes(): Promise<Map<Comparison, Values>> {
