@@ -9,7 +9,7 @@ import { withoutFinishedReads } from './finished-reads.ts'
 /** Limit for the messages of a transaction in both directions, bytes. */
 export const RECORDING_BYTES_MAX = 1024 * 1024
 const NOTHING: readonly Buffer[] = []
-const WRITE_TAG = /^(?:INSERT|UPDATE|DELETE|MERGE|COPY) /
+const WRITE_TAG = /^(?:INSERT \d+|UPDATE|DELETE|MERGE|COPY) [1-9]/
 
 /** The messages that a transaction has `sent`, and the responses that its client has `received`. */
 export interface Recording {
@@ -25,10 +25,12 @@ export interface Recording {
 export class Recorder {
   /** The Parse of the unnamed statement that existed when the transaction began. */
   unnamed: Buffer | undefined
-  /** The database has answered a statement that changes rows. */
+  /** The database has answered a statement that has changed at least one row. */
   hasWritten = false
   /** How often a refusal of the fence has sent the transaction to another database. */
   reroutes = 0
+  /** The transaction was replayed in the same database, to write global rows there. */
+  hasStayed = false
   /** The tenant keys to whose owners the transaction was sent. */
   visited: Key[] | undefined
   /** The transaction is a retry after a refusal. There is only one retry, because the refusal may be for another tenant's row. */
@@ -55,9 +57,16 @@ export class Recorder {
   begin(unnamed: Buffer | undefined): void {
     this.reroutes = 0
     this.visited = undefined
+    this.hasStayed = false
     this.isRepeat = this.#willRepeat
     this.#willRepeat = false
     this.restart(unnamed, NOTHING)
+  }
+
+  /** Notes a replay in the same database. It counts as a reroute, so that the transaction does not leave before its write. */
+  noteStay(): void {
+    this.hasStayed = true
+    this.reroutes ||= 1
   }
 
   /** Notes that the next transaction is a retry of this one. */

@@ -30,6 +30,7 @@ import type { Recording } from './recording.ts'
 import { failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { kindOf } from './statistics.ts'
+import { shouldStay } from './staying.ts'
 
 /**
  * How often one transaction may be rerouted. A database that generates a random tenant may generate one of another owner
@@ -112,12 +113,12 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
 }
 
 /**
- * Rolls the transaction back, to play it again at the owner of `key`. No response may be outstanding.
+ * Rolls the transaction back, to play it again at the owner of `target`. No response may be outstanding.
  *
  * @param refusal the fence's error among the responses that the client has not got
  * @returns the error that says why it cannot be done, or undefined if the replay has begun
  */
-export function relocate(session: SessionContext, key: Key, reason: Reason, refusal?: Buffer): SqlError | undefined {
+export function relocate(session: SessionContext, target: Key, cause: Reason, refusal?: Buffer): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = session
   const { unnamed } = recorder
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
@@ -136,6 +137,9 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   // A replay would run the canceled statement again, and nobody would cancel it a second time.
   if (taken.received.some((whole) => whole[0] === SERVER.error && errorOf(whole).code === SQLSTATE.canceled))
     return cannotReplay('one of its statements was canceled')
+  // A database that cannot commit a mixed transaction refuses the write again, and the second replay goes to the home.
+  const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
+  const [key, reason] = stays ? [session.destinations.routedKey(session.upstream.key), 'rows'] : [target, cause]
   // This replay only shows that one is possible, and stands in during the move. The real one may begin with an added SET
   // LOCAL.
   const provisional = Replay.of(taken)
@@ -167,6 +171,7 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
   session.transaction.globalWrite.forget()
   if (reason === 'named') tenancy.divert(key)
   else tenancy.visit(key)
+  if (stays) recorder.noteStay()
   session.meter?.replays()
 
   /** Gives the replay up after the rollback: the client sees its transaction fail with this error. */
@@ -209,7 +214,8 @@ export function relocate(session: SessionContext, key: Key, reason: Reason, refu
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined)
     // Rows that keep the ids of the first attempt would not match currval.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
-    const recording = (replayValue && kept && withSetting(checked, MIXED.replayed, kept)) || checked
+    const value = stays ? MIXED.mayStay : replayValue && kept
+    const recording = (value && withSetting(checked, MIXED.replayed, value)) || checked
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')

@@ -42,8 +42,9 @@ create or replace function meridian.stays_for_tenant(part regclass) returns bool
 begin
   if (${IS_RELAYED}) is not true then return false; end if;
   if meridian.owns(null) then return false; end if;
-  if current_setting('${MIXED.replayed}', true) <> '' then return true; end if;
+  if current_setting('${MIXED.replayed}', true) ^@ 'x' then return true; end if;
   if meridian.mixed_obstacle(part) is not null then return false; end if;
+  if current_setting('${MIXED.replayed}', true) = '${MIXED.mayStay}' then return true; end if;
   if current_setting('meridian.gates', true) <> '' then return true; end if;
   return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
       join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull

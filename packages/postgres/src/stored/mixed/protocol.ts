@@ -22,6 +22,8 @@ export const MIXED = {
    * {@link MIXED.replayValueSql}.
    */
   replayed: 'meridian.replayed',
+  /** Another value of that setting: the home could not repeat the transaction, so its global writes are tentative if possible. */
+  mayStay: 's',
   /** A query that returns NULL unless the transaction has written only global rows, and could do so tentatively. */
   replayValueSql: 'select meridian.replay_value()',
   /**

@@ -1,0 +1,42 @@
+// A transaction whose first write is global is normally replayed at the home, the owner of the global tables. That would fail
+// for `BEGIN; SELECT ... WHERE tenant = 57; UPDATE users ...` if the home has no copy of tenant 57. So such a transaction is
+// replayed in its present database, as a mixed transaction.
+
+import type { Statement } from '../../sql/statements.ts'
+import { CLIENT, Fields } from '../../wire/messages.ts'
+import type { SessionContext } from '../context.ts'
+
+/** Returns the statements that these messages run, without those that they only prepare. */
+function statementsRunBy({ watch }: SessionContext, sent: readonly Buffer[]): Statement[] {
+  let unnamed: Statement | undefined
+  return sent.flatMap((whole) => {
+    const statement = watch.statementOf(whole)
+    if (whole[0] !== CLIENT.parse) return (whole[0] === CLIENT.bind ? (statement ?? unnamed) : statement) ?? []
+    if (new Fields(whole).string() === '') unnamed = statement
+    return []
+  })
+}
+
+/**
+ * Whether a transaction that is about to go to the home should write its global rows in its present database instead.
+ *
+ * @param sent the messages that a replay would send
+ * @param isRefused the database has refused a global write. Otherwise the client's current statement has not run yet
+ */
+export function shouldStay(session: SessionContext, sent: readonly Buffer[], isRefused: boolean): boolean {
+  const { destinations, server, upstream, watch } = session
+  const home = destinations.find(destinations.homeKey)
+  if (typeof home === 'string' || !upstream.isOwnedElsewhere(destinations.homeKey)) return false
+  const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
+  const statements = [...statementsRunBy(session, sent), ...current]
+  const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.verdict ?? [])
+  if (analyses.some(({ locks, homeOnly }) => locks.has('global') || homeOnly !== undefined)) return false
+  // The database has forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
+  const writesTenant = analyses.some(({ writes, locks }) => writes.has('tenant') || locks.has('tenant'))
+  if (writesTenant && statements.some(({ shape }) => shape.rewinds)) return true
+  const homeLacksRows =
+    upstream.key === undefined
+      ? isRefused && destinations.owners.some(({ address, holdsAll }) => address === home.clientAddress && !holdsAll)
+      : !destinations.hasCopyAt(upstream.key, home.clientAddress)
+  return homeLacksRows && analyses.some(({ reach }) => reach !== 'none')
+}
