@@ -1,6 +1,9 @@
+import { readFile } from 'node:fs/promises'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { adviceStory, conditionStory } from '../../support/differential/advice.ts'
-import { checkSeed, newTally } from '../../support/differential/check.ts'
+import { checkSeed, checkStory, newTally } from '../../support/differential/check.ts'
+import { LIMITS } from '../../support/differential/limits.ts'
+import { mixedStory } from '../../support/differential/mixed.ts'
 import { play } from '../../support/differential/play.ts'
 import { restrictedStory } from '../../support/differential/restricted.ts'
 import { World } from '../../support/differential/world.ts'
@@ -28,6 +31,23 @@ it('random sessions get the answers of one PostgreSQL or a clear error, while te
   expect(tally.answered).toBeGreaterThan(150)
 }, 400_000)
 
+it.each(Object.entries(LIMITS))('the manual lists the refusal "%s"', async (_, { page, words }) => {
+  expect(await readFile(new URL(`../../../docs/postgres/${page}`, import.meta.url), 'utf8')).toContain(words)
+})
+
+it.each([
+  ['us', 1],
+  ['eu', 2],
+] as const)(
+  'mixed transactions and unique values get the answers of one PostgreSQL, in %s',
+  async (region, seed) => {
+    const tally = newTally()
+    await checkStory(world, seed, mixedStory(seed, region, { works: 20, moves: 0, lagsMs: [] }), tally)
+    expect(tally.answered).toBeGreaterThan(60)
+  },
+  400_000,
+)
+
 it.each(['outage', 'restriction'] as const)(
   'each hint leads to the answers of one PostgreSQL during the %s',
   async (condition) => {
@@ -39,10 +59,11 @@ it.each(['outage', 'restriction'] as const)(
 )
 
 it.each(['us', 'eu'] as const)(
-  'requests that read any tenants and write one get the answers of one PostgreSQL during a restriction, in %s',
+  'requests that read any tenants and write one, and mixed transactions, get the answers of one PostgreSQL during a restriction, in %s',
   async (region) => {
     const tally = newTally()
-    await play(world, restrictedStory(1, region, 60), tally)
+    const mixed = mixedStory(region === 'us' ? 3 : 4, region, { works: 15, moves: 0, lagsMs: [] })
+    await play(world, { ...mixed, steps: [...restrictedStory(1, region, 60).steps, ...mixed.steps] }, tally)
     expect(tally.answered).toBeGreaterThan(150)
   },
   400_000,

@@ -1,7 +1,8 @@
 import { seedOf } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { checkSeed, newTally } from '../../support/differential/check.ts'
+import { checkSeed, checkStory, newTally } from '../../support/differential/check.ts'
 import { storyOf } from '../../support/differential/generate.ts'
+import { mixedStory } from '../../support/differential/mixed.ts'
 import { play } from '../../support/differential/play.ts'
 import { restrictedStory } from '../../support/differential/restricted.ts'
 import { World } from '../../support/differential/world.ts'
@@ -42,6 +43,25 @@ it(
       await play(world, { ...story, steps: [{ kind: 'begin', condition: 'restriction' }, ...steps] }, tally)
     }
     expect(tally.answered).toBeGreaterThan(100 * STORIES)
+  },
+  300_000 + 60_000 * STORIES,
+)
+
+it(
+  'mixed transactions and unique values get the answers of one PostgreSQL, during moves or a restriction',
+  async () => {
+    const tally = newTally()
+    for (let seed = seedOf(), left = STORIES / 4; left > 0; left--, seed = (seed + 1) >>> 0) {
+      const isRestricted = seed % 4 < 2
+      const story = mixedStory(seed, seed % 2 === 0 ? 'us' : 'eu', {
+        works: 60,
+        moves: isRestricted ? 0 : 2,
+        lagsMs: [100, 300, 300],
+      })
+      const start = isRestricted ? [{ kind: 'begin', condition: 'restriction' } as const] : []
+      await checkStory(world, seed, { ...story, steps: [...start, ...story.steps] }, tally)
+    }
+    expect(tally.answered).toBeGreaterThan(50 * STORIES)
   },
   300_000 + 60_000 * STORIES,
 )

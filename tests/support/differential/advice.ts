@@ -25,6 +25,7 @@ const NEW_PAYMENT = 'insert into payments (tenant, amount) values (21, 7)'
 const CLEAN_UP =
   'select pg_advisory_xact_lock(1); delete from users u where not exists (select from payments where amount = u.id)'
 const REPEATABLE = `begin isolation level repeatable read; select 1; ${TOTAL}; commit`
+const SERIALIZABLE = 'begin isolation level serializable'
 const BALANCE = 'select sum(balance) from accounts where tenant = 21'
 const APART = /Confine each .* in a transaction of its own/
 const OWNED = `set meridian.rows = 'owned'; select count(*) from accounts where meridian.owns(tenant) and tenant < 21`
@@ -70,7 +71,11 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
     { sql: `select set_tenant(21); ${pay(21)}`, form: 'one query', hint: /as a query of its own, before/ },
     { sql: `/* meridian.key: */ ${pay(21)}`, hint: /In a comment, write meridian.key='/ },
     { sql: `${named(1, pay(1))}; begin; ${TOTAL}; select set_tenant(21); ${pay(21)}; commit` },
-    { sql: `begin; ${LOGIN}; set local meridian.key = 21; commit`, hint: /Use two transactions, or move the tenant/ },
+    {
+      sql: `${SERIALIZABLE}; ${LOGIN}; set local meridian.key = 21; commit`,
+      hint: /Use two transactions, or move the tenant/,
+    },
+    { sql: `begin; ${LOGIN}; set local meridian.key = 21; commit` },
     { sql: `${LOGIN}; ${named(21, pay(21))}; begin; ${LOGIN}; set local meridian.key = 11; ${pay(11)}; commit` },
 
     {
@@ -108,16 +113,22 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
       sql: `set meridian.regional = 'tables'; ${named(1, `${pay(1)}; ${JOB}`)}; ${named(1, 'delete from jobs returning n')}`,
     },
 
-    { sql: `begin; select take(21); ${LOGIN}; commit`, login: 21, hint: /Use two transactions, or keep/ },
+    { sql: `begin; select take(21); ${LOGIN}; commit`, login: 21 },
+    { sql: `${SERIALIZABLE}; select take(21); ${LOGIN}; commit`, login: 21, hint: /Use two transactions, or keep/ },
     {
-      sql: `begin; select from accounts where tenant = 21 for update; ${LOGIN}; commit`,
+      sql: `${SERIALIZABLE}; select from accounts where tenant = 21 for update; ${LOGIN}; commit`,
       login: 21,
       hint: /in a transaction of their own/,
     },
     { sql: `select take(21); ${LOGIN}`, login: 21 },
 
     { sql: 'insert into payments (tenant, amount) values (21, 1), (21, 2)' },
-    { sql: CLEAN_UP, hint: /names the lowest tenant.* meridian.regional = 'locks'/ },
+    {
+      sql: 'select pg_advisory_xact_lock(id) from users',
+      hint: /names the lowest tenant.* meridian.regional = 'locks'/,
+    },
+    { sql: 'select pg_advisory_xact_lock(id) from users', login: 0 },
+    { sql: CLEAN_UP },
     { sql: `${CLEAN_UP}; select id from users order by id`, login: 0 },
     { sql: 'notify news', hint: /meridian.regional = 'notify'/ },
     { sql: 'select from users for share', login: 21, hint: /meridian.regional = 'row-locks'/ },
@@ -126,7 +137,16 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
       login: 21,
     },
 
-    { sql: `begin; ${pay(21)}; ${LOGIN}; commit`, hint: /two transactions/ },
+    { sql: `${SERIALIZABLE}; ${pay(21)}; ${LOGIN}; commit`, hint: /lower isolation level.* two transactions/ },
+    {
+      sql: `begin; ${pay(21)}; ${LOGIN}; commit; select 1`,
+      login: 21,
+      form: 'one query',
+      hint: /as a query of its own/,
+    },
+    { sql: `begin; ${pay(21)}; select from users for update; commit`, hint: /two transactions/ },
+    { sql: `begin; ${LOGIN}; ${pay(21)}; ${pay(1)}; commit`, hint: /a transaction for each tenant|two transactions/ },
+    { sql: `begin; ${pay(21)}; ${LOGIN}; commit` },
     { sql: `begin; ${JOB}; ${LOGIN}; commit`, hint: /a transaction of its own/ },
     { sql: `begin; ${JOB}; ${pay(21)}; commit; ${LOGIN}` },
 
@@ -212,7 +232,10 @@ const CONDITIONS: Readonly<Record<Condition, readonly Script[]>> = {
     { sql: OWNED },
     { sql: named(1, `${TOTAL}; select meridian.owns(tenant) from accounts where tenant = 1`) },
     { sql: `begin isolation level repeatable read; ${BALANCE}; ${TOTAL}; commit` },
-    { sql: `begin; ${LOGIN}; ${BALANCE}; rollback`, login: 21, hint: /^Use two transactions/ },
+    { sql: `begin; ${LOGIN}; ${BALANCE}; rollback`, login: 21 },
+    { sql: `begin; ${BALANCE}; ${LOGIN}; ${pay(21)}; commit`, login: 21 },
+    { sql: `begin; savepoint s; ${pay(21)}; rollback to s; ${LOGIN}; commit` },
+    { sql: `begin; delete from users where id = 99; ${pay(21)}; commit` },
     { sql: `begin; ${pay(1)}; ${BALANCE}; commit`, hint: /^Use two transactions/ },
     { sql: `${pay(1)}; ${BALANCE}` },
   ],

@@ -11,9 +11,14 @@ const SHORTEN_MS = 90_000
 
 export const newTally = (): Tally => ({ answered: 0, refused: {} })
 
-/** Plays the story of a seed. @throws Error with the shortest story that was found to fail in the same way */
+/** Plays the random sessions of a seed. @throws as `checkStory` */
 export async function checkSeed(world: World, seed: number, size: Size, tally: Tally): Promise<void> {
-  let story = storyOf(seed, size, await world.oids())
+  await checkStory(world, seed, storyOf(seed, size, await world.oids()), tally)
+}
+
+/** Plays a story. @throws Error with the shortest story that was found to fail in the same way */
+export async function checkStory(world: World, seed: number, whole: Story, tally: Tally): Promise<void> {
+  let story = whole
   let fault = await faultOf(world, story, tally)
   if (fault === undefined) return
   story = { ...story, steps: story.steps.slice(0, (fault.step ?? Infinity) + 1) }

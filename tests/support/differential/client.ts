@@ -7,6 +7,9 @@ import { errorFields, Fields, SERVER } from '../../../packages/postgres-proxy/sr
 /** Longer than the proxies of the test hold a statement, ms. */
 const ANSWER_MS = 70_000
 
+/** A value that stands for the last generated id that the session has seen. Each database generates other ids. */
+export const LAST_ID = '999999999999'
+
 export interface Answer {
   /** The letter of its message; `closed` or `silent` in place of one. */
   readonly type: string
@@ -51,7 +54,8 @@ export class Client {
   }
 
   send(bytes: Buffer): void {
-    this.#connection.peer.socket.write(bytes)
+    const id = (/\d+/.exec(this.#ids.at(-1) ?? '')?.[0] ?? '').padStart(LAST_ID.length, '0')
+    this.#connection.peer.socket.write(bytes.toString('latin1').replaceAll(LAST_ID, id), 'latin1')
   }
 
   /** Up to an answer with one of these letters, or the end of the session. */

@@ -1,5 +1,6 @@
 import { seededRandom } from '@meridian/testkit'
 import type { SeededRandom } from '@meridian/testkit'
+import type { Limit } from './limits.ts'
 import { FORMS } from './story.ts'
 import type { Form, Statement, Step, Story, Work } from './story.ts'
 import { SLEEP, TENANTS } from './world.ts'
@@ -10,6 +11,9 @@ const SETTINGS =
   `select coalesce(current_setting('app.who', true), ''), current_setting('timezone'), current_setting('work_mem'),
   current_setting('transaction_isolation'), ${SET_TENANT}`.replace('\n ', '')
 export const PIPELINES: readonly Form[] = ['one query', 'pipelined queries', 'one sync', 'flushed', 'pipelined syncs']
+
+/** What one query string with several transactions may meet, because it runs in one database. */
+const OF_ONE_TEXT: readonly Limit[] = ['text after commit', 'unclear tenant', 'two owners', 'no replay']
 
 /** `named`: it has a tenant in its login. `pool`: it names tenants as it goes. `unchanged`: it never names one. */
 type Style = 'named' | 'pool' | 'unchanged'
@@ -34,6 +38,12 @@ export function storyOf(seed: number, size: Size, oids: readonly number[]): Stor
     const session = random.int(styles.length)
     return { kind: 'work', session, ...new Author(random, styles[session] ?? 'pool', oids).work() }
   })
+  return { region, logins, steps: disturbed(random, steps, size) }
+}
+
+/** Returns the steps with moves and lags at random places. */
+export function disturbed(random: SeededRandom, given: readonly Step[], size: Size): Step[] {
+  const steps = [...given]
   for (let left = size.moves; left > 0; left--) {
     const [at, what] = [random.int(steps.length), random.pick(['tenant', 'tenant', 'home'] as const)]
     const step = steps[at]
@@ -42,7 +52,7 @@ export function storyOf(seed: number, size: Size, oids: readonly number[]): Stor
   }
   for (const ms of size.lagsMs)
     steps.splice(random.int(steps.length), 0, { kind: 'lag', region: random.pick(['us', 'eu'] as const), ms })
-  return { region, logins, steps }
+  return steps
 }
 
 export const plain = (sql: string, ...values: NonNullable<Statement['values']>): Statement => ({ sql, values })
@@ -54,7 +64,7 @@ class Author {
   readonly #style: Style
   readonly #oids: readonly number[]
   #form: Form
-  #mayBeRefused = false
+  readonly #mayBeRefused: Limit[] = []
 
   constructor(random: SeededRandom, style: Style, oids: readonly number[]) {
     this.#random = random
@@ -85,10 +95,10 @@ class Author {
     return this.#random.next() < chance
   }
 
-  /** For what the manual does not promise. */
-  #dares(chance = 1): boolean {
+  /** Decides whether to do something that may meet these limits. */
+  #dares(chance: number, ...limits: Limit[]): boolean {
     const does = this.#may(chance)
-    this.#mayBeRefused ||= does
+    if (does) this.#mayBeRefused.push(...limits)
     return does
   }
 
@@ -125,7 +135,7 @@ class Author {
   /** Two transactions that may share a pipeline. */
   #several(): Statement[] {
     const statements = [0, 1].flatMap(() => this.#transaction(this.#random.pick(['tenant', 'global'] as const), true))
-    if (PIPELINES.includes(this.#form)) this.#dares()
+    if (this.#form === 'one query') this.#dares(1, ...OF_ONE_TEXT)
     return statements
   }
 
@@ -133,7 +143,6 @@ class Author {
   #chain(): Statement[] {
     const tenant = this.#random.pick(TENANTS)
     const name = `set local meridian.key = ${tenant}`
-    this.#dares()
     const start = this.#random.pick([
       ['begin', name, 'commit and chain'],
       ['begin', name, 'rollback and chain'],
@@ -145,6 +154,7 @@ class Author {
       ['begin', `select set_config(k, v, true) from (values ('meridian.key', '${tenant}')) s (k, v)`],
     ])
     if (start.includes('commit; begin')) this.#form = 'one query'
+    if (this.#form === 'one query') this.#dares(1, ...OF_ONE_TEXT)
     const rest = this.#may(0.3) ? [this.#writeGlobal()] : [this.#read(SET_TENANT, true), this.#write(SET_TENANT)]
     return [...start.flatMap((sql) => sql.split('; ')).map((sql) => plain(sql)), ...rest.map(optional), plain('commit')]
   }
@@ -154,7 +164,6 @@ class Author {
     const request = (sql: string): Statement[] =>
       ['begin', `set local meridian.key = ${this.#random.pick(TENANTS)}`, sql, 'commit'].map((each) => plain(each))
     this.#apart()
-    if (PIPELINES.includes(this.#form)) this.#dares()
     return [
       ...request(`select sign_in('ada')`),
       plain(this.#random.pick(['discard all', 'reset all'])),
@@ -163,7 +172,7 @@ class Author {
   }
 
   #lastId(): Statement[] {
-    this.#dares()
+    this.#dares(1, 'last id', ...(this.#form === 'one query' ? OF_ONE_TEXT : []))
     const pay = (): Statement[] => {
       const tenant = this.#random.pick(TENANTS)
       const insert = plain(
@@ -189,9 +198,8 @@ class Author {
       plain('select tenant, id, balance from accounts where tenant in (1, 11, 21) and id = $1 order by 1', this.#row()),
       plain('select count(*), sum(amount) from payments'),
     ])
-    if (this.#dares(0.3)) return [plain('begin'), optional(this.#write(tenant)), read, plain('commit')]
+    if (this.#dares(0.3, 'old snapshot')) return [plain('begin'), optional(this.#write(tenant)), read, plain('commit')]
     this.#apart()
-    if (PIPELINES.includes(this.#form)) this.#dares()
     return [optional(this.#write(tenant)), read]
   }
 
@@ -200,7 +208,7 @@ class Author {
     const job = this.#may(0.6)
       ? plain('insert into jobs values ($1)', this.#amount())
       : plain('delete from jobs where n = (select min(n) from jobs)')
-    const more = this.#dares(0.6)
+    const more = this.#dares(0.6, 'local table')
       ? [this.#may(0.5) ? this.#writeGlobal() : this.#write(this.#random.pick(TENANTS))]
       : []
     return [plain('begin'), ...(this.#may(0.5) ? [job, ...more] : [...more, job]), plain('commit')]
@@ -212,10 +220,10 @@ class Author {
     const naming = this.#style === 'unchanged' ? 'none' : random.pick(namings)
     const named = random.pick(TENANTS)
     const tenant = naming === 'session' ? SET_TENANT : named
-    const isMixed = kind === 'global' && isBlock && this.#dares(0.1)
+    const isMixed = kind === 'global' && isBlock && this.#may(0.1)
     // At the home, it may be unable to read a tenant that it has not named.
     const mayLackTenant = naming === 'none' || (naming === 'session' && this.#style === 'pool')
-    const readsTenant = kind === 'tenant' || !isBlock || !mayLackTenant || this.#dares(0.5)
+    const readsTenant = kind === 'tenant' || !isBlock || !mayLackTenant || this.#dares(0.5, 'old snapshot')
     const write = (): Statement =>
       kind === 'tenant' || (isMixed && this.#may(0.5)) ? this.#write(tenant) : this.#writeGlobal()
     const users = plain('select id, name, logins from users order by id')
@@ -238,7 +246,7 @@ class Author {
       insert(optional(plain(random.pick([`set app.who = 't${this.#row()}'`, 'set local work_mem = 200']))))
     if (this.#may(0.25)) {
       // A transaction with a canceled statement is not replayed.
-      const failure = this.#may(0.4) ? [optional(plain(this.#dares(0.3) ? SLEEP : 'select 1 / 0'))] : []
+      const failure = this.#may(0.4) ? [optional(plain(this.#dares(0.3, 'no replay') ? SLEEP : 'select 1 / 0'))] : []
       insert(
         plain('savepoint s'),
         any(),
@@ -260,7 +268,7 @@ class Author {
   }
 
   #commented(sql: string, tenant: number): string {
-    const comment = this.#dares(0.15)
+    const comment = this.#dares(0.15, 'unclear tenant')
       ? this.#random.pick([`/*application:My Shop,meridian.key:${tenant}*/`, `/*job:,meridian.key:${tenant}*/`])
       : this.#random.pick([
           `/* app='x',meridian.key='${tenant}' */`,
@@ -316,7 +324,7 @@ class Author {
   #decoy(): string {
     const other = this.#random.pick(TENANTS)
     // The proxy refuses a comment that has the name of the setting, and is no list of pairs.
-    if (this.#dares(0.02))
+    if (this.#dares(0.02, 'unclear tenant'))
       return this.#random.pick([`1 -- meridian.key=${other} or so\n`, `1 /* a /* meridian.key=${other} */ */`])
     const said = this.#random.pick([
       `/* meridian.key=${other} */`,
@@ -324,7 +332,7 @@ class Author {
       `; reset all; commit; select from pg_type`,
     ])
     // The analyzer does not read it, so the statement counts as confined to no tenant.
-    if (this.#dares(0.03)) return `'a'\n'${said}'`
+    if (this.#dares(0.03, 'old snapshot')) return `'a'\n'${said}'`
     return this.#random.pick([
       `'it''s ${said}'`,
       `E'\\'${said}'`,

@@ -5,6 +5,7 @@ import { Client } from './client.ts'
 import type { Answer } from './client.ts'
 import { Driver } from './driver.ts'
 import type { Batch } from './driver.ts'
+import { isTemporary, limitOf } from './limits.ts'
 import type { Statement, Step, Story, Work } from './story.ts'
 import { ORACLE, SLEEP } from './world.ts'
 import type { World } from './world.ts'
@@ -54,11 +55,11 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
   const take = async (step: Step): Promise<void> => {
     if (step.kind === 'move') return void world.move(step.what)
     if (step.kind === 'lag') return world.lag(step.region, step.ms)
+    if (step.kind === 'cascade') return world.endCascades()
     if (step.kind !== 'work') return step.kind === 'begin' ? world.begin(step.condition) : world.endCondition()
     let refusal = await attempt(step)
     for (let made = 1; refusal !== undefined; made++) {
-      const isHoldOver = step.proxy === 'impatient' && step.hint?.test(refusal.hint ?? '') === false
-      if (step.mayBeRefused && refusal.text !== '40001' && !isHoldOver) break
+      if (isExpected(step, refusal)) break
       if (made === ATTEMPTS)
         throw new Fault(`a ${refusal.text} that no retry mends`, `${refusal.message}\n  in: ${textOf(step)}`)
       await world.calm()
@@ -82,6 +83,21 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
   }
   const differences = await world.differences(story.region)
   if (differences.length > 0) throw new Fault('the final rows differ', differences.join('; '))
+}
+
+/**
+ * Whether the work may end with this refusal. Otherwise it must succeed once nothing lags or moves.
+ *
+ * @throws Fault if the manual does not list the refusal
+ */
+function isExpected(work: Work, refusal: Answer): boolean {
+  const { hint, mayBeRefused } = work
+  if (hint !== undefined) return refusal.text !== '40001' && (!isTemporary(refusal) || hint.test(refusal.hint ?? ''))
+  if (isTemporary(refusal)) return false
+  const limit = limitOf(refusal)
+  if (limit === undefined)
+    throw new Fault(`a ${refusal.text} that the manual does not list`, `${refusal.message}\n  in: ${textOf(work)}`)
+  return typeof mayBeRefused === 'boolean' ? mayBeRefused : mayBeRefused.includes(limit)
 }
 
 const textOf = ({ statements }: Work): string => statements.map(({ sql }) => sql).join('; ')

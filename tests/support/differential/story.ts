@@ -1,5 +1,7 @@
 // What a differential test plays: sessions of one region's proxy, and what happens around them.
 
+import type { Limit } from './limits.ts'
+
 export type Region = 'us' | 'eu'
 
 export interface Statement {
@@ -46,8 +48,8 @@ export interface Work {
   readonly proxy?: ProxyName | undefined
   readonly form: Form
   readonly statements: readonly Statement[]
-  /** The manual does not promise that it runs. */
-  readonly mayBeRefused: boolean
+  /** The limits of the manual that it may meet, or true for all of them. */
+  readonly mayBeRefused: boolean | readonly Limit[]
   /** The work must be refused, with this hint. */
   readonly hint?: RegExp | undefined
   /** Begins before that statement, or before the pipeline that has it. */
@@ -60,6 +62,8 @@ export type Step =
   | { readonly kind: 'move'; readonly what: Mover }
   /** That region applies nothing of its stream meanwhile. */
   | { readonly kind: 'lag'; readonly region: Region; readonly ms: number }
+  /** Waits for the cascades of deleted global rows, which reach other regions after the commit. */
+  | { readonly kind: 'cascade' }
   /** Unlike a lag, a condition lasts until the story ends it, so no retry escapes it. */
   | { readonly kind: 'begin' | 'end'; readonly condition: Condition | TwoRestrictions }
 
@@ -79,6 +83,7 @@ export function tell({ region, logins, steps }: Story): string {
 function linesOf(step: Step): string[] {
   if (step.kind === 'move') return [`the ${step.what} begins to move`]
   if (step.kind === 'lag') return [`${step.region} lags for ${step.ms} ms`]
+  if (step.kind === 'cascade') return ['the cascades end']
   if (step.kind !== 'work') return [`the ${step.condition} ${step.kind}s`]
   const { move } = step
   const statements = step.statements.flatMap(({ sql, values = [] }, at) => [

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
 import { MeridianClient } from '@meridian/client'
 import { silentLogger } from '@meridian/loop'
-import { install, tablesFile, withDatabase } from '@meridian/postgres'
+import { CLAIMS_ON, install, tablesFile, withDatabase } from '@meridian/postgres'
 import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
 import { waitFor } from '@meridian/testkit'
@@ -30,6 +30,14 @@ const TABLES = `
   create table jobs (n int);
   create table teams (id int primary key);
   create table members (tenant bigint not null, id int, team int references teams on delete cascade, primary key (tenant, id));
+  create table people (id bigserial primary key, email text unique, seats int not null default 0, joined timestamptz default now());
+  create table tokens (id uuid primary key default gen_random_uuid(), person bigint references people on delete cascade);
+  create table seats (tenant bigint, id uuid default gen_random_uuid(), person bigint references people on delete cascade, primary key (tenant, id));
+  create table logs (id bigserial primary key, tenant bigint, what int);
+  alter table logs replica identity full;
+  create function count_seat() returns trigger language plpgsql as $$ begin
+    update people set seats = seats + 1 where id = new.person; return null; end $$;
+  create trigger counted after insert on seats for each row execute function count_seat();
   create view balances as select tenant, id, balance from accounts;
   create rule announce as on update to jobs do also notify news;
   create function set_tenant(id bigint) returns text language sql return set_config('meridian.key', id::text, true);
@@ -46,13 +54,18 @@ const TABLES = `
   create function run(query text) returns void language plpgsql as $$ begin execute query; end $$;
   create function report(query text, out answer text) stable language plpgsql as $$ begin execute query into answer; end $$;
   grant execute on function set_tenant, sign_in, take, run, report to app;`
+const GLOBAL_ROWS = `select 'team ' || id as line from teams
+  union all select concat_ws(' ', 'user', id, name, logins) from users
+  union all select concat_ws(' ', 'person', email, seats) from people
+  union all select concat_ws(' ', 'token', email) from tokens left join people p on p.id = person`
 /** Ids are left out: each database has its own. */
 const ROWS = `select concat_ws(' ', 'account', tenant, id, balance, feeling) as line from accounts
   union all select concat_ws(' ', 'payment', tenant, amount) from payments
   union all select concat_ws(' ', 'member', tenant, id, team) from members
   union all select concat_ws(' ', 'site', tenant, slug, visits) from sites
-  union all select 'team ' || id from teams
-  union all select concat_ws(' ', 'user', id, name, logins) from users`
+  union all select concat_ws(' ', 'seat', tenant, email) from seats left join people p on p.id = person
+  union all select concat_ws(' ', 'log', tenant, what) from logs
+  union all ${GLOBAL_ROWS}`
 const JOBS = `select 'job ' || n as line from jobs`
 const AGREE_MS = 20_000
 
@@ -91,13 +104,19 @@ export class World implements AsyncDisposable {
     const owns = `create schema meridian; grant usage on schema meridian to app;
       create function meridian.owns(bigint) returns boolean language sql return true;`
     const plain = await first.createDatabase(ORACLE, TABLES + owns)
-    const kinds = { tables: ['accounts', 'payments', 'members', 'sites'], global: ['users', 'teams'], local: ['jobs'] }
+    const kinds = {
+      tables: ['accounts', 'payments', 'members', 'sites', 'seats', 'logs'],
+      global: ['users', 'teams', 'people', 'tokens'],
+      local: ['jobs'],
+    }
     const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', ...kinds })
     const fence = async (database: TestDatabase, at: number): Promise<void> => {
-      await (
-        await database.session('meridian')
-      ).query(`alter sequence payments_id_seq increment by 16 restart ${at + 1}`)
-      await withDatabase(database.address(), (db) => install(db, file, { keyType: 'bigint', adopt: false }))
+      const owner = await database.session('meridian')
+      for (const table of ['payments', 'people', 'logs'])
+        await owner.query(`alter sequence ${table}_id_seq increment by 16 restart ${at + 1}`)
+      await withDatabase(database.address(), (db) =>
+        install(db, file, { keyType: 'bigint', adopt: false, claims: CLAIMS_ON }),
+      )
     }
     const prepare = async (databases: readonly TestDatabase[]): Promise<void> =>
       void (await Promise.all(databases.map(fence)))
@@ -168,13 +187,19 @@ export class World implements AsyncDisposable {
       await write(
         tenant === 21 ? eu : us,
         `delete from payments where tenant = ${tenant}; delete from accounts where tenant = ${tenant};
+          delete from seats where tenant = ${tenant}; delete from logs where tenant = ${tenant};
           delete from sites where tenant = ${tenant}; insert into sites values (${tenant}, 'site ${tenant}');
           insert into accounts select ${tenant}, id, 1000, 'sad' from generate_series(1, 3) id`,
       )
     await write(us, `delete from users; insert into users select id, 'user ' || id, 0 from generate_series(1, 3) id`)
+    await write(us, 'delete from people; delete from logs where tenant is null')
     for (const site of [us, eu]) await write(site, 'delete from jobs')
     const left = await this.differences('us')
     if (left.length > 0) throw new Error(`the rows were not reset: ${left.join('; ')}`)
+    // The agent claims the values that were written without a proxy.
+    const claims = `select from meridian.claim where index_name = 'sites_pkey'`
+    await until('the slugs are claimed', async () => (await us.sql(claims)).length === TENANTS.length)
+    await this.spread()
   }
 
   /** To the other region, after the moves before it. */
@@ -258,8 +283,15 @@ export class World implements AsyncDisposable {
   async spread(): Promise<void> {
     await this.calm()
     const { us, eu, until } = this.#regions
-    const sql = 'select * from users order by id'
+    const sql = `${GLOBAL_ROWS} union all select c::text from meridian.claim c order by 1`
     await until('the global rows are everywhere', async () => isDeepStrictEqual(await us.sql(sql), await eu.sql(sql)))
+  }
+
+  /** Waits until no region has a row that refers to a deleted person. */
+  async endCascades(): Promise<void> {
+    const orphans = 'select from seats where person is not null and person not in (select id from people)'
+    for (const site of this.#regions.sites)
+      await this.#regions.until('the cascades end', async () => (await site.sql(orphans)).length === 0)
   }
 
   /** The process and the start of a `SLEEP` that runs in a region. */
