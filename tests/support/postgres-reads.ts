@@ -39,7 +39,8 @@ export async function startReading(
   return { regions, startProxy, ...(await startProxy('us')) }
 }
 
-async function proxyOf(
+/** Starts the proxy of one region. */
+export async function proxyOf(
   stack: AsyncDisposableStack,
   regions: Awaited<ReturnType<typeof startPostgresRegions>>,
   site: Name,

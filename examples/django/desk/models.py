@@ -1,3 +1,5 @@
+import uuid
+
 from django.conf import settings
 from django.db import models
 
@@ -9,6 +11,7 @@ def user_key(**options):
 
 class Organization(models.Model):
     name = models.CharField(max_length=100)
+    slug = models.SlugField(unique=True)
 
     def __str__(self):
         return self.name
@@ -20,6 +23,20 @@ class Membership(models.Model):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organization", "user"], name="member_once")]
+
+
+class Invitation(models.Model):
+    """Whoever signs up with the token becomes a member."""
+
+    organization = models.ForeignKey(Organization, models.CASCADE)
+    token = models.UUIDField(unique=True, default=uuid.uuid4)
+
+
+class AuditEntry(models.Model):
+    """One log for all organizations."""
+
+    user = models.ForeignKey(settings.AUTH_USER_MODEL, models.SET_NULL, null=True)
+    action = models.CharField(max_length=100)
 
 
 class Mail(models.Model):
@@ -39,3 +56,4 @@ class Ticket(models.Model):
     organization = models.ForeignKey(Organization, models.CASCADE)
     author = user_key(null=True)
     title = models.CharField(max_length=200)
+    is_open = models.BooleanField(default=True)

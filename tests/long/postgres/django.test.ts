@@ -54,7 +54,7 @@ it('the help desk keeps its users and its writes through a move, a migration and
   const acme = await ann.submit('/', { name: 'Acme' })
   const first = await ann.submit(acme, { title: 'urgent, from before' })
   await ann.submit(first, { text: 'an old comment' })
-  expect(acme).toBe('/1/')
+  expect(acme).toBe('/o/acme/')
 
   // Three regions. The users come to the one that never owns anything.
   const lab = await startLab(desk, plain)
@@ -99,11 +99,11 @@ it('the help desk keeps its users and its writes through a move, a migration and
     expect(filled, region).toEqual(['urgent, from before', 'urgent, in eu-west', 'urgent, of bob'])
   }
 
-  // The admin writes its global log in the same transaction, so it changes only tenants that are at the home.
+  // The admin writes its global log in the same transaction as the tenant.
   expect((await root.get('/admin/desk/ticket/')).status).toBe(200)
-  await root.submit(`/admin/desk/organization${bobs}change/`, { name: 'Bob and Daughters' })
-  const refused = await root.post(`/admin/desk/organization${acme}change/`, { name: 'Apex' })
-  expect(refused.text).toMatch(/NotSupportedError.*global rows of django_admin_log/s)
+  await root.submit('/admin/desk/organization/1/change/', { name: 'Apex', slug: 'acme' })
+  expect((await ann.get(acme)).text).toContain('<h1>Apex</h1>')
+  expect(await lab.column('us-east', 'select object_repr from django_admin_log')).toContain('Apex')
 
   const [bobsId] = await lab.column('us-east', `select id from auth_user where username = 'bob'`)
   await root.submit(`/admin/auth/user/${bobsId}/delete/`, { post: 'yes' })

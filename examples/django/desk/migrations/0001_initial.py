@@ -1,3 +1,5 @@
+import uuid
+
 from django.conf import settings
 from django.db import migrations, models
 
@@ -23,7 +25,17 @@ class Migration(migrations.Migration):
     initial = True
     dependencies = [migrations.swappable_dependency(settings.AUTH_USER_MODEL)]
     operations = [
-        model("Organization", ("name", models.CharField(max_length=100))),
+        model("Organization", ("name", models.CharField(max_length=100)), ("slug", models.SlugField(unique=True))),
+        model(
+            "Invitation",
+            ("organization", models.ForeignKey("desk.organization", models.CASCADE)),
+            ("token", models.UUIDField(unique=True, default=uuid.uuid4)),
+        ),
+        model(
+            "AuditEntry",
+            ("user", models.ForeignKey(settings.AUTH_USER_MODEL, models.SET_NULL, null=True)),
+            ("action", models.CharField(max_length=100)),
+        ),
         model(
             "Membership",
             ("organization", models.ForeignKey("desk.organization", models.CASCADE)),
@@ -35,6 +47,7 @@ class Migration(migrations.Migration):
             ("organization", models.ForeignKey("desk.organization", models.CASCADE)),
             ("author", user_key(null=True)),
             ("title", models.CharField(max_length=200)),
+            ("is_open", models.BooleanField(default=True)),
         ),
         model(
             "Comment",
