@@ -28,8 +28,10 @@ export const FINISHING = /^commit prepared|decision_for\(\$1, \$2\)$/
 interface Faults {
   /** Queries that fail without being sent. */
   failing?: RegExp | undefined
-  /** The answer to the next such query waits for the action. */
-  held?: { readonly query: RegExp; readonly action: () => Promise<unknown> } | undefined
+  /** The answer to the next such query waits for the action, unless it is a retry of one of the `earlier` requests. */
+  held?:
+    | { readonly query: RegExp; readonly earlier: readonly string[]; readonly action: () => Promise<unknown> }
+    | undefined
 }
 
 function interceptQueries(stack: AsyncDisposableStack): Faults {
@@ -39,7 +41,7 @@ function interceptQueries(stack: AsyncDisposableStack): Faults {
     const [{ failing, held }, text] = [faults, String(Reflect.get(Object(given[0]), 'text') ?? given[0])]
     if (failing?.test(text)) return Promise.reject(new Error('the link is down'))
     const answer = Reflect.apply(query, this, given)
-    if (!held?.query.test(text)) return answer
+    if (!held?.query.test(text) || held.earlier.some((id) => `${text} ${String(given[1])}`.includes(id))) return answer
     return answer.then(async (result: unknown) => {
       if (faults.held !== held) return result
       faults.held = undefined
@@ -100,20 +102,21 @@ export async function startMixed(options: Pick<RegionsOptions, 'servers' | 'agen
   const answers = new Map<number, string>()
   let lastId = 0
 
-  async function connect(): Promise<Client & AsyncDisposable> {
+  async function connect() {
     const login = { host: '127.0.0.1', port: proxy.port(), user: 'app', password: TEST_PASSWORD }
     const app = new pg.Client({ ...login, database: `shop/${tenant}` }).on('error', () => {})
     await app.connect()
     return Object.assign(app, { [Symbol.asyncDispose]: () => app.end() })
   }
 
-  /** Runs one transaction. `$id` stands for its id. */
-  async function signUp(second = `insert into seats values (${pg.escapeLiteral(tenant)}, $id)`) {
+  const lock = `select from seats where tenant = ${pg.escapeLiteral(tenant)} and id = 0 for update`
+
+  /** Runs one transaction, with these statements after and before the insert of the user. `$id` stands for its id. */
+  async function signUp(last = `insert into seats values (${pg.escapeLiteral(tenant)}, $id)`, first = lock) {
     const id = ++lastId
-    const lock = `select from seats where tenant = ${pg.escapeLiteral(tenant)} and id = 0 for update`
     try {
       await using app = await connect()
-      for (const sql of ['begin', lock, 'insert into users values ($id)', second, 'commit'])
+      for (const sql of ['begin', first, 'insert into users values ($id)', last, 'commit'])
         await app.query(sql.replaceAll('$id', String(id)))
       answers.set(id, 'committed')
     } catch (error) {
@@ -123,14 +126,13 @@ export async function startMixed(options: Pick<RegionsOptions, 'servers' | 'agen
   }
 
   /** Returns when `action` has run after this step of a commit. The commit then goes on. */
-  async function signUpUntil(step: Step, action: (id: number) => unknown, second?: string) {
+  async function signUpUntil(step: Step, action: (id: number) => unknown, last?: string) {
     // A transaction may fail before that step, for example while a lease is being renewed.
     return await until(`a commit is ${step}`, async () => {
-      const open = 'select from meridian.mixed_request where outcome is null and vote is null'
-      if ((await regions.eu.sql(open)).length > 0) return false
+      const earlier = (await regions.eu.sql('select id from meridian.mixed_request')).map(({ id }) => id)
       const [id, reached, released] = [lastId + 1, Promise.withResolvers<true>(), Promise.withResolvers<void>()]
-      faults.held = { query: STEPS[step], action: () => (reached.resolve(true), released.promise) }
-      const answer = signUp(second).then((result) => result.answer)
+      faults.held = { query: STEPS[step], earlier, action: () => (reached.resolve(true), released.promise) }
+      const answer = signUp(last).then((result) => result.answer)
       const first = await Promise.race([reached.promise, answer])
       if (first !== true) throw new Error(first)
       const acted = Promise.try(action, id).finally(released.resolve)

@@ -22,9 +22,10 @@ it('lists exactly the missing halves after a takeover of the origin, also those 
   const { us, eu, faults, until, command } = shop
   faults.failing = FINISHING
   const sent = await shop.signUpUntil('prepared', () => {})
-  // The home's apply worker looks the withdrawn row up before it skips it. That must not hold up the takeover.
-  const waiting = 'select from pg_stat_subscription where 0 = any(pg_blocking_pids(pid))'
-  await until('the stream waits for the prepared transaction', async () => (await us.sql(waiting)).length > 0)
+  // From PostgreSQL 16 on, the home's apply worker waits for the prepared row. That must not hold up the takeover.
+  const waiting = `select from pg_stat_subscription where 0 = any(pg_blocking_pids(pid))
+    union all select from seats where id = ${sent.id}`
+  await until('the transaction has reached the home', async () => (await us.sql(waiting)).length > 0)
   const unsent = await shop.signUpUntil('prepared', () => shop.cutStreams('eu', true))
   await shop.arrived(eu, 'seats', unsent.id)
   shop.cutOff('eu', true)
