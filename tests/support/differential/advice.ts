@@ -147,6 +147,7 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
     { sql: `begin; ${pay(21)}; select from users for update; commit`, hint: /two transactions/ },
     { sql: `begin; ${LOGIN}; ${pay(21)}; ${pay(1)}; commit`, hint: /a transaction for each tenant|two transactions/ },
     { sql: `begin; ${pay(21)}; ${LOGIN}; commit` },
+    { sql: `begin; ${LOGIN}; select from accounts where tenant = 21 for update; commit`, login: 21, form: 'one sync' },
     { sql: `begin; ${JOB}; ${LOGIN}; commit`, hint: /a transaction of its own/ },
     { sql: `begin; ${JOB}; ${pay(21)}; commit; ${LOGIN}` },
 

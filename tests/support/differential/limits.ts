@@ -14,7 +14,7 @@ interface Listing {
 export const LIMITS = {
   'two owners': {
     error:
-      /two tenants that have different owners|its transaction has written or locked rows here|a tenant that is not at the home|^25001 .* too late/,
+      /two tenants that have different owners|may own: it does not name tenants of one owner|its transaction has written or locked rows here|a tenant that is not at the home|^25001 .* too late/,
     page: 'applications.md',
     words: 'needs two owners',
   },
@@ -47,6 +47,11 @@ export const LIMITS = {
     error: /^0A000 .*(keeps no copy of some tenants|the home has no copy of its tenant)/,
     page: 'applications.md',
     words: 'needs rows that its database lacks',
+  },
+  'portal with a setting': {
+    error: /^0A000 .*takes its tenant from a setting/,
+    page: 'statements.md',
+    words: 'A cursor or portal reads the setting',
   },
   'last id': { error: /^55000 .*not yet defined/, page: 'proxy.md', words: 'fail until the next `nextval()`' },
 } as const satisfies Record<string, Listing>

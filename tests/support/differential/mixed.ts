@@ -5,6 +5,7 @@ import type { SeededRandom } from '@meridian/testkit'
 import { LAST_ID } from './client.ts'
 import { disturbed, PIPELINES, plain } from './generate.ts'
 import type { Size } from './generate.ts'
+import type { Limit } from './limits.ts'
 import { FORMS } from './story.ts'
 import type { Form, Region, Statement, Step, Story } from './story.ts'
 import { TENANTS } from './world.ts'
@@ -26,7 +27,11 @@ function actionOf(random: SeededRandom, tenant: number, form: Form): Statement[]
   const global = [
     plain('update users set logins = logins + $2 where id = $1 returning logins', user, amount),
     plain('insert into users as u values ($1, null, 1) on conflict (id) do update set logins = u.logins + 1', user + 1),
-    plain(`insert into logs (tenant, what) values (null, $1) returning 'id of log ' || id`, amount),
+    // NULL confines no table, and a query string is judged as a whole.
+    plain(
+      `insert into logs (tenant, what) values (${form === 'one query' ? tenant : null}, $1) returning 'id of log ' || id`,
+      amount,
+    ),
     plain('insert into tokens (person) select id from people where email = $1', email),
     plain('update people set email = $2 where email = $1', email, `person ${8 + amount}`),
   ]
@@ -96,9 +101,13 @@ export function mixedStory(seed: number, region: Region, size: Size): Story {
     // A replay generates other ids for the rows that ROLLBACK TO has undone.
     const [start, end] = ['savepoint s', 'rollback to s'].map((text) => statements.findIndex(({ sql }) => sql === text))
     const undoesId = end !== -1 && statements.slice(start, end).some(({ sql }) => sql.includes(`'id `))
-    const mayBeRefused = [...(deletes ? (['two owners'] as const) : []), ...(undoesId ? (['no replay'] as const) : [])]
+    const mayBeRefused: Limit[] = []
+    if (deletes) mayBeRefused.push('two owners', 'old snapshot', 'no complete copy')
+    if (undoesId) mayBeRefused.push('no replay')
+    if (form === 'one query' && session === 1 && start !== -1) mayBeRefused.push('unclear tenant')
     const work: Step = { kind: 'work', session, form, statements, mayBeRefused }
-    return deletes ? [work, { kind: 'cascade' }] : [work]
+    const freesSlug = statements.some(({ sql }) => /^(update|delete from) sites/.test(sql))
+    return deletes || freesSlug ? [work, { kind: 'deletes' }] : [work]
   })
   return { region, logins: LOGINS, steps: disturbed(random, steps.flat(), size) }
 }

@@ -55,7 +55,7 @@ export async function play(world: World, story: Story, tally: Tally): Promise<vo
   const take = async (step: Step): Promise<void> => {
     if (step.kind === 'move') return void world.move(step.what)
     if (step.kind === 'lag') return world.lag(step.region, step.ms)
-    if (step.kind === 'cascade') return world.endCascades()
+    if (step.kind === 'deletes') return world.awaitDeletes()
     if (step.kind !== 'work') return step.kind === 'begin' ? world.begin(step.condition) : world.endCondition()
     let refusal = await attempt(step)
     for (let made = 1; refusal !== undefined; made++) {

@@ -62,8 +62,8 @@ export type Step =
   | { readonly kind: 'move'; readonly what: Mover }
   /** That region applies nothing of its stream meanwhile. */
   | { readonly kind: 'lag'; readonly region: Region; readonly ms: number }
-  /** Waits for the cascades of deleted global rows, which reach other regions after the commit. */
-  | { readonly kind: 'cascade' }
+  /** Waits for cascades and freed unique values, which reach other regions after the commit. */
+  | { readonly kind: 'deletes' }
   /** Unlike a lag, a condition lasts until the story ends it, so no retry escapes it. */
   | { readonly kind: 'begin' | 'end'; readonly condition: Condition | TwoRestrictions }
 
@@ -83,7 +83,7 @@ export function tell({ region, logins, steps }: Story): string {
 function linesOf(step: Step): string[] {
   if (step.kind === 'move') return [`the ${step.what} begins to move`]
   if (step.kind === 'lag') return [`${step.region} lags for ${step.ms} ms`]
-  if (step.kind === 'cascade') return ['the cascades end']
+  if (step.kind === 'deletes') return ['the deletes reach all regions']
   if (step.kind !== 'work') return [`the ${step.condition} ${step.kind}s`]
   const { move } = step
   const statements = step.statements.flatMap(({ sql, values = [] }, at) => [

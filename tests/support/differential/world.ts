@@ -287,11 +287,13 @@ export class World implements AsyncDisposable {
     await until('the global rows are everywhere', async () => isDeepStrictEqual(await us.sql(sql), await eu.sql(sql)))
   }
 
-  /** Waits until no region has a row that refers to a deleted person. */
-  async endCascades(): Promise<void> {
-    const orphans = 'select from seats where person is not null and person not in (select id from people)'
+  /** Waits until no region has a freed slug, or a row that refers to a deleted person. */
+  async awaitDeletes(): Promise<void> {
+    const slugs = (await this.#oracle.query<{ slug: string }>('select slug from sites')).rows.map(({ slug }) => slug)
+    const left = `select from seats where person is not null and person not in (select id from people)
+      union all select from sites where slug <> all ($1)`
     for (const site of this.#regions.sites)
-      await this.#regions.until('the cascades end', async () => (await site.sql(orphans)).length === 0)
+      await this.#regions.until('the deletes arrive', async () => (await site.sql(left, [slugs])).length === 0)
   }
 
   /** The process and the start of a `SLEEP` that runs in a region. */

@@ -31,8 +31,10 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
   const statements = [...statementsRunBy(session, sent), ...current]
   const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.verdict ?? [])
   if (analyses.some(({ locks, homeOnly }) => locks.has('global') || homeOnly !== undefined)) return false
-  // The database has forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
-  const writesTenant = analyses.some(({ writes, locks }) => writes.has('tenant') || locks.has('tenant'))
+  // The database does not know of a lock that was undone, or is pipelined behind the global write.
+  if (analyses.some(({ locks }) => locks.has('tenant'))) return true
+  // It has also forgotten a write that ROLLBACK TO has undone, but a replay would repeat it.
+  const writesTenant = analyses.some(({ writes }) => writes.has('tenant'))
   if (writesTenant && statements.some(({ shape }) => shape.rewinds)) return true
   const homeLacksRows =
     upstream.key === undefined
