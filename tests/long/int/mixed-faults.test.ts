@@ -145,6 +145,22 @@ describe('without a takeover', () => {
     await shop.until('the user is there', () => shop.eu.sql(`insert into seats values (57, ${id})`))
   })
 
+  it('the home takes writes after a restart, although a prepared transaction stays', async () => {
+    const { us } = shop
+    const { answer } = await shop.signUpUntil('prepared', () => shop.cutStreams('eu', true))
+    for (const restart of [
+      () => us.stopAgent().then(() => us.startAgent()),
+      () => servers[0].kill().then(() => servers[0].start()),
+    ]) {
+      await restart()
+      await shop.until('the home serves', () => us.positions().filter(({ role }) => role === 'serving').length >= 2)
+      await shop.until('a write', () => us.sql('insert into counters values (3, 0); delete from counters where id = 3'))
+    }
+    expect(await shop.prepared(us)).toHaveLength(1)
+    shop.cutStreams('eu', false)
+    await answer
+  })
+
   it('the advice of status ends a prepared transaction, whose rows are then listed', async () => {
     const { id, answer } = await shop.signUpUntil('prepared', () => shop.cutStreams('eu', true))
     await shop.us.sql(await adviceOf(shop))

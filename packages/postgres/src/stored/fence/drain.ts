@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { MeridianError, waitMsOf } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { GID_PREFIX } from '../mixed/protocol.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 import type { FenceMirror, ShardRow } from './mirror.ts'
 import { READ_LEASE } from './read-lease.ts'
@@ -41,15 +42,26 @@ export async function giveNotice(db: Database, shards: readonly ShardRow[], { si
   if (shards.length > 0) await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)
 }
 
-/** Waits for the writers of shards that admit no new ones, and ends the read leases. @returns how many sessions it had to end */
+const ONLY_MIXED_PREPARED = `select every(starts_with(gid, '${GID_PREFIX}')) from pg_prepared_xacts where database = current_database()`
+
+/**
+ * Waits for the writers of shards that admit no new ones, and ends the read leases.
+ *
+ * @param staysOwner the shards reopen in their generation, as after a restart. The prepared global rows of mixed transactions
+ *   may then commit later, so the shards do not stay closed while the region that decides them is unreachable.
+ * @returns how many sessions it had to end
+ */
 export async function drain(
   db: Database,
   fence: FenceMirror,
   shards: readonly ShardRow[],
   options: DrainOptions,
+  staysOwner = false,
 ): Promise<number> {
   if (shards.length === 0) return 0
-  const writers = [...(await writersOf(db, fence, shards)).keys()]
+  let writers = [...(await writersOf(db, fence, shards)).keys()]
+  if (staysOwner && writers.length > 0 && (await value<boolean>(db, ONLY_MIXED_PREPARED)) === true)
+    writers = writers.filter(({ pid }) => pid !== null)
   // A caller with a signal may abort before the grace period ends. So writers that are abandoned or very old (overdue) are
   // ended first, without a grace period.
   let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0

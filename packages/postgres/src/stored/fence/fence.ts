@@ -2,7 +2,7 @@ import { formatToken, MeridianError, rangesOverlap } from '@meridian/topology'
 import type { KeyRange, ShardId, Token } from '@meridian/topology'
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { byStart } from '../../db/key-sets.ts'
+import { byStart, holds, overlapping } from '../../db/key-sets.ts'
 import { changing, openingsSql, readFence, removeSql, versionSql } from './change.ts'
 import { compile } from './compile.ts'
 import { drain, giveNotice } from './drain.ts'
@@ -118,7 +118,12 @@ export async function openShards(
     ).map(({ id }) => id)
     if (toDrain.length === 0) return
     const fence = await shut(db, toDrain, 'frozen')
-    await drain(db, fence, rowsWithIds(fence, toDrain), options)
+    const staysOwner = rowsWithIds(fence, toDrain).every((row) =>
+      overlapping(sorted, row).some(
+        (shard) => shard.id === row.id && holds([shard], row) && shard.token.generation === row.token.generation,
+      ),
+    )
+    await drain(db, fence, rowsWithIds(fence, toDrain), options, staysOwner)
     for (const { opening } of rowsWithIds(fence, toDrain)) drained.set(opening, fence.version)
   }
 }
