@@ -92,6 +92,12 @@ const HINTS: Readonly<Record<Region, readonly Script[]>> = {
     { sql: 'insert into accounts values (21, 4, 9); delete from accounts where tenant = 1 and id = 3' },
     { sql: 'update accounts set tenant = 11, id = 4 where tenant = 1 and id = 2' },
 
+    {
+      sql: `begin; ${LOGIN}; select pg_sleep(0.05), (${TOTAL}); insert into logs (tenant) select 20 + 1; commit`,
+      form: 'one query',
+    },
+    { sql: `set default_transaction_isolation = 'repeatable read'; ${pay(21)}; ${pay(1)}`, form: 'named' },
+
     { sql: 'truncate payments', hint: /Use DELETE/ },
     { sql: 'delete from payments' },
     { sql: 'begin; lock accounts; commit', hint: /Confine each tenant table/ },

@@ -28,6 +28,8 @@ export class GlobalWrite {
   readonly #requests: string[] = []
   #isCommitting = false
   #mayGoOnAfterCommit = false
+  #hasSeveralStatements = false
+  #isFlushEarly = false
 
   /** The global table that the transaction has written. */
   get table(): string | undefined {
@@ -59,7 +61,16 @@ export class GlobalWrite {
     return this.#mayGoOnAfterCommit
   }
 
-  noteStatement({ afterEnd, hasProcedure }: SqlShape): void {
+  /**
+   * Whether only the notice of a global write has made the database send the first results of a query string. They must wait
+   * for the next message, because a transaction whose client has a part of a response cannot be replayed.
+   */
+  get isFlushEarly(): boolean {
+    return this.#isFlushEarly
+  }
+
+  noteStatement({ afterEnd, hasProcedure, isAtomic }: SqlShape): void {
+    this.#hasSeveralStatements = !isAtomic && !hasProcedure
     this.#replayValue = undefined
     this.#mayGoOnAfterCommit = afterEnd === 'work' || hasProcedure
   }
@@ -67,7 +78,7 @@ export class GlobalWrite {
   /** Forgets the write, because the proxy rolls it back. */
   forget(): void {
     this.#table = this.#replayValue = undefined
-    this.#mustStay = false
+    this.#mustStay = this.#isFlushEarly = false
   }
 
   /**
@@ -77,6 +88,7 @@ export class GlobalWrite {
    */
   noteResponse(reader: MessageReader, detail: string): boolean | MixedRequest {
     const { type } = reader
+    this.#isFlushEarly = type === SERVER.notice && detail === GLOBAL_WRITES.written && this.#hasSeveralStatements
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) this.#isUndone = detail === 'ROLLBACK'
     if (type !== SERVER.notice) {

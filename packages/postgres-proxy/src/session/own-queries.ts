@@ -40,6 +40,8 @@ export async function askOwn<T>(server: ServerConnection, signal: AbortSignal, a
     } catch (error) {
       if (!(error instanceof SqlError)) throw error
       if (error.code === SQLSTATE.canceled && attempt < ATTEMPTS_MAX) continue
+      // A Parse without a Sync has taken a snapshot, so BEGIN could not change the session's default isolation level.
+      if (error.code === SQLSTATE.inTransaction && attempt === 1) continue
       await server.ask([ROLLBACK], signal)
       throw error
     }

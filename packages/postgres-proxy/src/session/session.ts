@@ -245,7 +245,9 @@ export class Session {
     this.#isEndDue = context.exchange.isIdle && context.client.reader.isInMessage
     if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
-    if (!holdsResponsesBack(context.phase) && !toClient.isEmpty) {
+    const { exchange, transaction } = context
+    const isEarly = transaction.globalWrite.isFlushEarly && exchange.unanswered === 1 && !exchange.isInBatch
+    if (!holdsResponsesBack(context.phase) && !isEarly && !toClient.isEmpty) {
       const bytes = toClient.take()
       context.recorder.received(bytes)
       context.client.socket.write(bytes)
