@@ -4,6 +4,7 @@ import type { Database } from '../../db/connection.ts'
 import { formatTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import { isSame, readRelations } from '../../setup/catalog.ts'
+import { GID_PREFIX } from '../../stored/mixed/protocol.ts'
 import { processText } from '../../stored/table-locks.ts'
 import { originProgressSql } from '../steps/subscriptions.ts'
 import { pendingChanges, pendingRows } from './pending.ts'
@@ -77,5 +78,8 @@ export async function heldLock(db: Database, subscription: number): Promise<stri
     and not exists (select from pg_stat_activity where pid = holder and application_name = current_setting('application_name'))`
   const pid = await value<number>(db, sql, [subscription])
   if (pid === undefined) return undefined
-  return `the stream waits for a lock that ${processText(pid)} holds at the standby, and so do all its tenants. End that transaction (see pg_stat_activity)`
+  // Ending a prepared transaction of Meridian by hand could lose one half of a mixed transaction.
+  const where =
+    pid === 0 ? `(see pg_prepared_xacts), unless its name begins with ${GID_PREFIX}` : '(see pg_stat_activity)'
+  return `the stream waits for a lock that ${processText(pid)} holds at the standby, and so do all its tenants. End that transaction ${where}`
 }
