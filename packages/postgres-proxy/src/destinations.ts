@@ -20,7 +20,6 @@ import { TypeLists } from './oids/type-lists.ts'
 import { OwnConnections } from './own-connections.ts'
 import { SharedCatalog } from './reads/catalog.ts'
 import type { CopyWatch } from './reads/copy-watch.ts'
-import { ProbeConnections } from './reads/probe-connections.ts'
 import { Receipts } from './reads/receipts.ts'
 import type { OwnerRegion, Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
@@ -72,7 +71,7 @@ export class Destinations implements Disposable {
   readonly receipts: Receipts = new Receipts(this)
   /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000)
-  readonly probes: ProbeConnections = new ProbeConnections()
+  readonly probes: ProbeConnections = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key

@@ -1,54 +1,77 @@
+import { unlessAborted } from '@meridian/loop'
 import { getOrInsert } from '@meridian/topology'
 import { ownLogin } from './fence-watch.ts'
 import { ServerConnection } from './server-connection.ts'
 import type { Row, ServerLogin } from './server-connection.ts'
 
-/** A pool of connections for queries of the proxy that any role may run, and that cannot use the connection of a session. */
+/** The most connections of one user to one database. */
+const CONNECTIONS_MAX = 4
+
+/** One connection, and the queue of its users. */
+interface Lane {
+  users: number
+  last?: Promise<unknown>
+  server?: ServerConnection | undefined
+  timer?: NodeJS.Timeout
+}
+
+const poolOf = (address: string, { parameters }: ServerLogin): string => `${address} ${parameters.get('user')}`
+
+/** A small pool for each database and user, for queries of the proxy that cannot use the connection of a session. */
 export class OwnConnections {
   readonly #name: string
   readonly #idleMs: number
-  /** The idle connections to each address, with the timers that close them. */
-  readonly #idle = new Map<string, Map<ServerConnection, NodeJS.Timeout>>()
-  #isClosed = false
+  readonly #lanes = new Map<string, Lane[]>()
 
-  /** @param name the `application_name` */
+  /**
+   * @param name the `application_name`
+   * @param idleMs an unused connection is closed after this time
+   */
   constructor(name: string, idleMs: number) {
     this.#name = name
     this.#idleMs = idleMs
   }
 
-  /** @param login is used if no connection is idle @throws as `ServerConnection.open` and `ask` */
-  async ask(address: string, login: ServerLogin, query: Buffer, signal: AbortSignal): Promise<Row[]> {
-    const idle = getOrInsert(this.#idle, address, () => new Map())
-    const server = [...idle.keys()].findLast(({ peer }) => !peer.isClosed) ?? (await this.#open(address, login, signal))
-    clearTimeout(idle.get(server))
-    idle.delete(server)
-    const close = (): void => {
-      idle.delete(server)
-      server.close()
+  /** Runs statements in one transaction. @throws as `ServerConnection.open` and `ask` */
+  ask(address: string, login: ServerLogin, statements: readonly Buffer[], signal: AbortSignal): Promise<Row[]> {
+    const lanes = getOrInsert(this.#lanes, poolOf(address, login), () =>
+      Array.from({ length: CONNECTIONS_MAX }, (): Lane => ({ users: 0 })),
+    )
+    const lane = lanes.reduce((a, b) => (b.users < a.users ? b : a))
+    const run = async (before: Lane['last']): Promise<Row[]> => {
+      await before
+      signal.throwIfAborted()
+      if (lane.server?.peer.isClosed !== false)
+        lane.server = await ServerConnection.open(address, this.#loginOf(login), signal)
+      return lane.server.ask(statements, signal)
     }
-    try {
-      const rows = await server.ask([query], signal)
-      idle.set(server, setTimeout(close, this.#isClosed ? 0 : this.#idleMs).unref())
-      return rows
-    } catch (error) {
-      close()
-      throw error
-    }
+    lane.users++
+    clearTimeout(lane.timer)
+    const results = run(lane.last)
+    lane.last = results
+      .catch(() => disconnect(lane))
+      .then(() => {
+        if (--lane.users === 0) lane.timer = setTimeout(() => disconnect(lane), this.#idleMs).unref()
+      })
+    return unlessAborted(results, signal)
+  }
+
+  isConnected(address: string, login: ServerLogin): boolean {
+    return this.#lanes.get(poolOf(address, login))?.[0]?.server?.peer.isClosed === false
   }
 
   close(): void {
-    this.#isClosed = true
-    for (const [server, timer] of this.#idle.values().flatMap((idle) => idle)) {
-      clearTimeout(timer)
-      server.close()
-    }
-    this.#idle.clear()
+    for (const lane of [...this.#lanes.values()].flat()) disconnect(lane)
+    this.#lanes.clear()
   }
 
-  #open(address: string, login: ServerLogin, signal: AbortSignal): Promise<ServerConnection> {
-    const own = ownLogin(login, this.#name)
-    const parameters = new Map(own.parameters).set('idle_session_timeout', String(2 * this.#idleMs))
-    return ServerConnection.open(address, { ...own, parameters }, signal)
+  #loginOf(session: ServerLogin): ServerLogin {
+    const login = ownLogin(session, this.#name)
+    return { ...login, parameters: new Map(login.parameters).set('idle_session_timeout', String(2 * this.#idleMs)) }
   }
+}
+
+function disconnect(lane: Lane): void {
+  lane.server?.close()
+  lane.server = undefined
 }

@@ -7,8 +7,9 @@ import { COPY_LEASE, holds, union } from '@meridian/postgres'
 import { Probing } from '@meridian/postgres/statements'
 import type { AnalyzedText, Bound, ProbedDatabases, Results, StatementAnalysis } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
+import { statement as question } from '../server-connection.ts'
 import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
-import { CLIENT, IN_TRANSACTION } from '../wire/messages.ts'
+import { asBytes, CLIENT, IN_TRANSACTION } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { Admission } from './admission.ts'
 import { isUtf8 } from './catalog.ts'
@@ -23,6 +24,7 @@ import { AGAIN, queryInSession } from './waits.ts'
 
 /** The pause before owners that could not answer are asked again, ms. */
 const AGAIN_MS = 100
+const SET_ROLE = `select set_config('role', $1, true)`
 const UNKNOWN: Probed = { tenants: undefined }
 
 /** Where probes may run: only in the statement's database, or at the other owners too. */
@@ -155,13 +157,17 @@ async function probe(
   const askAt: AskAt = async (address, queries) => {
     const ask = async (limit: AbortSignal): Promise<Results> => {
       using either = new LinkedAbort(limit, signal)
-      return await session.destinations.probes.ask(
+      const statements = [
+        question(SET_ROLE, [asBytes(role ?? '')]),
+        question(COPY_LEASE.lookUpSql, [lookUpList(queries)]),
+      ]
+      const rows = await session.destinations.probes.ask(
         address,
         session.upstream.options.login,
-        role ?? '',
-        queries,
+        statements,
         either.signal,
       )
+      return rows.slice(1).map((row) => tenantIn(row))
     }
     return session.step(ask).catch((error: unknown) => Promise.reject(new Unanswered(messageOf(error))))
   }

@@ -66,7 +66,7 @@ export class Receipts {
 
   /** Returns a database's node name, and an LSN that covers all its commits so far. */
   async #ask(address: string, login: ServerLogin, signal: AbortSignal): Promise<[string, number]> {
-    const [[node = '', lsn] = []] = await this.#connections.ask(address, login, RECEIPT, signal)
+    const [[node = '', lsn] = []] = await this.#connections.ask(address, login, [RECEIPT], signal)
     return [node, Number(lsn)]
   }
 }

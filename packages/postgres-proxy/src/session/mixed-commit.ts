@@ -30,7 +30,9 @@ export function submit(session: SessionContext, request: MixedRequest): void {
   const refusal = request.isVisible ? refusalOf(session) : undefined
   const query = statement(MIXED.submitSql, [request.id, request.text, refusal ? JSON.stringify(refusal) : ''])
   const send = (): Promise<unknown> =>
-    session.step((signal) => destinations.commitConnections.ask(server.address, upstream.options.login, query, signal))
+    session.step((signal) =>
+      destinations.commitConnections.ask(server.address, upstream.options.login, [query], signal),
+    )
   // An idle connection may have broken unnoticed.
   send()
     .catch(send)
