@@ -71,7 +71,7 @@ export class Destinations implements Disposable {
   readonly receipts: Receipts = new Receipts(this)
   /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
   readonly commitConnections = new OwnConnections('meridian commits', 60_000)
-  readonly probes: ProbeConnections = new OwnConnections('meridian probes', 30_000)
+  readonly probes = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key

@@ -14,7 +14,7 @@ const GLOBAL = ['users', 'keys', 'audit', 'ranks']
 const PAY = 'update accounts set balance = balance + 1 where tenant = 57'
 const SIGN_UP = 'insert into users (name) values ($1) returning id, joined::text, token'
 const balance = async () => (await regions.eu.sql('select balance from accounts where tenant = 57'))[0].balance
-const newUser = (app) => one(app, SIGN_UP, [`user ${++serial}`])
+const newUser = async (app) => String(await one(app, SIGN_UP, [`user ${++serial}`]))
 
 async function connect(...given) {
   const app = await open(...given)

@@ -241,7 +241,7 @@ it('inspect ranks the statements that would break, and says what it cannot see',
   await app.query('select from checks where upper(name) = upper($1)', ['a'])
   await app.query('select pg_advisory_xact_lock(1)')
   const [index] = /create unique index .*upper.*/.exec((await inspect(...out)).stdout) ?? []
-  await admin.query(index)
+  await admin.query(String(index))
   expect(JSON.parse((await inspect('--json')).stdout).statements).toMatchObject({
     indexes: [],
     waitingInOutage: [],
