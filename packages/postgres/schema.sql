@@ -59,6 +59,8 @@ declare
   obstacle text;
 begin
   if (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true then return true; end if;
+  -- A row that changes its partition has been admitted as a delete and an insert. PostgreSQL may then ask again, without a table.
+  if relation = 0 and not is_first then return false; end if;
   -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
   if relation = to_regclass('meridian.claim') then
     if meridian.claims_for(null) then return meridian.admit('0'::bigint); end if;
@@ -2951,8 +2953,9 @@ CREATE FUNCTION meridian.stays_for_tenant(part regclass) RETURNS boolean
 begin
   if (current_setting('meridian.relayed', true) = 'on') is not true then return false; end if;
   if meridian.owns(null) then return false; end if;
-  if current_setting('meridian.replayed', true) <> '' then return true; end if;
+  if current_setting('meridian.replayed', true) ^@ 'x' then return true; end if;
   if meridian.mixed_obstacle(part) is not null then return false; end if;
+  if current_setting('meridian.replayed', true) = 's' then return true; end if;
   if current_setting('meridian.gates', true) <> '' then return true; end if;
   return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
       join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull

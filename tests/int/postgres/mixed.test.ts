@@ -10,7 +10,7 @@ const servers = sharedServers(2)
 const stack = new AsyncDisposableStack()
 let regions, open
 let serial = 0
-const GLOBAL = ['users', 'keys', 'audit', 'ranks']
+const GLOBAL = ['users', 'keys', 'audit', 'ranks', 'plans']
 const PAY = 'update accounts set balance = balance + 1 where tenant = 57'
 const SIGN_UP = 'insert into users (name) values ($1) returning id, joined::text, token'
 const balance = async () => (await regions.eu.sql('select balance from accounts where tenant = 57'))[0].balance
@@ -38,6 +38,8 @@ beforeAll(async () => {
     create table keys (name text primary key, holder bigint references users on delete cascade);
     create table audit (what text); alter table audit replica identity full;
     create table ranks (id int primary key, place int unique deferrable);
+    create table plans (id int primary key, name text) partition by list (id); create table first_plan partition of plans for values in (1);
+    create table other_plans (name text, id int not null); alter table plans attach partition other_plans default;
     create table seats (tenant bigint, holder bigint references users deferrable initially deferred, primary key (tenant, holder));
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create function count_seat() returns trigger language plpgsql as $$ begin
@@ -178,6 +180,13 @@ it.each([
   await expect(app.query(sql)).rejects.toMatchObject({ code: '0A000', hint: expect.stringMatching(hint) })
   await app.query('commit')
   expect(await balance()).toBe(before)
+})
+
+it('moves a global row to a partition whose columns have another order', async () => {
+  const app = await connect('shop/57')
+  await app.query(`insert into plans values (1, 'free')`)
+  for (const sql of ['begin', PAY, 'update plans set id = 2', 'commit']) await app.query(sql)
+  expect(await regions.us.sql('table other_plans')).toEqual([{ id: 2, name: 'free' }])
 })
 
 it('loses no increment of a global row that both regions write', async () => {

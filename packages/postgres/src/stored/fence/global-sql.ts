@@ -101,6 +101,8 @@ declare
   obstacle text;
 begin
   if ${IS_NOTING} then return true; end if;
+  -- A row that changes its partition has been admitted as a delete and an insert. PostgreSQL may then ask again, without a table.
+  if relation = 0 and not is_first then return false; end if;
   -- Nothing refers to the claim of a unique value. So at the home it is no mixed write, and its commit waits for no other region.
   if relation = to_regclass('meridian.claim') then
     if meridian.claims_for(null) then return meridian.admit(${quoteText(homeTenant(type))}::${type}); end if;
