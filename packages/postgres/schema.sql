@@ -1232,7 +1232,7 @@ CREATE FUNCTION meridian.end_cascade() RETURNS trigger
     SET plan_cache_mode TO 'force_generic_plan'
     AS $_$
 declare
-  said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\d+) (\S+) (.*)$');
+  said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade ([0-9]+) ([^ ]+) (.*)$');
   image jsonb;
 begin
   if said[1] is distinct from pg_trigger_depth()::text or current_setting('meridian.rows', true) = 'unfenced'
@@ -1791,7 +1791,7 @@ begin
   select format('select row(%s)::text, (select to_jsonb(g) from (select %s) g)',
       string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
     from (select attname, format('($1).%I', attname) as field, atttypid = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
-      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random\w*|uuid\w*)\(|current_timestamp|localtimestamp')
+      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
       and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select') as is_generated
       from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns

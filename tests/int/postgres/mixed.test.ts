@@ -189,6 +189,15 @@ it('moves a global row to a partition whose columns have another order', async (
   expect(await regions.us.sql('table other_plans')).toEqual([{ id: 2, name: 'free' }])
 })
 
+it('inserts and deletes global rows without standard_conforming_strings', async () => {
+  const app = await connect('shop', '-cstandard_conforming_strings=off')
+  const id = await newUser(app)
+  await app.query(`begin; delete from users where id = ${id}`)
+  // The cascade has ended, so later triggers skip no rows.
+  expect(await one(app, 'show meridian.rows')).toBe('')
+  await app.query('commit')
+})
+
 it('loses no increment of a global row that both regions write', async () => {
   const [id, before] = [await newUser(await connect()), await balance()]
   const count = async (first: string) => {

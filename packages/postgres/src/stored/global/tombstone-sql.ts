@@ -96,7 +96,7 @@ end $$;
 -- Fires right after the foreign key actions. Ends the skipping, and schedules at_burial for the commit.
 create or replace function meridian.end_cascade() returns trigger language plpgsql ${AS_AGENT} as $$
 declare
-  said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade (\\d+) (\\S+) (.*)$');
+  said text[] := regexp_match(current_setting('meridian.rows', true), '^cascade ([0-9]+) ([^ ]+) (.*)$');
   image jsonb;
 begin
   if said[1] is distinct from pg_trigger_depth()::text or ${IS_EXEMPT} then return null; end if;

@@ -11,7 +11,7 @@ import { MIXED } from './protocol.ts'
 const CHARACTERS_MAX = 8_000
 
 const IS_GENERATED = `atttypid = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
-      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random\\w*|uuid\\w*)\\(|current_timestamp|localtimestamp')
+      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
       and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select')`
 
 /** The script is idempotent. The function runs with the writer's privileges, and sets only columns that the writer could. */
