@@ -10,7 +10,7 @@ const servers = sharedServers(2)
 const stack = new AsyncDisposableStack()
 let regions, open
 let serial = 0
-const GLOBAL = ['users', 'keys', 'audit', 'ranks', 'plans']
+const GLOBAL = ['users', 'keys', 'audit', 'ranks', 'badges', 'plans']
 const PAY = 'update accounts set balance = balance + 1 where tenant = 57'
 const SIGN_UP = 'insert into users (name) values ($1) returning id, joined::text, token'
 const balance = async () => (await regions.eu.sql('select balance from accounts where tenant = 57'))[0].balance
@@ -40,6 +40,7 @@ beforeAll(async () => {
     create table ranks (id int primary key, place int unique deferrable);
     create table plans (id int primary key, name text) partition by list (id); create table first_plan partition of plans for values in (1);
     create table other_plans (name text, id int not null); alter table plans attach partition other_plans default;
+    create domain badge_id as uuid default gen_random_uuid(); create table badges (id badge_id primary key, g timestamptz default now());
     create table seats (tenant bigint, holder bigint references users deferrable initially deferred, primary key (tenant, holder));
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create function count_seat() returns trigger language plpgsql as $$ begin
@@ -196,6 +197,14 @@ it('inserts and deletes global rows without standard_conforming_strings', async 
   // The cascade has ended, so later triggers skip no rows.
   expect(await one(app, 'show meridian.rows')).toBe('')
   await app.query('commit')
+})
+
+it('keeps the generated values of a domain, and of a column with any name, in a replay', async () => {
+  const app = await connect()
+  await app.query('begin')
+  const { rows } = await app.query('insert into badges default values returning id, g::text')
+  for (const sql of [PAY, 'commit']) await app.query(sql)
+  expect(await regions.us.sql('select id, g::text from badges')).toEqual(rows)
 })
 
 it('loses no increment of a global row that both regions write', async () => {

@@ -10,8 +10,8 @@ import { MIXED } from './protocol.ts'
 /** The limit for the noted values, which is enough for about 80 rows. They must fit into an error of the fence. */
 const CHARACTERS_MAX = 8_000
 
-const IS_GENERATED = `atttypid = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
-      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
+const IS_GENERATED = `coalesce(nullif(typbasetype, 0), atttypid) = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
+      and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), typdefault, '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
       and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select')`
 
 /** The script is idempotent. The function runs with the writer's privileges, and sets only columns that the writer could. */
@@ -27,10 +27,10 @@ declare
   place integer;
 begin
   if noted = 'too many' then return new; end if;
-  select format('select row(%s)::text, (select to_jsonb(g) from (select %s) g)',
+  select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
       string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
     from (select attname, format('($1).%I', attname) as field, ${IS_GENERATED} as is_generated
-      from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
+      from pg_attribute join pg_type t on t.oid = atttypid left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
     having bool_or(is_generated);
   if query is null then return new; end if;
