@@ -1034,6 +1034,11 @@ begin
   delete from meridian.tentative_image;
   perform set_config('meridian.tentative', 'withdrawn', true);
   if changes = '[]' then return; end if;
+  -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
+  if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
+    raise exception using errcode = '0A000', hint = 'End it with COMMIT, or move the tenant to the home.',
+      message = 'meridian: a transaction that writes global rows or claimed unique values outside the home cannot be prepared';
+  end if;
   if tenant is null then
     -- The home recognizes a takeover of this database by a tenant, so a transaction that has written none borrows one.
     select low into tenant from meridian.shard

@@ -207,6 +207,13 @@ it('keeps the generated values of a domain, and of a column with any name, in a 
   expect(await regions.us.sql('select id, g::text from badges')).toEqual(rows)
 })
 
+it('refuses the PREPARE TRANSACTION of an application', async () => {
+  const app = await connect('shop/57')
+  await app.query(`begin; ${PAY}; insert into audit values ('no')`)
+  expect(await failure(app, `prepare transaction 'own'`)).toMatch(/^0A000 .*cannot be prepared/)
+  expect(await regions.eu.sql('table pg_prepared_xacts')).toEqual([])
+})
+
 it('loses no increment of a global row that both regions write', async () => {
   const [id, before] = [await newUser(await connect()), await balance()]
   const count = async (first: string) => {
