@@ -1794,10 +1794,14 @@ declare
 begin
   if noted = 'too many' then return new; end if;
   select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
-      string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
+      string_agg(format(stable_form, field), ', ' order by attname) filter (where not is_generated),
+      string_agg(field, ', ') filter (where is_generated)) into query
     from (select attname, format('($1).%I', attname) as field, coalesce(nullif(typbasetype, 0), atttypid) = any('{int2,int4,int8,uuid,text,varchar,timestamp,timestamptz}'::regtype[])
       and (attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid), typdefault, '') ~* '(nextval|now|timestamp|random[a-z0-9_]*|uuid[a-z0-9_]*)[(]|current_timestamp|localtimestamp')
-      and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select') as is_generated
+      and has_column_privilege(attrelid, attnum, 'insert') and has_column_privilege(attrelid, attnum, 'select') as is_generated,
+        -- now() is later in the replay.
+        case when atttypid = any('{timestamp,timestamptz}'::regtype[])
+          then 'nullif(%s, now()::' || format_type(atttypid, atttypmod) || ')' else '%s' end as stable_form
       from pg_attribute join pg_type t on t.oid = atttypid left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
     having bool_or(is_generated);

@@ -40,7 +40,7 @@ beforeAll(async () => {
     create table ranks (id int primary key, place int unique deferrable);
     create table plans (id int primary key, name text) partition by list (id); create table first_plan partition of plans for values in (1);
     create table other_plans (name text, id int not null); alter table plans attach partition other_plans default;
-    create domain badge_id as uuid default gen_random_uuid(); create table badges (id badge_id primary key, g timestamptz default now());
+    create domain badge_id as uuid default gen_random_uuid(); create table badges (id badge_id primary key, g timestamptz default now(), seen timestamp(3));
     create table seats (tenant bigint, holder bigint references users deferrable initially deferred, primary key (tenant, holder));
     create table mails (id int primary key, tenant bigint); alter table mails replica identity full;
     create function count_seat() returns trigger language plpgsql as $$ begin
@@ -199,10 +199,10 @@ it('inserts and deletes global rows without standard_conforming_strings', async 
   await app.query('commit')
 })
 
-it('keeps the generated values of a domain, and of a column with any name, in a replay', async () => {
+it('keeps the generated values of a domain, and of a column with any name, beside now() in a replay', async () => {
   const app = await connect()
   await app.query('begin')
-  const { rows } = await app.query('insert into badges default values returning id, g::text')
+  const { rows } = await app.query('insert into badges (seen) values (now()) returning id, g::text')
   for (const sql of [PAY, 'commit']) await app.query(sql)
   expect(await regions.us.sql('select id, g::text from badges')).toEqual(rows)
 })

@@ -28,8 +28,12 @@ declare
 begin
   if noted = 'too many' then return new; end if;
   select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
-      string_agg(field, ', ' order by attname) filter (where not is_generated), string_agg(field, ', ') filter (where is_generated)) into query
-    from (select attname, format('($1).%I', attname) as field, ${IS_GENERATED} as is_generated
+      string_agg(format(stable_form, field), ', ' order by attname) filter (where not is_generated),
+      string_agg(field, ', ') filter (where is_generated)) into query
+    from (select attname, format('($1).%I', attname) as field, ${IS_GENERATED} as is_generated,
+        -- now() is later in the replay.
+        case when atttypid = any('{timestamp,timestamptz}'::regtype[])
+          then 'nullif(%s, now()::' || format_type(atttypid, atttypmod) || ')' else '%s' end as stable_form
       from pg_attribute join pg_type t on t.oid = atttypid left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
     having bool_or(is_generated);
