@@ -104,6 +104,8 @@ async function write(
   const { output } = await build.write({
     dir: folder,
     sourcemap: options.sourcemap,
+    // A stack trace needs only the names and lines of the sources. Their text is larger than the program.
+    sourcemapExcludeSources: true,
     codeSplitting: { groups: options.groups },
     comments: { legal: true, annotation: false, jsdoc: false },
     entryFileNames: '[name].mjs',
