@@ -3,7 +3,7 @@ import { answers, isReady, query, rawSession } from '../../../packages/postgres-
 import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { CLIENT, message } from '../../../packages/postgres-proxy/src/wire/messages.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
-import { CODE, SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { CODE, proxyOf, SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 // Tenant 57 is restricted to `eu`, which keeps a copy of all others. The proxy and tenant 1 are in `us`.
@@ -144,6 +144,15 @@ it('reads and deletes across tenants after a write, unless another owner has a m
     expect(await failure(app, 'delete from members where person in (2)')).toMatch(/^0A000 /)
     await app.query('rollback')
   }
+})
+
+it('probes a write that the complete copy has sent back to the owner of its rows', async () => {
+  const app = await (await proxyOf(stack, regions, 'eu', 'forwarding')).connect()
+  await app.query('insert into people (id) values (90)')
+  await app.query('insert into members values (1, 90)')
+  expect((await app.query('delete from members where person = 90')).rowCount).toBe(1)
+  await app.query('delete from people where id = 90')
+  await app.end()
 })
 
 it('sends a write that matches no row to the owner of the parent that it names', expectDeletesAtParent)

@@ -241,6 +241,9 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   const facts = factsOf(effects)
   const { unproven, needsLatest = false } = facts
   const { lockedUnknownTable: locked } = found
+  // A proxy puts these settings before a text that it replays in another database. They change no result.
+  const added = shape.match(/set local meridian\.(?:relocated|visitor|replayed) = [^;]+; /gy)
+  const isSingle = statements.length === 1 + (added?.length ?? 0)
   return {
     shape,
     ...confinement,
@@ -254,7 +257,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     onlyInserts: doubt === undefined && found.uses.keys().every(({ insert }) => insert !== undefined),
     insertsOneRow: doubt === undefined && found.uses.size === 1 && found.uses.keys().every(({ isOneRow }) => isOneRow),
     // Probes run before the text, so they would miss what an earlier statement of it writes.
-    probePlan: isLoose && statements.length === 1 && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
+    probePlan: isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,
