@@ -24,10 +24,10 @@ it('a session without a tenant is served what needs a restricted one, whose rows
 
   const cleanUp = 'delete from people p where not exists (select from members where person = p.id)'
   expect((await app.query(cleanUp)).rowCount).toBe(0)
-  // Now there is a row to delete, which only the home can do.
+  // Now there is a row to delete, and only the complete copy knows that the restricted tenant needs person 2.
   await app.query('insert into people values (3)')
-  expect(await failure(app, cleanUp)).toMatch(/^0A000 .* keeps no copy of some tenants.* members/)
-  expect(await one(app, 'select count(*)::int from people')).toBe(3)
+  expect((await app.query(cleanUp)).rowCount).toBe(1)
+  expect(await one(app, 'select array_agg(id::int order by id) from people')).toEqual([1, 2])
   expect(await one(app, 'select balance from accounts where code = $1', [CODE[57]])).toBe(1000)
   expect(await one(app, 'select count(*)::int from members where tenant = $1', [57])).toBe(1)
   expect(await one(app, 'select balance from accounts where code = $1', [CODE[1]])).toBe(0)

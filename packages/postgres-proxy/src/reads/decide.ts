@@ -220,7 +220,7 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
 function whyNotForwarded(statement: Judged, at: Situation): string | undefined {
   if (at.asksOwnership === true) return 'a call of meridian.owns is not forwarded'
   if (at.completeCopy === undefined) return 'no other owner has them all'
-  if (!at.mayLeave) return 'the transaction cannot leave after a write, a lock or an error'
+  if (!at.mayLeave) return 'the transaction must stay here for a row that it writes or locks, or after an error'
   if (at.regional !== undefined) return `the transaction must stay here because it ${at.regional}`
   const hasOwnTargets = statement.reach === 'open' && (statement.targetPins ?? statement.unproven) !== undefined
   const mustStay = hasOwnTargets || needsHome(statement) || at.keepsToOwned

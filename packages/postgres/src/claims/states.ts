@@ -12,7 +12,8 @@ export interface ClaimState {
 
 const STATES = `select name as index, state, case state when 'unprotected' then reason end as reason
   from meridian.spanning_indexes() s left join meridian.claimed_index c using (name, definition) left join meridian.claim_settings on true,
-    coalesce(obstacle, case when not exists (select from meridian.listed_table where tenant_column = '') then 'the keyspace has no global table' end,
+    coalesce(obstacle, case when not exists (select from meridian.listed_table where tenant_column = '')
+        then 'the keyspace has no global table (create one with meridian schema run; it may stay empty)' end,
       'outside the home, values are claimed only after their commit. ' || rtrim(commit_obstacle, '.')) reason,
     lateral (select case when name = any(exempt) then 'exempt' when not is_on then 'off' when reason is not null then 'unprotected'
       when is_on is null then 'off' when is_filled or not exists (select from meridian.shard) then 'claimed' else 'filling' end as state) judged order by 1`
