@@ -276,3 +276,14 @@ it('runs a join from a global row at the only owner that has rows for it, when n
 })
 
 it('finds the owner of a parent without children when no database has all tenants', expectDeletesAtParent)
+
+it('changes a global row after a delete that has found no row of a restricted tenant', async () => {
+  const app = await (await proxyOf(stack, regions, 'eu', 'forwarding')).connect()
+  onTestFinished(() => app.end())
+  await app.query('insert into people (id) values (91)')
+  await app.query('begin')
+  expect((await app.query('delete from members where tenant = 57 and person = 91')).rowCount).toBe(0)
+  expect((await app.query(`update people set name = 'gone' where id = 91`)).rowCount).toBe(1)
+  await app.query('commit')
+  expect(await regions.us.sql('select name from people where id = 91')).toEqual([{ name: 'gone' }])
+})

@@ -32,12 +32,14 @@ export function situationOf(
     state.session.hasFailed && (statement.shape.worksAfterRewind || statement.shape.afterEnd === 'work')
   const { isSerializable, keepsToOwned } = settings.during(statement)
   const usesHome = analysis.locks.has('global') || analysis.homeOnly !== undefined || analysis.searchesGlobal === true
+  // Without a complete copy here, the home may lack a tenant too, and could not repeat even a write that has found no row.
+  const writesGlobalHere = globalWrite.table !== undefined || (transaction.mayHaveWritten && view.state === 'absent')
   const asksOwnership = (transaction.isForwarded || view.state === 'absent') && analysis.callsOwns === true
   const copy = isCopyCurrent(state, view, nowMs, sinceMs) ? 'current' : view.state === 'absent' ? 'absent' : 'late'
   return {
     owner: 'unknown',
     hasLatest: hasLatest(state, view),
-    mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic && globalWrite.table === undefined,
+    mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic && !writesGlobalHere,
     hasTenant: tenancy.current !== undefined,
     isReading: server.address === destinations.reading.address,
     copy: asksOwnership ? 'absent' : copy,
