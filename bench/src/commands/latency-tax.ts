@@ -3,9 +3,10 @@ import { wholeNumber } from '@meridian/cli'
 import { Supervisor } from '@meridian/deploy'
 import { EXIT_CODES } from '@meridian/protocol'
 import { resultsText } from '../latency-tax/cell-lines.ts'
+import { conclusionLines } from '../latency-tax/conclusion.ts'
 import { allMet, goalsOf } from '../latency-tax/goals.ts'
 import { runLatencyTax } from '../latency-tax/run-latency-tax.ts'
-import { summaryLines } from '../latency-tax/tables.ts'
+import { goalSummary, summaryLines } from '../latency-tax/tables.ts'
 import { renderMatrixSvg, renderReport } from '../report/render-report.ts'
 import { distances } from './distances.ts'
 import { RegionClient } from './region-client.ts'
@@ -55,7 +56,16 @@ export async function benchLatencyTax(options: LatencyTaxOptions, signal: AbortS
   if (options.json === true) process.stdout.write(`${JSON.stringify({ run, lines, goals, written })}\n`)
   else {
     const shown = written.map((file) => relative(process.cwd(), file))
-    process.stdout.write(`${[...summaryLines(run, lines), '', `Written: ${shown.join(', ')}`].join('\n')}\n`)
+    const text = [
+      ...summaryLines(run, lines),
+      ...(options.strict === true
+        ? ['The goals of --strict, and the cells that meet them', ...goalSummary(goals), '']
+        : []),
+      `Written: ${shown.join(', ')}`,
+      '',
+      ...conclusionLines(run, lines),
+    ]
+    process.stdout.write(`${text.join('\n')}\n`)
   }
   return options.strict === true && !allMet(goals) ? EXIT_CODES.findings : 0
 }

@@ -70,7 +70,8 @@ describe('figures in documents', () => {
       resultsBlock(`latency-tax-aws-${count}`, resultsText({ ...ran, parameters: run.parameters }, lines)) ?? ''
     for (const { displayName } of ran.regions) expect(block).toMatch(new RegExp(`^\\| ${displayName} +\\|`, 'm'))
     expect(block).toContain(`${count * count} of ${count * count} cells accepted`)
-    expect(block).toMatch(/^\| p50 <= raw etcd \+ 4 ms +\| +[0-9]+ of [0-9]+ \|/m)
+    expect(block).toMatch(/^\| p50 above raw etcd +\| none +\| +\+[0-9.]+ ms \|/m)
+    expect(block).toMatch(/at most 1.03: met in [0-9]+ of [0-9]+ cells/)
     expect(block).toMatch(/Only placement changes this, not faster code/)
     expect(block).toContain('One transaction in the etcd of a region takes')
     expect(block).not.toMatch(/NaN|undefined/)

@@ -1,6 +1,6 @@
 import { mean, ms, ratio } from '@meridian/tax/page'
 import { less, middleOf } from '../distribution.ts'
-import { GOALS, goalsOf } from '../latency-tax/goals.ts'
+import { goalsOf, REGIONAL_GAIN_MIN, TAX_FLOOR_MS_MIN, TAX_RATIO_MAX } from '../latency-tax/goals.ts'
 import type { GoalName } from '../latency-tax/goals.ts'
 import { OPERATIONS } from '../latency-tax/operations.ts'
 import type { CellLine, Results } from '../report/report-input.ts'
@@ -81,26 +81,37 @@ function sharesInWords(lines: readonly CellLine[]): string {
 function goalTable(lines: readonly CellLine[]): string {
   const goals = goalsOf(lines)
   return markdownTable(
-    1,
-    ['goal', 'cells that meet it', 'median'],
-    (Object.keys(GOALS) as GoalName[]).map((name) => {
-      const results = goals.flatMap((cell) => cell.results.filter(({ goal }) => goal === name))
+    2,
+    ['what', 'goal', 'median over the cells'],
+    FIGURES.map(({ name, what, goal, format }) => {
+      const results = goals.flatMap((cell) => cell.results.filter((result) => result.goal === name))
       const judged = results.filter(({ verdict }) => verdict === 'met' || verdict === 'not met')
+      const met = judged.filter(({ verdict }) => verdict === 'met')
       const values = judged.flatMap(({ value }) => value ?? [])
       return [
-        GOALS[name],
-        `${judged.filter(({ verdict }) => verdict === 'met').length} of ${judged.length}`,
-        values.length === 0 ? '–' : UNITS[name](middleOf(values) ?? mean(values)),
+        what,
+        goal === undefined ? 'none' : `${goal}: met in ${met.length} of ${judged.length} cells`,
+        values.length === 0 ? '–' : format(middleOf(values) ?? mean(values)),
       ]
     }),
   )
 }
 
 const added = (value: number): string => `${value < 0 ? '' : '+'}${ms(value, 2)} ms`
-const UNITS: Readonly<Record<GoalName, (value: number) => string>> = {
-  raw: added,
-  floor: added,
-  tail: added,
-  tax: (value) => `${ratio(value)} x`,
-  regional: (value) => `${ratio(value, 0)} x`,
-}
+const FIGURES: readonly { name: GoalName; what: string; goal?: string; format: (value: number) => string }[] = [
+  { name: 'raw', what: 'p50 above raw etcd', format: added },
+  { name: 'floor', what: 'p50 above the floor', format: added },
+  { name: 'tail', what: 'p99 above the floor', format: added },
+  {
+    name: 'tax',
+    what: `p50 divided by a floor of ${TAX_FLOOR_MS_MIN} ms or more`,
+    goal: `at most ${TAX_RATIO_MAX}`,
+    format: (value) => ratio(value),
+  },
+  {
+    name: 'regional',
+    what: 'flat commit divided by regional commit',
+    goal: `at least ${REGIONAL_GAIN_MIN}`,
+    format: (value) => ratio(value, 0),
+  },
+]

@@ -1,3 +1,4 @@
+/** The bounds that `--strict` and the JSON field `goals` judge. Released programs rely on them, so they do not change. */
 import { less } from '../distribution.ts'
 import type { CellLine } from '../report/report-input.ts'
 import { verdictOf } from '../verdict.ts'

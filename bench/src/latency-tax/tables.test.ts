@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { cell, run } from './fixtures/cell.ts'
-import { cellTable, rejections, summaryLines } from './tables.ts'
+import { goalsOf } from './goals.ts'
+import { cellTable, goalSummary, rejections, summaryLines } from './tables.ts'
 
 const REGIONS = ['ap-northeast', 'ap-southeast', 'us-east', 'eu-west', 'us-west']
 const lines = REGIONS.flatMap((leaderRegion) =>
@@ -33,7 +34,7 @@ describe('tables', () => {
     const summary = summaryLines(run, [...lines, cell({ operation: 'global-commit-one-down' })])
     const shown = summary.slice(0, summary.indexOf('Rejected, do not use (marked ! above):'))
     expect(shown.filter((line) => line.length > 80)).toEqual([])
-    expect(shown).toContain('floor: p50 <= floor + 4 ms: 20 of 20, 5 rejected')
+    expect(goalSummary(goalsOf(lines))).toContain('floor: p50 <= floor + 4 ms: 20 of 20, 5 rejected')
     expect(shown).toContain('With the nearest voter (b) dead')
   })
 

@@ -1,8 +1,7 @@
 import { less, middleOf } from '../distribution.ts'
 import type { CellLine, RunHeader } from '../report/report-input.ts'
-import { SHOWN_VERDICTS } from '../verdict.ts'
 import type { GoalVerdict } from '../verdict.ts'
-import { farthestFrom, GOALS, goalsOf } from './goals.ts'
+import { farthestFrom, GOALS } from './goals.ts'
 import type { CellGoals, GoalName } from './goals.ts'
 import { FLOORS, ONE_DOWN_RUNS, OPERATION_RUNS, OPERATIONS } from './operations.ts'
 
@@ -63,18 +62,6 @@ export function operationTable(lines: readonly CellLine[]): readonly string[] {
 
 const GOAL_NAMES = Object.keys(GOALS) as readonly GoalName[]
 
-export function goalTable(goals: readonly CellGoals[]): readonly string[] {
-  const rows = goals.map(({ leaderRegion, clientRegion, results }) => [
-    leaderRegion,
-    clientRegion,
-    ...GOAL_NAMES.map((name) => {
-      const result = results.find(({ goal }) => goal === name)
-      return result === undefined ? '-' : SHOWN_VERDICTS[result.verdict]
-    }),
-  ])
-  return textTable(2, [['leader', 'client', ...GOAL_NAMES], ...rows])
-}
-
 /** For each goal: the bound, the number of cells that meet it, and the cell that misses it most. */
 export function goalSummary(goals: readonly CellGoals[]): readonly string[] {
   return GOAL_NAMES.flatMap((name) => {
@@ -121,7 +108,6 @@ function floorLines(lines: readonly CellLine[]): readonly string[] {
 /** The summary of a run, in 80 columns. */
 export function summaryLines(run: RunHeader, lines: readonly CellLine[]): readonly string[] {
   const { machine, parameters } = run
-  const goals = goalsOf(lines)
   const rejected = rejections(lines)
   const oneDown = lines.filter(({ operation }) => operation === OPERATIONS.oneDown)
   return [
@@ -150,11 +136,6 @@ export function summaryLines(run: RunHeader, lines: readonly CellLine[]): readon
           ...cellTable(lines, OPERATIONS.oneDown),
           '',
         ]),
-    'Goals',
-    '',
-    ...goalTable(goals),
-    '',
-    ...goalSummary(goals),
-    ...(rejected.length === 0 ? [] : ['', 'Rejected, do not use (marked ! above):', ...rejected]),
+    ...(rejected.length === 0 ? [] : ['Rejected, do not use (marked ! above):', ...rejected, '']),
   ]
 }

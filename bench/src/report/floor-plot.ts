@@ -1,6 +1,5 @@
 import { axisTicks, lineAt, markup, ms, picture, px, textAt } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
-import { OVER_FLOOR_P50_MS_MAX, OVER_FLOOR_P99_MS_MAX } from '../latency-tax/goals.ts'
 import { isUsable, matrixCells } from './tax-matrix.ts'
 import type { TaxMatrix, UsableCell } from './tax-matrix.ts'
 
@@ -10,6 +9,8 @@ const TOP = 30
 const PLOT_HEIGHT = 330
 const BOTTOM = TOP + PLOT_HEIGHT
 const HEIGHT = BOTTOM + 66
+const AXIS_MS_MIN = 5
+const TAIL_ROOM_MS_MIN = 16
 
 const usable = (matrix: TaxMatrix): readonly UsableCell[] => matrixCells(matrix).filter(isUsable)
 
@@ -72,18 +73,11 @@ export function aboveFloorPlot(matrix: TaxMatrix, id: string): Markup {
   const p50s = cells.flatMap((cell) => [cell.oursP50Ms - cell.floorMs, (cell.rawP50Ms ?? cell.floorMs) - cell.floorMs])
   const tails = cells.flatMap((cell) => (cell.oursP99Ms === null ? [] : [cell.oursP99Ms - cell.floorMs]))
   // The axis does not grow for a single high p99: values above it are drawn as an arrow at its edge.
-  const roomMs = Math.max(OVER_FLOOR_P99_MS_MAX + 1, 2 * Math.max(0, ...p50s))
-  const ticks = axisTicks(Math.max(OVER_FLOOR_P50_MS_MAX + 1, Math.min(roomMs, Math.max(0, ...p50s, ...tails))), 5)
+  const roomMs = Math.max(TAIL_ROOM_MS_MIN, 2 * Math.max(0, ...p50s))
+  const ticks = axisTicks(Math.max(AXIS_MS_MIN, Math.min(roomMs, Math.max(0, ...p50s, ...tails))), 5)
   const max = ticks.at(-1) ?? 1
   const min = Math.min(0, ...p50s)
   const yOf = (value: number): number => TOP + (PLOT_HEIGHT * (max - Math.min(value, max))) / (max - min)
-  const goal = (value: number, label: string): readonly Markup[] =>
-    value > max
-      ? []
-      : [
-          lineAt('goal', LEFT, yOf(value), LEFT + PLOT_WIDTH, yOf(value)),
-          textAt(LEFT + PLOT_WIDTH + 6, yOf(value) + 4, label, { look: 'small accent' }),
-        ]
   const overs = cells.map((cell) => cell.oursP50Ms - cell.floorMs)
   const keyY = HEIGHT - 12
   const key = markup`<circle class="meridian part" cx="${LEFT + 6}" cy="${keyY}" r="5"/>${textAt(LEFT + 18, keyY + 4, 'ours, p50', { look: 'small' })}${lineAt('stem', LEFT + 112, keyY - 7, LEFT + 112, keyY + 7)}${lineAt('stem', LEFT + 107, keyY - 7, LEFT + 117, keyY - 7)}${textAt(LEFT + 124, keyY + 4, 'up to ours, p99', { look: 'small' })}<circle class="ring" cx="${LEFT + 244}" cy="${keyY}" r="4"/>${textAt(LEFT + 256, keyY + 4, 'raw etcd, p50', { look: 'small' })}`
@@ -95,15 +89,13 @@ export function aboveFloorPlot(matrix: TaxMatrix, id: string): Markup {
         overs.length === 0
           ? 'No cell can be used.'
           : `Medians lie ${ms(Math.min(...overs))} to ${ms(Math.max(...overs))} ms above their floors.`,
-      width: LEFT + PLOT_WIDTH + 88,
+      width: LEFT + PLOT_WIDTH + 16,
       height: HEIGHT,
     },
     [
       textAt(LEFT, 14, 'measured − floor, ms', { look: 'small soft' }),
       ...ticks.map((tick) => gridLine(tick, yOf(tick))),
       ...across(axis),
-      ...goal(OVER_FLOOR_P50_MS_MAX, `goal p50 +${OVER_FLOOR_P50_MS_MAX}`),
-      ...goal(OVER_FLOOR_P99_MS_MAX, `goal p99 +${OVER_FLOOR_P99_MS_MAX}`),
       ...cells.map((cell) => aboveMark(cell, axis.xOf(cell.floorMs), yOf, max)),
       key,
     ],

@@ -9,7 +9,6 @@ import {
   breakdownSection,
   cellsSection,
   floorSection,
-  goalsSection,
   hierarchySection,
   lossSection,
   mapSection,
@@ -71,7 +70,6 @@ ${mapSection(run, matrix)}
 ${floorSection(matrix)}
 ${breakdownSection(run, matrix, trips)}
 ${hierarchySection(gains)}
-${goalsSection(lines)}
 ${operationsSection(lines, best)}
 ${lossSection(run, trips, down)}
 ${cellsSection(lines, main)}

@@ -1,7 +1,5 @@
 import { canMap, crossesPole, markup, mean, ms, ratio, table, worldMap } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
-import { GOALS, goalsOf } from '../latency-tax/goals.ts'
-import type { GoalName } from '../latency-tax/goals.ts'
 import { breakdownOf } from './breakdown.ts'
 import { aboveFloorPlot, floorPlot } from './floor-plot.ts'
 import { cellTax, heatMap } from './heat-map.ts'
@@ -81,24 +79,6 @@ export function breakdownSection(run: RunHeader, matrix: TaxMatrix, trips: Round
 export function hierarchySection(gains: readonly HierarchyGain[]): Markup | null {
   if (gains.length === 0) return null
   return markup`<section><h2>What the regional tier saves</h2><p>A shard changes its leader inside its region. In the region's own etcd, this change needs no traffic between regions. In one etcd over all regions, the same change would be a global commit.</p>${figure('One commit of a change of leader, p50 (logarithmic)', hierarchyPanel(gains, 'panel-hierarchy'), hierarchyTable(gains))}</section>`
-}
-
-export function goalsSection(lines: readonly CellLine[]): Markup | null {
-  const results = goalsOf(lines).flatMap((cell) => cell.results)
-  if (results.length === 0) return null
-  const names = Object.keys(GOALS) as readonly GoalName[]
-  const items = names.flatMap((name) => {
-    const own = results.filter((result) => result.goal === name)
-    const count = (verdict: string): number => own.filter((result) => result.verdict === verdict).length
-    const judged = count('met') + count('not met')
-    if (judged + count('rejected') === 0) return []
-    const rejected = count('rejected') === 0 ? '' : `; ${count('rejected')} rejected`
-    const met = judged > 0 && count('met') === judged
-    return [
-      markup`<li><b class="${met ? 'met' : 'missed'}">${count('met')} of ${judged}</b><span>${GOALS[name].replaceAll('<=', '≤').replaceAll('>=', '≥').replaceAll(' x ', ' × ')}${rejected}</span></li>`,
-    ]
-  })
-  return markup`<section><h2>Goals, cell by cell</h2><p>The goals were set before the measurement. Rejected cells are not counted.</p><ul class="goals">${items}</ul></section>`
 }
 
 /** How the floors are computed, by the example of one cell per operation. */
