@@ -138,7 +138,7 @@ export const postgresUrlField = parsed((text) => {
 })
 
 /** The port plan has monitoring ports for this many processes of each proxy. */
-export const PROXY_PROCESSES_MAX = 3
+export const PROXY_PROCESSES_MAX = 5
 export const proxyProcessesField = z.int().min(1).max(PROXY_PROCESSES_MAX)
 
 /** The number of a further process does not count towards the length of a proxy's id. */

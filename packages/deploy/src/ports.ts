@@ -26,6 +26,8 @@ const OFFSET = {
   natsCluster: 5,
 } as const
 const PROXY_OFFSET = 6
+/** For each process of a proxy, from `NODE_METRICS_ABOVE`. The HTTP API of the servers lies in the gap. */
+const PROXY_METRICS_OFFSETS = [6, 10, 14, 28, 32]
 const MEMBER_OFFSET = 10
 const SERVER_OFFSET = 20
 const METRICS_OFFSET = 28
@@ -50,7 +52,7 @@ export interface RegionPorts {
   agent(database: number): number
   agentMetrics(database: number): number
   proxy(database: number): number
-  proxyMetrics(database: number): number
+  proxyMetrics(database: number, process?: number): number
 }
 
 export function regionPorts(basePort: number, slot: number): RegionPorts {
@@ -79,7 +81,11 @@ export function regionPorts(basePort: number, slot: number): RegionPorts {
     agent: (database) => counted(AGENT_OFFSET, 1, database, DATABASES_MAX),
     agentMetrics: (database) => counted(AGENT_OFFSET + NODE_METRICS_ABOVE, 1, database, DATABASES_MAX),
     proxy: (database) => counted(PROXY_OFFSET, 1, database, DATABASES_MAX),
-    proxyMetrics: (database) => counted(PROXY_OFFSET + NODE_METRICS_ABOVE, 1, database, DATABASES_MAX),
+    proxyMetrics: (database, process = 1) => {
+      const offset = PROXY_METRICS_OFFSETS[process - 1]
+      if (offset === undefined) throw new Error(`assertion: process ${process} of a proxy`)
+      return counted(offset + NODE_METRICS_ABOVE, 1, database, DATABASES_MAX)
+    },
   }
 }
 

@@ -151,13 +151,15 @@ describe('databases in the topology', () => {
 
 it('the processes of a proxy share its port and its certificate, and each has a port for monitoring', () => {
   const pools = ['a'.repeat(20), 'b', 'c', 'd'].map((pool) => `{ pool: ${pool}, url: "postgres://m@db/${pool}" }`)
-  const several = parseTopology(`proxyProcesses: 3\n${file(`postgres: [${pools.join(', ')}]`)}`, 't.yaml')
+  const several = parseTopology(`proxyProcesses: 5\n${file(`postgres: [${pools.join(', ')}]`)}`, 't.yaml')
   const files = [...render(several)].filter(([path]) => path.startsWith('us/h1/'))
   const folder = parseRegionFolder('/h1', new Map(files.map(([path, text]) => [path.slice('us/h1/'.length), text])))
   expect(folder.data?.config.proxies?.filter(({ pool }) => pool === 'b')).toMatchObject([
     { id: 'us-h1-b-proxy', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27007' },
     { id: 'us-h1-b-proxy-2', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27011', instance: 'process-2' },
-    { id: 'us-h1-b-proxy-3', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27015', process: { ordinal: 3, of: 3 } },
+    { id: 'us-h1-b-proxy-3', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27015', process: { ordinal: 3, of: 5 } },
+    { id: 'us-h1-b-proxy-4', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27029' },
+    { id: 'us-h1-b-proxy-5', listen: '10.0.0.1:24007', metrics: '127.0.0.1:27033' },
   ])
   refuseOverlaps(folderPortUses(folder))
   refuseOverlaps(several.regions.slice(1).flatMap((region) => regionPortUses(several, region)))

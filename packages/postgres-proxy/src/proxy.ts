@@ -38,7 +38,7 @@ const SPARE_SOCKETS = 64
 const LOGIN_ROUND_TRIPS = { plain: 4, tls: 6 }
 
 export interface ProxyLimits {
-  /** The most sessions at one time. */
+  /** The most sessions at one time, of all processes on the port together. */
   readonly connections: number
   /** How long a transaction or a login waits for its tenant. */
   readonly holdMs: number
@@ -68,6 +68,8 @@ export interface ProxyOptions {
   /** The `host:port` of the proxies behind the same address. They get the cancel requests for sessions that this proxy lacks. */
   readonly peers?: readonly string[]
   readonly cancelAtSiblings?: CancelAtSiblings
+  /** Returns the sum of `takenPlaces` of the other processes on the port. */
+  readonly placesAtSiblings?: () => Promise<number>
   readonly limits?: Partial<ProxyLimits>
   readonly observer?: ProxyObserver
   /** Receives the times that clients have waited. Without a meter, the proxy measures nothing. */
@@ -117,6 +119,15 @@ export class PostgresProxy implements AsyncDisposable {
 
   get sessions(): number {
     return this.#sessions.size
+  }
+
+  /**
+   * The number of sessions, and of logins that are becoming sessions.
+   *
+   * @internal
+   */
+  get takenPlaces(): number {
+    return this.#sessions.size + this.#opening
   }
 
   /** Carries out a cancel request that another process on the same port has received. Returns whether a session has the key. */
@@ -205,8 +216,8 @@ export class PostgresProxy implements AsyncDisposable {
   }
 
   async #open(client: Peer, startup: Startup, keysFor: KeysFor, log: Logger): Promise<void> {
-    const { connections, holdMs } = this.#limits
-    const { wayTo = () => Promise.resolve({}), observer, meter } = this.#options
+    const { holdMs } = this.#limits
+    const { wayTo = () => Promise.resolve({}), placesAtSiblings, observer, meter } = this.#options
     const { keyspace, tenant } = startup
     const destinations = this.#destinations
     const { name, database } = destinations.keyspace
@@ -216,8 +227,8 @@ export class PostgresProxy implements AsyncDisposable {
         `the proxy serves no keyspace ${quoted(keyspace)}`,
         `Use ${name}/TENANT or ${name} as the name of the database.`,
       )
-    if (this.#sessions.size + this.#opening >= connections)
-      throw new SqlError(SQLSTATE.tooManyConnections, `the proxy has its limit of ${connections} connections`)
+    const { takenPlaces } = this
+    this.#refuseIfFull(takenPlaces)
     const key = tenant === undefined ? undefined : destinations.keyOf(tenant)
     // `watched` makes the database send a notice when a transaction writes a global table, which every region copies.
     const parameters = new Map(startup.parameters)
@@ -231,8 +242,11 @@ export class PostgresProxy implements AsyncDisposable {
     const leave = (): void => wanted.abort(new Error('the client has left'))
     client.socket.once('close', leave)
     this.#opening++
-    const startMs = systemClock.nowMs()
     const open = async () => {
+      // A login takes its place before it asks. So of two simultaneous logins in two processes, at least one counts the other.
+      if (placesAtSiblings !== undefined) this.#refuseIfFull(takenPlaces + (await placesAtSiblings()))
+      wanted.signal.throwIfAborted()
+      const startMs = systemClock.nowMs()
       const opened = await Upstream.open({ destinations, login, key, holdMs }, wanted.signal)
       const ms = systemClock.nowMs() - startMs
       return [opened, ms, await forcedWarning(destinations, opened.server.address, login, wanted.signal)] as const
@@ -264,6 +278,12 @@ export class PostgresProxy implements AsyncDisposable {
     if (this.#stopping.signal.aborted) session.end(this.#stopping.signal.reason)
   }
 
+  #refuseIfFull(takenPlaces: number): void {
+    const { connections } = this.#limits
+    if (takenPlaces >= connections)
+      throw new SqlError(SQLSTATE.tooManyConnections, `the proxy has its limit of ${connections} connections`)
+  }
+
   #reportError(log: Logger, err: unknown, event: string): void {
     this.#options.observer?.onError(err instanceof SqlError ? err.code : SQLSTATE.internal)
     if (err === this.#stopping.signal.reason) log.debug({ err }, event)
@@ -291,7 +311,7 @@ export class PostgresProxy implements AsyncDisposable {
 
   /** Checks that running transactions may still use their databases, and moves idle sessions whose tenant has left. */
   async #review(): Promise<void> {
-    if (this.#sessions.size + this.#opening === 0) return this.#destinations.closeWatches()
+    if (this.takenPlaces === 0) return this.#destinations.closeWatches()
     for (const transaction of this.#destinations.running) transaction.review()
     this.#prepareSoon()
     if (this.#isReviewing) return

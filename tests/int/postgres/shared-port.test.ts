@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { createServer } from 'node:net'
+import type { Socket } from 'node:net'
 import { freePort, waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { sendCancel } from '../../../packages/postgres-proxy/src/dial.ts'
@@ -17,10 +18,16 @@ beforeAll(async () => {
 })
 afterAll(() => regions[Symbol.asyncDispose]())
 
-async function startProcess(port: number, ordinal: number) {
+async function startProcess(port: number, ordinal: number, connections = 100) {
   await using started = new AsyncDisposableStack()
   const shared = started.use(new SharedPort(`127.0.0.1:${port}`, ordinal))
-  const running = started.use(await regions.startProxy({ cancelAtSiblings: shared.cancelAtSiblings }))
+  const running = started.use(
+    await regions.startProxy({
+      cancelAtSiblings: shared.cancelAtSiblings,
+      placesAtSiblings: () => shared.placesAtSiblings(2),
+      limits: { connections },
+    }),
+  )
   const { proxy } = running
   await once(proxy.server.close(), 'close')
   await shared.listen(proxy)
@@ -52,6 +59,36 @@ it('the end of one process leaves the sessions of the other, and the port', asyn
   for (const each of [client, await first.connect()]) expect(await one(each, 'select here()')).toBe('east')
   await using _ = await startProcess(port, 2)
   await expect(startProcess(port, 2)).rejects.toThrow('another proxy has the port')
+})
+
+it('the limit on connections holds for the whole port, however the sessions are spread', async () => {
+  const port = await freePort()
+  await using first = await startProcess(port, 1, 3)
+  const [client] = [await first.connect(), await first.connect(), await first.connect()]
+  await using second = await startProcess(port, 2, 3)
+  first.proxy.server.close()
+  await expect(second.connect()).rejects.toMatchObject({ code: '53300' })
+  await client.end()
+  await waitFor('a free place', () => first.proxy.sessions === 2)
+  await Promise.allSettled(Array.from({ length: 4 }, second.connect))
+  expect(second.proxy.sessions).toBe(1)
+  await first.disposeAsync()
+  await Promise.allSettled(Array.from({ length: 4 }, second.connect))
+  expect(second.proxy.sessions).toBe(3)
+})
+
+it('a process that hangs keeps its last count, and is not asked again', async () => {
+  const address = `127.0.0.1:${await freePort()}`
+  const asked: Socket[] = []
+  await using sibling = createServer((socket) => {
+    if (asked.push(socket.resume()) === 1) socket.end(Buffer.of(0, 0, 0, 7))
+  }).listen(`\0meridian-proxy/${address}/2`)
+  using _ = { [Symbol.dispose]: () => asked.forEach((socket) => socket.destroy()) }
+  await once(sibling, 'listening')
+  using shared = new SharedPort(address, 1)
+  await waitFor('a request without a response', () => shared.placesAtSiblings(2).then(() => asked.length === 2))
+  expect(await shared.placesAtSiblings(2)).toBe(7)
+  expect(asked).toHaveLength(2)
 })
 
 it.each([false, true])('the port of another program is refused (SO_REUSEPORT: %s)', async (reusePort) => {

@@ -2,7 +2,7 @@ import { formatDuration } from '../duration.ts'
 import { hostPort } from '../host.ts'
 import { machinesOf } from '../machines.ts'
 import type { Machine } from '../machines.ts'
-import { DATABASES_MAX, regionPorts } from '../ports.ts'
+import { regionPorts } from '../ports.ts'
 import type { Topology, TopologyDatabase, TopologyRegion } from '../topology.ts'
 
 const SECRETS_FOLDER = '/etc/meridian/postgres'
@@ -83,7 +83,7 @@ export function postgresPlaces(
           id: ordinal === 1 ? id : `${id}-${ordinal}`,
           instance: ordinal === 1 ? region.kubernetes && machine.host : `process-${ordinal}`,
           process: processes === 1 ? undefined : { ordinal, of: processes },
-          ...at(ports.proxy(index + 1), ports.proxyMetrics(index + 1) + (ordinal - 1) * DATABASES_MAX),
+          ...at(ports.proxy(index + 1), ports.proxyMetrics(index + 1, ordinal)),
           pool,
           url,
           peers: withProxy.flatMap(({ folder, address }) =>

@@ -143,6 +143,8 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
       }),
       peers,
       cancelAtSiblings: sharedPort.cancelAtSiblings,
+      placesAtSiblings: () =>
+        sharedPort.placesAtSiblings(Math.max(place.process?.of ?? 1, reloaded.place.process?.of ?? 1)),
       limits: {
         connections: place.connectionsMax ?? DEFAULT_LIMITS.connections,
         holdMs: place.holdMs ?? DEFAULT_LIMITS.holdMs,

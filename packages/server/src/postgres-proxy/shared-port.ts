@@ -1,7 +1,7 @@
 // The processes of one proxy listen on one port with SO_REUSEPORT, so the port stays open when one of them dies. The kernel
 // chooses a process for each connection, so the cancel request for a session of process 1 may arrive at process 2. Each process
-// therefore also has a Unix socket, at which the others hand it such requests. These sockets are in Linux's abstract namespace:
-// like the port, they belong to the network namespace, and vanish with their process.
+// therefore also has a Unix socket, at which the others hand it such requests, and ask how many sessions it has. These sockets
+// are in Linux's abstract namespace: like the port, they belong to the network namespace, and vanish with their process.
 
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
@@ -11,6 +11,7 @@ import { systemClock } from '@meridian/loop'
 import type { PostgresProxy } from '@meridian/postgres-proxy'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import { listening } from '../monitoring/serve.ts'
+import { COUNT_BYTES, COUNT_REQUEST, SiblingSessions } from './sibling-sessions.ts'
 
 const IS_SUPPORTED = process.platform === 'linux'
 const CANCEL_KEY_BYTES = 8
@@ -19,7 +20,7 @@ const CONNECTIONS_MAX = 2048
 /** A process that is dying may have closed its Unix socket, and not yet the port. */
 const STRANGER_LOOKS = { times: 3, everyMs: 100 }
 
-type Proxy = Pick<PostgresProxy, 'server' | 'cancelOwn'>
+type Proxy = Pick<PostgresProxy, 'server' | 'cancelOwn' | 'takenPlaces'>
 
 /**
  * One process's share of the port of a proxy. A single process shares its port too, so that a second can start beside it.
@@ -29,6 +30,9 @@ export class SharedPort implements Disposable {
   readonly #address: string
   readonly #ownPath: string
   readonly #siblingPaths: readonly string[]
+  readonly #siblings: readonly SiblingSessions[]
+  /** The highest number of processes so far. A lower number stops none of them before the next restart. */
+  #processes = 1
   readonly #server = Object.assign(createServer(), { maxConnections: CONNECTIONS_MAX })
 
   /**
@@ -41,6 +45,7 @@ export class SharedPort implements Disposable {
     this.#ownPath = pathOf(ordinal)
     const all = Array.from({ length: IS_SUPPORTED ? PROXY_PROCESSES_MAX : 0 }, (_, at) => pathOf(at + 1))
     this.#siblingPaths = all.filter((path) => path !== this.#ownPath)
+    this.#siblings = this.#siblingPaths.map((path) => new SiblingSessions(path))
   }
 
   /** Makes the proxy listen. @throws MeridianError PORT_IN_USE if anything but another process of this proxy has the port */
@@ -49,7 +54,7 @@ export class SharedPort implements Disposable {
     const refusal = (why: string): MeridianError =>
       new MeridianError('PORT_IN_USE', `the proxy cannot listen on ${this.#address}: ${why}`)
     if (await this.#isHeldByStranger()) throw refusal('another program has the port. Stop that program')
-    this.#server.on('connection', (socket) => receiveCancel(socket, proxy))
+    this.#server.on('connection', (socket) => respond(socket, proxy))
     await once(this.#server.listen(this.#ownPath), 'listening').catch((error: unknown) => {
       throw refusal(codeOf(error) === 'EADDRINUSE' ? 'another proxy has the port. Stop that proxy' : messageOf(error))
     })
@@ -66,7 +71,18 @@ export class SharedPort implements Disposable {
       return new Promise<boolean>((resolve) => socket.once('close', () => resolve(socket.bytesRead > 0)))
     })
     return (await Promise.all(sent)).includes(true)
-  };
+  }
+
+  /**
+   * Returns how many sessions the other processes have or are opening. Never rejects.
+   *
+   * @param processes the configured number of processes, including this one
+   */
+  async placesAtSiblings(processes: number): Promise<number> {
+    this.#processes = Math.max(this.#processes, processes)
+    const counts = await Promise.all(this.#siblings.slice(0, this.#processes - 1).map((sibling) => sibling.count()))
+    return counts.reduce((sum, count) => sum + count, 0)
+  }
 
   [Symbol.dispose](): void {
     this.#server.close()
@@ -97,13 +113,18 @@ async function isListening(path: string): Promise<boolean> {
   }
 }
 
-/** Reads one key, which a Unix socket delivers in one piece, and answers with one byte if it has canceled a session. */
-function receiveCancel(socket: Socket, proxy: Proxy): void {
+/** Responds to one request, which a Unix socket delivers in one piece. A cancel key gets one byte if it has canceled a session. */
+function respond(socket: Socket, proxy: Proxy): void {
   const close = (): void => void socket.destroy()
   const answer = (isCanceled: boolean): void => void socket.end(isCanceled ? 'C' : '', close)
   socket.unref().on('error', close).setTimeout(CANCEL_MS_MAX, close)
-  socket.once('data', (key: Buffer) => {
-    if (key.length === CANCEL_KEY_BYTES) proxy.cancelOwn(key, AbortSignal.timeout(CANCEL_MS_MAX)).then(answer, close)
+  socket.once('data', (request: Buffer) => {
+    if (request.equals(COUNT_REQUEST)) {
+      const count = Buffer.alloc(COUNT_BYTES)
+      count.writeUInt32BE(proxy.takenPlaces)
+      socket.end(count, close)
+    } else if (request.length === CANCEL_KEY_BYTES)
+      proxy.cancelOwn(request, AbortSignal.timeout(CANCEL_MS_MAX)).then(answer, close)
     else close()
   })
 }
