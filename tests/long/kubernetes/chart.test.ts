@@ -1,50 +1,35 @@
 import { randomUUID } from 'node:crypto'
-import { tmpdir } from 'node:os'
-import { tempDir, waitFor } from '@meridian/testkit'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { waitFor } from '@meridian/testkit'
+import { describe, expect, it } from 'vitest'
 import { Application } from '../../support/kubernetes/application.ts'
 import { installCloudNativePg } from '../../support/kubernetes/cloudnative-pg.ts'
-import { KubernetesNode } from '../../support/kubernetes/node.ts'
 import { example } from '../../support/kubernetes/page.ts'
-import { OURS, Regions } from '../../support/kubernetes/regions.ts'
+import { OURS } from '../../support/kubernetes/regions.ts'
+import {
+  ALL,
+  entries,
+  INSTALL,
+  isNoEndOfSession,
+  node,
+  regions,
+  SCHEMA,
+  STEP_MS_MAX,
+  underWrites,
+  UPGRADE,
+  urls,
+  us,
+  useNode,
+  whyNot,
+  withoutTakeover,
+} from '../../support/kubernetes/suite.ts'
 
 // Runs docs/operating/kubernetes.md on a real kubelet. The tests share one cluster, in this order. If `MERIDIAN_TEST_NODE` names a
 // folder, the node lives there and stays up, so that single steps can run again with `-t`. End it with `node.sh down`.
 
-const STEP_MS_MAX = 1_200_000
-const ALL = ['us-west', 'eu-west', 'us-east']
-const SCHEMA = `set role app;
-create table organizations (id bigint primary key, name text not null);
-create table orders (id bigserial primary key, organization_id bigint not null references organizations, entry text not null);
-insert into organizations select id, 'number ' || id from generate_series(1, 50) id`
-const [INSTALL, UPGRADE] = [example('helm install'), example('helm upgrade')]
-
-const whyNot = await new KubernetesNode(tmpdir()).whyNot('check')
 const title = `the chart on a node${whyNot && ` (skipped: ${whyNot})`}`
-const opened = new AsyncDisposableStack()
-let node: KubernetesNode
-let regions: Regions
-let hasFailed = false
 
 describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
-  beforeAll(async () => {
-    const kept = process.env['MERIDIAN_TEST_NODE']
-    node = new KubernetesNode(kept ?? opened.use(await tempDir()).path)
-    regions = new Regions(node)
-    if (kept === undefined) opened.defer(() => node.script('down'))
-    await node.script('fetch')
-    if ((await node.whyNot('is_up')) !== '') await node.script('up')
-  }, STEP_MS_MAX)
-
-  beforeEach(({ skip }) => skip(hasFailed, 'an earlier step has failed'))
-
-  afterEach(async ({ task }) => {
-    if (task.result?.state !== 'fail') return
-    hasFailed = true
-    process.stderr.write(`${await node.run('kubectl get pods --all-namespaces')}\n`)
-  })
-
-  afterAll(() => opened.disposeAsync())
+  useNode()
 
   it('the node takes the image', () => regions.build())
 
@@ -232,57 +217,8 @@ describe.skipIf(whyNot !== '')(title, { timeout: STEP_MS_MAX }, () => {
   })
 })
 
-const us = (commands: string): Promise<string> => regions.in('us-east', commands)
-
-const urls = (...ids: readonly string[]): string =>
-  ids.map((id) => `'postgres://agent@shop.${id}.example.org/shop?sslrootcert=ca.crt&password_file=password'`).join(' ')
-
 const insert = (tenant: number, entry: string): string =>
   `insert into orders (organization_id, entry) values (${tenant}, '${entry}')`
-
-const entries = async (region: string, tenant: number): Promise<Set<string>> =>
-  new Set((await regions.sql(region, `select entry from orders where organization_id = ${tenant}`)).split('\n'))
-
-/** A statement can cross the proxy's notice that an idle session ends. */
-const isNoEndOfSession = (failure: string): boolean => !failure.includes('the proxy stops')
-
-/** Does the work while two applications write. Afterwards the cluster is well, and both databases have each acknowledged write. */
-async function underWrites(work: () => Promise<unknown>): Promise<{ readonly failures: readonly string[] }> {
-  using near = new Application(node, 'us-east', 7)
-  using far = new Application(node, 'eu-west', 42)
-  const begun = await Promise.all([near.settled(), far.settled()])
-  await work()
-  await regions.healthy()
-  const [failures, pausesMs]: [string[], number[]] = [[], []]
-  for (const [at, application] of [near, far].entries()) {
-    const writes = application.writes.slice((begun[at] ?? 1) - 1, await application.settled())
-    const acknowledged = writes.filter(({ failure }) => failure === undefined)
-    failures.push(
-      ...writes.flatMap(({ failure, atMs }) => (failure ? `${new Date(atMs).toISOString()} ${failure}` : [])),
-    )
-    pausesMs.push(...acknowledged.map(({ atMs }, i) => atMs - (acknowledged[i - 1]?.atMs ?? atMs)))
-    const ledger = new Set(acknowledged.map(({ entry }) => entry))
-    for (const region of ['us-east', 'eu-west']) {
-      const hasAll = async (): Promise<boolean> => ledger.isSubsetOf(await entries(region, application.tenant))
-      await waitFor(`every acknowledged write in ${region}`, hasAll, { timeoutMs: 120_000, everyMs: 1000 })
-    }
-  }
-  const told = `${pausesMs.length} writes, ${failures.length} failed, longest pause ${Math.max(...pausesMs)} ms`
-  process.stdout.write(`${expect.getState().currentTestName}: ${told} ${failures[0] ?? ''}\n`)
-  return { failures }
-}
-
-async function withoutTakeover(work: () => Promise<unknown>): ReturnType<typeof underWrites> {
-  const owners = async (): Promise<string[]> => {
-    const { ranges } = JSON.parse(await us('meridian range list --json')) as { ranges: Record<string, string>[] }
-    return ranges.map(({ owner, generation }) => `${owner} ${generation}`)
-  }
-  const before = await owners()
-  expect(before).toContainEqual(expect.stringMatching(/^eu-west \d+$/))
-  const result = await underWrites(work)
-  expect(await owners()).toEqual(before)
-  return result
-}
 
 /** Drops the packets between the databases of two regions, in the node's own network. */
 async function withoutStreams(): Promise<AsyncDisposable> {

@@ -7,6 +7,8 @@ import { parse, parseDocument } from 'yaml'
 import type { Document } from 'yaml'
 import { writeImage } from '../../../tools/bundle/image.ts'
 import { makeTree } from '../../../tools/bundle/tree.ts'
+import { unpackPrevious } from '../installations.ts'
+import { previousRelease } from '../previous-release.ts'
 import { POSTGRES, POSTGRES_IMAGE } from './cloudnative-pg.ts'
 import type { KubernetesNode } from './node.ts'
 import { example } from './page.ts'
@@ -41,12 +43,13 @@ export class Regions {
     )
   }
 
-  /** Installs the program for commands, and gives its image to the node. */
-  async build(tag: string = RELEASE.version): Promise<void> {
+  /** Installs the program and the chart for commands, and gives the image to the node. @param commit that of an earlier release */
+  async build(tag: string = RELEASE.version, commit?: string): Promise<void> {
     const { folder } = this.#node
     const [tree, scratch] = [join(folder, 'program'), await mkdtemp(join(folder, 'image-'))]
     await rm(tree, { recursive: true, force: true })
-    await makeTree(HOME, tree)
+    await (commit === undefined ? makeTree(HOME, tree) : unpackPrevious(tree, commit))
+    await this.#node.run(`ln -sfn '${commit === undefined ? HOME : await previousRelease(commit)}/regions' regions`)
     // So no two images share a layer.
     await writeFile(join(tree, 'tag'), tag)
     const file = await writeImage(tree, scratch, tag, '0')
@@ -72,7 +75,7 @@ export class Regions {
         values.setIn(['resources', name, 'requests', 'cpu'], '10m')
     })
     await this.#node.run(`
-      ln -sfn '${HOME}/regions' regions; mkdir -p pg; ln -sf '${POSTGRES}'/bin/{psql,pg_*} pg/
+      mkdir -p pg; ln -sf '${POSTGRES}'/bin/{psql,pg_*} pg/
       ${example('openssl rand')}
       ${example('certs init')}`)
   }
