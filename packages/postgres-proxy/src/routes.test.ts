@@ -84,3 +84,15 @@ it('finds the database of a standby in the map, to log in there before a move', 
   map.region(EU).put(pageKey(page.rangeId), encodePage(page))
   expect(map.replicas(keyspace, start)).toMatchObject([{ clientAddress: 'eu:5432' }])
 })
+
+it('looks a key up once for each state of the map, and has the new route when it reports a change', () => {
+  const { map, routes, putRange, changed } = world()
+  const lookUp = vi.spyOn(map, 'route')
+  const route = vi.fn<() => unknown>(() => routes.route(keyspace, start))
+  routes.subscribe(route)
+  expect(route()).toBe(route())
+  putRange(2, { status: 'frozen' })
+  changed()
+  expect(route.mock.results[2]?.value).toMatchObject({ route: { frozen: true } })
+  expect(lookUp).toHaveBeenCalledTimes(2)
+})

@@ -3,9 +3,12 @@
 // manager of a database) that leads each. Tests implement `Routes` themselves, so they need only PostgreSQL.
 
 import type { KeyType } from '@meridian/postgres'
-import type { Route, Router } from '@meridian/router'
+import type { Route, Router, RouteResult } from '@meridian/router'
 import { EMPTY_KEY, losslessSince, shardId, token } from '@meridian/topology'
 import type { Key, KeyspaceName, RangeDescriptor, RegionId } from '@meridian/topology'
+
+const CACHED_ROUTES_MAX = 10_000
+const CACHED_KEY_BYTES_MAX = 256
 
 export interface ServedKeyspace {
   readonly name: KeyspaceName
@@ -57,16 +60,31 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
   // The cached key for sessions without a tenant, and the list of ranges from which it was chosen.
   let defaultRoute: { readonly key: Key; readonly among?: readonly RangeDescriptor[] } = { key: EMPTY_KEY }
   let cachedOwners: { readonly owners: OwnerRegion[]; readonly among: readonly RangeDescriptor[] } | undefined
+  // The routes that were found since the map last changed. The cache exists only while a subscription reports each change.
+  let cachedRoutes: Map<Key, RouteResult> | undefined
+  let hasMap = false
   return {
     route: (keyspace, key) => {
-      const found = router.route(keyspace, key)
-      const isOwned = !found.ok && (found.reason === 'in-transition' || found.reason === 'leaderless')
-      const range = isOwned ? global.ranges.find(keyspace, key) : undefined
-      const route = range && expectedRoute(router, range)
-      return route === undefined ? found : { ok: true, route }
+      const cached = cachedRoutes?.get(key)
+      if (cached?.ok === true && cached.route.keyspace === keyspace) return cached
+      const found = findRoute(router, keyspace, key)
+      // The key is cloned, because a substring would keep its whole SQL text in memory.
+      if (cachedRoutes !== undefined && cachedRoutes.size < CACHED_ROUTES_MAX && key.length <= CACHED_KEY_BYTES_MAX)
+        cachedRoutes.set(structuredClone(key), found)
+      return found
     },
     replicas: (keyspace, key) => router.replicas(keyspace, key),
-    subscribe: (listener) => router.subscribe(() => listener(changedStarts(router))),
+    subscribe: (listener) => {
+      cachedRoutes = new Map()
+      const unsubscribe = router.subscribe(() => {
+        cachedRoutes?.clear()
+        listener(changedStarts(router))
+      })
+      return () => {
+        cachedRoutes = undefined
+        unsubscribe()
+      }
+    },
     homeKey: (keyspace) => {
       const among = global.ranges.list(keyspace)
       if (among !== defaultRoute.among && !isOwnedByRegion(global.ranges.find(keyspace, defaultRoute.key)))
@@ -78,7 +96,7 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
       if (cachedOwners?.among !== among) cachedOwners = { owners: ownersOf(among), among }
       return cachedOwners.owners
     },
-    hasMap: (keyspace) => router.doubtAbout(keyspace) !== 'no-map',
+    hasMap: (keyspace) => (hasMap ||= router.doubtAbout(keyspace) !== 'no-map'),
     isMoving: (keyspace, key) => isInTransfer(global.ranges.find(keyspace, key)),
     moving: (keyspace) =>
       global.ranges
@@ -90,6 +108,14 @@ export function routesOf(router: Router, region: RegionId | undefined): Routes {
       return range && losslessSince(range)
     },
   }
+}
+
+function findRoute(router: Router, keyspace: KeyspaceName, key: Key): RouteResult {
+  const found = router.route(keyspace, key)
+  const isOwned = !found.ok && (found.reason === 'in-transition' || found.reason === 'leaderless')
+  const range = isOwned ? router.map.global.ranges.find(keyspace, key) : undefined
+  const route = range && expectedRoute(router, range)
+  return route === undefined ? found : { ok: true, route }
 }
 
 const isInTransfer = (range?: RangeDescriptor): boolean => range?.status === 'moving' || range?.status === 'frozen'

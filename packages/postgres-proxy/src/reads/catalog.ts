@@ -24,6 +24,7 @@ import type { Statement } from '../sql/statements.ts'
 import { decodeSql } from '../wire/decode-sql.ts'
 import { asBytes } from '../wire/messages.ts'
 import { unlessRefused } from '../wire/sql-error.ts'
+import { AnalysisCache } from './analysis-cache.ts'
 import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS } from './copy-watch.ts'
 import type { CatalogFingerprint } from './copy-watch.ts'
@@ -58,8 +59,7 @@ export class SharedCatalog {
   doubtedAtMs = -Infinity
   #analyzer: Analyzer | undefined
   #fingerprint: CatalogFingerprint | undefined
-  /** The cached analyses of prepared statements. */
-  #known = new WeakMap<Statement, AnalyzedText>()
+  #known = new AnalysisCache()
   /** The last text that was too much work for the main thread. */
   #costlySql: string | undefined
   #isSampleInWorker = false
@@ -111,14 +111,13 @@ export class SharedCatalog {
   analyze(prepared: Statement, { parameters }: ServerConnection): AnalyzedText | undefined {
     const { scanned } = prepared
     if (scanned !== undefined && scanned.sql === prepared.sql) return scanned.analyzed
-    const isPrepared = prepared.types.length > 0 || prepared.sql?.includes('$1') === true
-    let analyzed = isPrepared ? this.#known.get(prepared) : undefined
+    let analyzed = this.#known.get(prepared)
     if (analyzed !== undefined) return analyzed
     const { sql = UNREADABLE } = prepared
     if (sql === this.#costlySql) return undefined
     const text = decodeSql(sql, parameters.get('client_encoding'))
     analyzed = this.#analyzer?.analyzeBriefly(text, parameters.get('standard_conforming_strings') !== 'off')
-    if (analyzed !== undefined && isPrepared) this.#known.set(prepared, analyzed)
+    if (analyzed !== undefined) this.#known.add(prepared, analyzed)
     if (analyzed === undefined && this.#analyzer !== undefined) this.#costlySql = sql
     return analyzed
   }
@@ -202,7 +201,7 @@ export class SharedCatalog {
         const analyzer = (this.#analyzer = new Analyzer(parseCatalog(json)))
         if (json !== this.json) this.json = json
         this.#fingerprint = { text, atMs }
-        this.#known = new WeakMap()
+        this.#known = new AnalysisCache()
         for (const sql of this.#waiting.splice(0)) {
           const analyzed = analyzer.analyzeBriefly(decoded(sql))
           if (analyzed !== undefined) this.seen.note(analyzed.verdict)

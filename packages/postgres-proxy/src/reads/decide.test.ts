@@ -1,7 +1,7 @@
 import { needsOf } from '@meridian/postgres/statements'
 import { describe, expect, it } from 'vitest'
 import { isCurrent, viewAfter } from './copy-watch.ts'
-import { decide } from './decide.ts'
+import { decide, isPlainWrite } from './decide.ts'
 import type { Judged, Situation } from './decide.ts'
 import { decideUses } from './per-database.ts'
 import { maxAgeOf, ReadSettings } from './settings.ts'
@@ -335,4 +335,17 @@ describe('the settings', () => {
     settings.endTransaction()
     expect(settings).toMatchObject({ isKnown, isSerializable: false })
   })
+})
+
+it('a plain write runs at its owner in every situation', () => {
+  const flags = Object.keys(USUAL).filter((name) => typeof USUAL[name] === 'boolean')
+  const all = Object.values(STATEMENTS).map((each) => ({ ...each, writes: each.writes.union(kinds('tenant')) }))
+  const plain = all.flatMap((each) => [each, { ...each, reach: 'pinned' } as const]).filter(isPlainWrite)
+  const outcomes = new Set<string>()
+  for (let bits = 0; bits < 2 ** flags.length; bits++) {
+    const chosen = Object.fromEntries(flags.map((name, at) => [name, ((bits >> at) & 1) === 1]))
+    const at: Situation = { ...USUAL, ...chosen, owner: 'here', copy: 'absent', regional: 'uses NOTIFY' }
+    for (const each of plain) outcomes.add(decide(each, at).kind)
+  }
+  expect([...outcomes]).toEqual(['run'])
 })

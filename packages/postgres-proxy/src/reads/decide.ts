@@ -119,6 +119,14 @@ function reasonForOwner({ locks, ownerOnly, unproven, reach }: Judged, at: Situa
 
 const needsHome = ({ locks, homeOnly }: Judged): boolean => locks.has('global') || homeOnly !== undefined
 
+/** Whether a statement writes tenant rows, and `decide` lets it run in every situation whose owner is `here`. */
+export const isPlainWrite = (statement: Judged): boolean =>
+  statement.writes.has('tenant') &&
+  statement.reach !== 'none' &&
+  statement.reach !== 'open' &&
+  statement.regional === undefined &&
+  !needsHome(statement)
+
 /** Whether the statement must not miss a row that its owner has committed a moment ago. */
 export const needsLatest = (statement: Judged, at: Situation): boolean =>
   statement.needsLatest === true ||

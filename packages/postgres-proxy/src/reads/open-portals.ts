@@ -61,8 +61,10 @@ export class OpenPortals {
       this.#addCursor(reliance)
       this.#hasHeldCursor ||= actions.opensCursor === 'held'
     }
-    this.#portals.delete(portal ?? '')
+    // Deleting an entry first makes it the newest, which the only one is already.
+    if (portal === undefined || this.#portals.size > 1) this.#portals.delete(portal ?? '')
     if (portal !== undefined) this.#portals.set(portal, { actions, reliance })
+    if (this.#portals.size <= PORTALS_MAX) return
     for (const [name, oldest] of this.#portals) {
       if (this.#portals.size <= PORTALS_MAX) break
       this.#portals.delete(name)

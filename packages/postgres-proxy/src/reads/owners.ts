@@ -29,7 +29,8 @@ export interface Owned {
 export function ownerOf(named: Named | undefined, found: Found, address: string, destinations: Destinations): Owned {
   if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return { owner: 'unknown' }
   if (named.lookUps.some((sql) => !found.has(sql))) return { owner: 'unasked' }
-  const tenants = [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
+  const tenants: readonly (string | undefined)[] =
+    named.lookUps.length === 0 ? named.tenants : [...named.tenants, ...named.lookUps.map((sql) => found.get(sql))]
   let place: Owned = { owner: 'here' }
   let only: string | undefined
   for (const tenant of tenants) {

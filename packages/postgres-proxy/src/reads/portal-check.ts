@@ -18,6 +18,7 @@ import { AGAIN, askValues } from './waits.ts'
 /** Returns the portal of the current Bind or Execute, whose beginning has arrived. */
 export function currentPortal(state: CheckState): string {
   const { reader } = state.session.client
+  if (reader.firstByte() === 0) return ''
   const start = reader.peek(Math.min(reader.size, SHORT_BYTES_MAX))
   return start === undefined ? '' : portalName(start).slice(0, NAME_BYTES)
 }

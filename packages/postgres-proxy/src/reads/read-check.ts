@@ -133,7 +133,7 @@ export class ReadCheck {
     this.#state.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, this.#state.session.exchange.isAnswered)
     if (type !== SERVER.ready || !this.#state.session.exchange.isAnswered) return
-    this.#state.transaction.writing.length = 0
+    this.#state.transaction.writing = []
     this.#state.session.transaction.permit?.reads(undefined)
   }
 

@@ -15,12 +15,12 @@ import { isCatalogFresh } from './catalog.ts'
 import type { CheckState, Facts, Pending } from './check-state.ts'
 import { hasCopyLease } from './copy-watch.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
-import { decide, needsLatest } from './decide.ts'
+import { decide, isPlainWrite, needsLatest } from './decide.ts'
 import type { Situation } from './decide.ts'
-import { findOwner, namedIn } from './find-owner.ts'
+import { findOwner, namedIn, NONE } from './find-owner.ts'
 import { isPlainRead } from './forwarding.ts'
 import { guardedCopy } from './guarded-copy.ts'
-import { namesOnly } from './owners.ts'
+import { namesOnly, ownerOf } from './owners.ts'
 import { probedOwner } from './probe-check.ts'
 import { currentPortal } from './portal-check.ts'
 import { areChecksOn, isAtHome, isCopyCurrent, mayNeedHome, noteSnapshot, situationOf } from './situation.ts'
@@ -125,7 +125,7 @@ function checkParts(state: CheckState, given: AnalyzedText, facts: Facts): Admis
     analyzed !== given && areChecksOn(state, view) && (pending.portal ?? given.verdict.opensCursor) !== undefined
   pending.narrowed = isReadLater && !runsForAnyTenant(state, given, facts) ? analyzed : undefined
   for (const analysis of partsOf(analyzed.verdict)) {
-    const part = { ...analyzed, verdict: analysis }
+    const part = analysis === analyzed.verdict ? analyzed : { ...analyzed, verdict: analysis }
     const own = analysis === given.verdict ? undefined : runIfOwn(state, statement, part, pending, view)
     const outcome = own ?? checkPart(state, part, facts)
     if (outcome.kind !== 'run') return outcome
@@ -147,6 +147,7 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
   if (!isKnown && isOn && needsSettings && !session.hasFailed) return askSettings(state, view)
   if (maxAgeMs instanceof SqlError && isOn && analysis.reach !== 'none') return { kind: 'refuse', error: maxAgeMs }
   const { copyTenant } = analysis
+  if (copyTenant === undefined && isLocalWrite(state, analyzed, facts)) return RUN
   const isGuarded = copyTenant !== undefined && session.client.reader.type === CLIENT.query
   const general = situationOf(state, analyzed, facts)
   pending.guardedQuery =
@@ -215,6 +216,17 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
   const staying = decide(analysis, { ...situation, mayLeave: false })
   if (staying.kind === 'refuse') return { kind: 'refuse', error: cannotLeave(obstacles) }
   return carryOut(state, staying, facts, key, hasLease)
+}
+
+/** Recognizes the usual write, which names tenants that this database owns. Its decision needs no further facts. */
+function isLocalWrite(state: CheckState, analyzed: AnalyzedText, { statement, pending }: Facts): boolean {
+  const { server, destinations } = state.session
+  if (!isPlainWrite(analyzed.verdict) || analyzed.verdict.reach === 'keyed') return false
+  const named = namedIn(state, statement, analyzed)
+  if (named === 'incomplete' || ownerOf(named, NONE, server.address, destinations).owner !== 'here') return false
+  pending.named = named
+  pending.completeCopy = undefined
+  return true
 }
 
 /** Whether a statement is a read that a replay can leave out, in a transaction whose next database may lack its rows. */

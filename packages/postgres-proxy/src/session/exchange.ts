@@ -6,6 +6,8 @@ const OPEN_MAX = 16_384
 
 const DETAIL_BYTES_MAX = 64 * 1024
 const STARTS_STATEMENT = new Set<number>([CLIENT.query, CLIENT.bind, CLIENT.functionCall])
+/** Recognizing these tags is cheaper than decoding them, and a constant is cheaper to compare than a new string. */
+const FREQUENT_TAGS = ['SELECT 1', 'BEGIN', 'COMMIT', 'UPDATE 1', 'INSERT 0 1', 'SELECT 0', 'DELETE 1', 'SET']
 const ENDING_TAGS = new Set(['COMMIT', 'ROLLBACK', 'PREPARE TRANSACTION'])
 
 /**
@@ -18,6 +20,7 @@ export function detailOf(reader: MessageReader): string | undefined {
     const status = reader.firstByte()
     return status === undefined ? undefined : String.fromCharCode(status)
   }
+  if (type === SERVER.commandComplete) for (const tag of FREQUENT_TAGS) if (reader.isString(tag)) return tag
   const hasCode = type === SERVER.error || type === SERVER.notice
   if ((type !== SERVER.commandComplete && !hasCode) || size > DETAIL_BYTES_MAX) return ''
   const whole = reader.peek(size)

@@ -18,8 +18,8 @@ export interface Bind {
   readonly tail: Buffer
 }
 
-function read(bytes: Buffer, parameters: BindParameter[]): Bind {
-  const fields = new Fields(bytes)
+/** Appends a Bind's parameters to `parameters`, and returns the size of its head. */
+function readParameters(fields: Fields, parameters: BindParameter[]): number {
   const nameBytes = fields.string().length + fields.string().length + 2
   const formats: number[] = []
   for (let left = fields.int16(); left > 0; left--) formats.push(fields.int16())
@@ -28,18 +28,22 @@ function read(bytes: Buffer, parameters: BindParameter[]): Bind {
     const isBinary = formats[formats.length === 1 ? 0 : parameters.length] === 1
     parameters.push({ value: length === -1 ? null : fields.bytes(length), isBinary })
   }
-  const head = bytes.subarray(HEADER_BYTES, HEADER_BYTES + nameBytes + 2 * formats.length + 4)
-  return { head, parameters, tail: fields.rest() }
+  return nameBytes + 2 * formats.length + 4
 }
 
 /** Parses a whole Bind message. @throws SqlError if the message is shorter than its fields */
-export const parseBind = (whole: Buffer): Bind => read(whole, [])
+export function parseBind(whole: Buffer): Bind {
+  const fields = new Fields(whole)
+  const parameters: BindParameter[] = []
+  const head = whole.subarray(HEADER_BYTES, HEADER_BYTES + readParameters(fields, parameters))
+  return { head, parameters, tail: fields.rest() }
+}
 
 /** Returns the parameters that lie completely within `start`, the beginning of a Bind message. */
 export function leadingParameters(start: Buffer): BindParameter[] {
   const parameters: BindParameter[] = []
   try {
-    read(start, parameters)
+    readParameters(new Fields(start), parameters)
   } catch {
     // The remaining parameters are cut off.
   }

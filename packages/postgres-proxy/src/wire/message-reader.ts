@@ -101,6 +101,14 @@ export class MessageReader {
     return this.unread > HEADER_BYTES ? this.#buffer[this.#at + HEADER_BYTES] : undefined
   }
 
+  /** Whether the current message has arrived, and consists of this ASCII string with its terminator. */
+  isString(text: string): boolean {
+    if (this.size !== HEADER_BYTES + text.length + 1 || this.unread < this.size) return false
+    const start = this.#at + HEADER_BYTES
+    for (let at = 0; at < text.length; at++) if (this.#buffer[start + at] !== text.charCodeAt(at)) return false
+    return this.#buffer[start + text.length] === 0
+  }
+
   /** Adds the current message to `out`, and keeps it. False if only a part of it is here. */
   share(out: Outbox): boolean {
     if (this.unread < this.size) return false
