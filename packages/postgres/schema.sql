@@ -761,6 +761,26 @@ begin
   end loop;
 end $_$;
 
+CREATE FUNCTION meridian.catalog_digest() RETURNS bigint
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'on'
+    SET jit TO 'off'
+    SET synchronize_seqscans TO 'off'
+    AS $$
+begin
+  return hash_array_extended(array(select xmin from pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'
+          union all select xmin from pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)
+          union all select xmin from pg_trigger where not tgisinternal
+          union all select xmin from pg_inherits
+          union all select xmin from pg_enum
+          union all select xmin from pg_publication
+          union all select xmin from pg_publication_rel
+          union all select xmin from meridian.listed_table
+          union all select xmin from meridian.stamp
+          union all select xmin from meridian.seen), 0) # (select count(*) from pg_subscription where subskiplsn <> '0/0');
+end $$;
+
 CREATE FUNCTION meridian.change_of(root regclass, old jsonb, new jsonb) RETURNS text
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1940,7 +1960,8 @@ CREATE FUNCTION meridian.look_for_changes() RETURNS jsonb
     AS $$
 declare
   horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
-  digest bigint := (select coalesce(sum(hashtext(xmin::text)), 0) from (select xmin from pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't' union all select xmin from pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table) union all select xmin from pg_trigger where not tgisinternal union all select xmin from pg_inherits union all select xmin from pg_enum union all select xmin from pg_publication union all select xmin from pg_publication_rel union all select xmin from meridian.listed_table union all select xmin from meridian.stamp union all select xmin from meridian.seen) versions) + (select count(*) from pg_subscription where subskiplsn <> '0/0');
+  -- The setting passes the digest on to meridian.pulse.
+  digest bigint := set_config('meridian.catalog_digest', meridian.catalog_digest()::text, true);
   is_calm boolean := true;
   changed record;
   what text;
@@ -2429,6 +2450,98 @@ begin
     else 'alter publication %I set table %s' end, publication, list);
   perform meridian.announce(publication, before);
 end $$;
+
+CREATE FUNCTION meridian.pulse(wanted text[]) RETURNS jsonb
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET lock_timeout TO '2ms'
+    SET enable_seqscan TO 'on'
+    SET synchronize_seqscans TO 'off'
+    SET jit TO 'off'
+    AS $_$
+declare
+  input_name text;
+  answer text;
+  begun timestamptz;
+  answers jsonb := '{}';
+begin
+  foreach input_name in array wanted loop
+    begun := clock_timestamp();
+    answer := '';
+    begin
+      case input_name
+      when 'catalog' then answer := concat_ws(' ',
+        coalesce(nullif(current_setting('meridian.catalog_digest', true), '')::bigint, meridian.catalog_digest()),
+        hash_array_extended(array(select xmin from pg_class where oid > 16383 and relkind = 'S' and relpersistence <> 't'
+          union all select xmin from pg_index where indisreplident or indisprimary
+          union all select xmin from pg_rewrite where ev_enabled in ('R', 'A')
+          union all select xmin from pg_type where oid > 16383 and typtype = 'd'
+          union all select xmin from pg_proc where oid > 16383 and prorettype in ('trigger'::regtype, 'event_trigger'::regtype)
+          union all select xmin from pg_depend where refclassid = 'pg_extension'::regclass and classid = 'pg_class'::regclass
+          union all select xmin from pg_attrdef
+          union all select xmin from pg_sequence
+          union all select xmin from pg_namespace
+          union all select xmin from pg_database
+          union all select xmin from pg_event_trigger
+          union all select xmin from meridian.installation
+          union all select xmin from meridian.filter
+          union all select xmin from meridian.stream), 0),
+        hash_array_extended(array(select t::text from (select oid, rolsuper, rolinherit, rolbypassrls from pg_roles) t), 0),
+        hash_array_extended(array(select xmin from pg_auth_members
+          union all select xmin from pg_db_role_setting), 0));
+      when 'configuration' then answer := pg_conf_load_time();
+      when 'sequences' then answer := (select concat(sum(hash_record_extended(row(xmin, coalesce(pg_sequence_last_value(sequence), meridian.next_of(sequence) + 0.5)), 0)))
+        from meridian.course);
+      when 'reportedIds' then answer := concat_ws(' ',
+        hash_array_extended(array(select t::text from (select freezes, jsonb_hash_extended(ids, 0) from meridian.drawn order by source) t), 0),
+        hash_array_extended(array(select xmin from meridian.schema), 0));
+      when 'tombstones' then answer := case when not exists (select from meridian.tombstone) then '' end;
+      when 'migration' then answer := hash_array_extended(array(select xmin from meridian.migration), 0);
+      when 'claims' then answer := case when not exists (select from meridian.unclaimed_write) then '' end || concat_ws(' ',
+        hash_array_extended(array(select t::text from (
+select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select xmin from meridian.claim_settings),
+    (select sum(hashtext(concat(indexrelid::regclass, i.xmin))) from pg_index i join meridian.listed_table on relation = indrelid where indisunique)) as schema,
+  concat_ws(' ', (select version from meridian.fence), home #>> '{position,term}', hashtext((select hash from meridian.claim where index_name = '')::text)) as ownership,
+  (select was_on from meridian.claim_settings) as "wasOn", (select commit_obstacle from meridian.claim_settings) as "commitObstacle",
+  exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null) as "isPaused",
+  case when exists (select from meridian.listed_table where relation = 'meridian.claim'::regclass) then (
+    select every(coalesce(meridian.lease_end(lease) > meridian.now_ms(), false))
+    from (select distinct lease from meridian.shard where state <> 'closed') leases) end is true as "isOwner",
+  meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, (select hash from meridian.claim where index_name = '') is not null as "hasKey",
+  null as written,
+  (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
+   from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
+from (select (select document from meridian.copy where start_key = '') as home) copy) t), 0),
+        meridian.mixed_obstacle(null));
+      when 'roles' then answer := concat_ws(' ',
+        hash_array_extended(array(select t::text from pg_roles t), 0),
+        hash_array_extended(array(select xmin from pg_auth_members
+          union all select xmin from pg_db_role_setting
+          union all select xmin from pg_shdescription
+          union all select xmin from meridian.role_record
+          union all select xmin from meridian.role_secret), 0),
+        to_regproc('meridian.change_role')::oid);
+      when 'passwords' then if has_function_privilege(to_regproc('meridian.role_secrets'), 'execute') then answer := hash_array_extended(array(select t::text from meridian.role_secrets() t), 0); end if;
+      when 'quarantine' then answer := hash_array_extended(array(select t::text from (select shard, count(*) from meridian.lost group by 1 order by 1) t), 0);
+      when 'mixedWrites' then answer := case when not exists (select from meridian.mixed_write)
+        and not exists (select from meridian.tenant_change) then '' end;
+      when 'materializedViews' then answer := case when not exists (select from pg_class where relkind = 'm') then '' end;
+      when 'physicalStandbys' then answer := case when not exists (select from pg_replication_slots where slot_type = 'physical')
+        and not exists (select from current_setting('synchronized_standby_slots', true) names where names <> '') then '' end;
+      when 'uncopyableRows' then answer := case when not exists (select from pg_constraint where not convalidated and contype in ('c', 'n'))
+        and not exists (select from pg_subscription where subname !~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$')
+        and not exists (select from pg_replication_origin where roname !~ '^(pg_|meridian_copy_[0-9]+$)') then '' end;
+      when 'applyWorkers' then answer := (select coalesce(json_object_agg(w.subid, a.wait_event is distinct from 'LogicalApplyMain'), '{}')
+        from pg_stat_get_subscription(null) w, pg_stat_get_activity(w.pid) a where w.relid is null and a.backend_type is not null);
+      end case;
+    exception when others then
+      answer := null;
+      raise debug 'meridian: the input % cannot be read: %', input_name, sqlerrm;
+    end;
+    answers := answers || jsonb_build_object(input_name, jsonb_build_array(answer, date_part('epoch', clock_timestamp() - begun) * 1000));
+  end loop;
+  return answers;
+end $_$;
 
 CREATE FUNCTION meridian.put_copies(starts bytea[], ends bytea[], copies jsonb[], seen bigint) RETURNS void
     LANGUAGE plpgsql

@@ -13,7 +13,7 @@ const BUDGETS = {
   /** What the database gets for a transaction of three statements, which the client sends one by one. */
   proxied: { 'shop/1': 3, shop: 3 },
   /** Of one agent. It reads another database too. */
-  idleMinute: { statements: 4500, commits: 700 },
+  idleMinute: { statements: 1250, commits: 700 },
   /** The statements of the steps for which writes wait, and the global commits that change a range. */
   move: { 'freeze-fence': 22, 'begin-ownership': 15, 'open-fence': 14, commits: 4 },
   takeover: { 'seal-copy': 15, 'begin-ownership': 20, 'open-fence': 14, commits: 1 },
@@ -71,15 +71,21 @@ it('an idle minute', async () => {
   using queries = vi.spyOn(pg.Client.prototype, 'query')
   const nextId = async () =>
     Number((await regions.us.sql('select pg_snapshot_xmax(pg_current_snapshot()) as id'))[0].id)
-  const marks = () => queries.mock.calls.filter(([sql]) => sql.name === 'meridian beat').length
+  const marks = () => queries.mock.calls.filter(([sql]) => sql.name === 'meridian beat and pulse').length
   // After a change, the agents read more often for some seconds.
   await regions.until('fifty marks', () => marks() >= 50)
-  queries.mockClear()
-  const [begunMs, firstId] = [performance.now(), await nextId()]
-  await regions.until('a hundred marks', () => marks() >= 100)
-  const [lastId, minutes] = [await nextId(), (performance.now() - begunMs) / 60_000]
-  const statements = queries.mock.calls.length / regions.sites.length
-  expectWithin({ statements: statements / minutes, commits: (lastId - firstId) / minutes }, BUDGETS.idleMinute)
+  // A period may include the end of the move, or checks that run twice a minute. So the quietest of four counts.
+  const least = { statements: Infinity, commits: Infinity }
+  for (let period = 0; period < 4; period++) {
+    queries.mockClear()
+    const [begunMs, firstId] = [performance.now(), await nextId()]
+    await regions.until('a hundred marks', () => marks() >= 100)
+    const [lastId, minutes] = [await nextId(), (performance.now() - begunMs) / 60_000]
+    least.statements = Math.min(least.statements, queries.mock.calls.length / regions.sites.length / minutes)
+    least.commits = Math.min(least.commits, (lastId - firstId) / minutes)
+    if (Object.entries(BUDGETS.idleMinute).every(([what, most]) => least[what] <= most)) break
+  }
+  expectWithin(least, BUDGETS.idleMinute)
 })
 
 it.each(Object.entries(BUDGETS.proxied))('a proxied transaction in %s', async (database, most) => {

@@ -9,6 +9,8 @@ import { keyBytes, keyspaceName, MeridianError, RELEASE } from '@meridian/topolo
 import type { NodeEpoch } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
 import { overlapping } from '../db/key-sets.ts'
+import { Pulse } from '../pulse/pulse.ts'
+import { WatchLoop } from '../pulse/watch.ts'
 import { newId } from '../stored/names.ts'
 import type { Copy, DatabaseState } from '../stored/state.ts'
 import { hasWaitingAgent } from '../streams/agent-lock.ts'
@@ -70,6 +72,7 @@ export class AgentRun {
   readonly reconciler: Reconciler
   readonly comparer: Comparer
   readonly stalls: Stalls
+  readonly pulse: Pulse
   readonly limits: typeof AGENT_LIMITS
   /** Counts the entries of the quarantine, which lists the committed transactions that a region failover lost. */
   readonly countLost: () => Promise<Reported['lost']>
@@ -83,6 +86,7 @@ export class AgentRun {
   readonly #membership: Membership
   readonly #leases: FenceLeases
   readonly #features: readonly Feature[]
+  readonly #watchLoops: readonly WatchLoop[]
   /** The highest count of copied bytes seen during each initial table synchronization, by subscription and table. */
   readonly #copied = new Map<string, Map<string, number>>()
   #lost: Reported['lost'] = new Map()
@@ -118,7 +122,7 @@ export class AgentRun {
     this.reconciler = new Reconciler({
       self: config.nodeId,
       connections: session.forSteps,
-      observe: () => this.#observe(),
+      observe: (isRoutine) => this.#observe(isRoutine),
       observed: () => session.state,
       peers: config.peers,
       assignments,
@@ -145,7 +149,12 @@ export class AgentRun {
     })
     this.comparer = new Comparer({ session, peers, idleMs: limits.idleMs, clock, log })
     this.#membership = this.#join()
+    this.pulse = new Pulse(clock)
+    this.pulse.onReading(({ applyWorkers }) => this.applyLoad.addSample(session.state, applyWorkers?.[0]))
     this.#features = FEATURES.map((open) => open(this, parts))
+    this.#watchLoops = this.#features.flatMap(({ watches = [] }) =>
+      watches.map((watch) => new WatchLoop(watch, this.pulse, clock, log)),
+    )
   }
 
   get life(): NodeEpoch | undefined {
@@ -171,7 +180,10 @@ export class AgentRun {
 
   /** The violated assumptions about the database that the agent cannot repair, as lines for the operator. */
   get breaches(): string[] {
-    const all = this.#features.flatMap(({ breaches }) => breaches?.() ?? []).filter((each) => each !== undefined)
+    const all = [
+      ...this.#features.flatMap(({ breaches }) => breaches?.() ?? []),
+      ...this.#watchLoops.map(({ note }) => note),
+    ].filter((each) => each !== undefined)
     return all.length > BREACHES_MAX
       ? [...all.slice(0, BREACHES_MAX), `${all.length - BREACHES_MAX} more findings`]
       : all
@@ -185,7 +197,8 @@ export class AgentRun {
       (signal) => this.#leases.recordEndless(signal),
       (signal) => this.#leases.stops.run(signal),
       (signal) => this.#inherit(signal).then(() => aborted(signal)),
-      ...this.#features.flatMap(({ loops }) => loops),
+      ...this.#features.flatMap(({ loops = [] }) => loops),
+      ...this.#watchLoops.map((loop) => (signal: AbortSignal) => loop.run(signal)),
     ]
   }
 
@@ -226,13 +239,13 @@ export class AgentRun {
    *   that a shard's lost transactions are stored, the count includes them.
    */
   async read(withLost: boolean): Promise<Reported> {
-    const local = await this.#observe()
+    const local = await this.#observe(true)
     if (withLost) await this.countLost()
     return this.reported(local)
   }
 
-  async #observe(): Promise<DatabaseState> {
-    const state = await this.session.observe()
+  async #observe(isRoutine = false): Promise<DatabaseState> {
+    const state = await this.session.observe(isRoutine)
     this.stalls.poll(state)
     const before = new Map(this.#copied)
     this.#copied.clear()

@@ -11,15 +11,17 @@ import { Sweeper } from '../global/sweeper.ts'
 import { Coordinator } from '../mixed/coordinator.ts'
 import { Resolver } from '../mixed/resolver.ts'
 import { ParameterHandler } from '../parameters/parameter-handler.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { SchemaTarget } from '../schema/apply/target/schema-target.ts'
 import { MigrationRecovery } from '../schema/run/recover.ts'
+import { IdFollower } from '../streams/ids/follow-ids.ts'
 import { forgottenWriter } from '../streams/plan/writers.ts'
 import { StandbySlotWatch } from '../streams/standby-slot-watch.ts'
 import { finishUpgrade } from '../streams/upgrade/convert.ts'
 import type { AgentRun, Loop, RunParts } from './agent-run.ts'
-import { writeMarks } from './heartbeat.ts'
+import { pulseWhileLate, writeMarks } from './heartbeat.ts'
 import { RoleKeeper } from './role-keeper.ts'
-import { keepCountingMixedWrites } from './tenant-service.ts'
+import { mixedWriteCounter } from './tenant-service.ts'
 
 // The list of an agent's background jobs. The agent is the process that manages one database. For each session with
 // that database, `AgentRun` creates every feature below, runs its loops, and shows its notes in the status.
@@ -28,7 +30,9 @@ const COUNT_LOST_EVERY_MS = 5_000
 
 /** All that one feature adds to the agent, during one session with its database. */
 export interface Feature {
-  readonly loops: readonly Loop[]
+  readonly loops?: readonly Loop[]
+  /** Jobs that run when their inputs change. Use them instead of loops that poll the database. */
+  readonly watches?: readonly Watch[]
   /** Returns lines for the agent's status. Like `breaches`, it must read only memory. */
   readonly notes?: () => readonly (string | undefined)[]
   /** Returns the assumptions about the database that are violated, and that the agent cannot repair. */
@@ -43,8 +47,8 @@ const streams: Open = (run, { config: { synchronousStandby, clock } }) => ({
     (signal) => run.reconciler.run(signal),
     ...run.reconciler.peers.values().map((peer) => (signal: AbortSignal) => peer.run(signal)),
     (signal) => run.comparer.run(signal),
-    (signal) => writeMarks(run.session, synchronousStandby, clock, signal),
-    (signal) => run.applyLoad.run(run.session, clock, signal),
+    (signal) => writeMarks(run.session, run.pulse, synchronousStandby, clock, signal),
+    (signal) => pulseWhileLate(run.session, run.pulse, clock, signal),
   ],
   notes: () => run.applyLoad.notes,
   breaches: () => [forgottenWriter(run.reported())],
@@ -53,16 +57,20 @@ const streams: Open = (run, { config: { synchronousStandby, clock } }) => ({
 /** Reports physical standbys that hold up replication, and drops Meridian's slots on a former primary. */
 const standbySlots: Open = ({ session }, { config: { database: address, clock, log } }) => {
   const watch = new StandbySlotWatch({ address, clock, log })
-  return { loops: [(signal) => watch.run(session, signal)], breaches: () => watch.notes }
+  return { watches: [watch.watchOf(session)], breaches: () => watch.notes }
 }
 
 /** Keeps count of the committed transactions that a region failover lost, which are listed for the operator. */
-const quarantine: Open = (run, { config: { clock } }) => {
-  const count: Loop = async (signal) => {
-    for (; ; await clock.sleep(COUNT_LOST_EVERY_MS, signal)) await run.countLost()
-  }
-  return { loops: [count] }
-}
+const quarantine: Open = (run) => ({
+  watches: [
+    {
+      name: 'the lost transactions',
+      inputs: ['quarantine'],
+      pauseMs: () => COUNT_LOST_EVERY_MS,
+      poll: () => run.countLost().then(() => 'settled'),
+    },
+  ],
+})
 
 /** Looks after the tables that one region writes and all regions have, and after the ids of new tenants. */
 const globalTables: Open = (run, { config: { clock, log } }) => {
@@ -70,11 +78,8 @@ const globalTables: Open = (run, { config: { clock, log } }) => {
   const sweeper = new Sweeper({ session, peers: run.reconciler.peers, clock, log })
   const tenants = new NewTenants({ session, assignments: () => run.assignments, clock, log })
   return {
-    loops: [
-      (signal) => sweeper.run(signal),
-      (signal) => tenants.run(signal),
-      (signal) => keepCountingMixedWrites(run, clock, log, signal),
-    ],
+    loops: [(signal) => tenants.run(signal)],
+    watches: [...sweeper.watches, mixedWriteCounter(run, clock, log)],
     notes: () => [...sweeper.notes, ...tenants.notes],
   }
 }
@@ -92,34 +97,31 @@ const mixedTransactions: Open = ({ session, reconciler: { peers } }, { config: {
 /** Keeps unique values unique in all regions. */
 const claims: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
   const keeper = new ClaimKeeper({ session, peers, clock, log })
-  return { loops: [(signal) => keeper.run(signal)], breaches: () => keeper.notes }
+  return { watches: [keeper.watch], breaches: () => keeper.notes }
 }
 
 /** Detects manual changes to tables, triggers, sequences and other objects, and repairs those that it can. */
 const assumptions: Open = ({ session, reconciler: { peers } }, { config: { database, clock, log } }) => {
   const watch = new AssumptionWatch({ session, clock, log })
   const sequences = new SequenceWatch({ session, peers, clock, log })
+  const ids = new IdFollower(clock)
   const drift = new DriftWatch({ address: database, peers, clock })
   return {
-    loops: [
-      (signal) => watch.run(signal),
-      (signal) => sequences.run(signal),
-      (signal) => drift.run(signal),
-      (signal) => watchPartitions(session, clock, log, signal),
-    ],
-    breaches: () => [...watch.notes, ...sequences.notes, ...drift.notes],
+    loops: [(signal) => drift.run(signal), (signal) => watchPartitions(session, clock, log, signal)],
+    watches: [watch.watch, sequences.watch, ...(peers.size > 0 ? [ids.watchOf(session.forSteps)] : [])],
+    breaches: () => [...watch.notes, ...sequences.notes, ...ids.notes, ...drift.notes],
   }
 }
 
 /** Makes the roles and passwords of this server follow those of the home. */
 const roles: Open = ({ session, reconciler: { peers } }, { config: { database: address, pool, clock, log } }) => {
   const keeper = new RoleKeeper({ session, address, pool, peers, clock, log })
-  return { loops: [(signal) => keeper.run(signal)], breaches: () => keeper.notes }
+  return { watches: [keeper.watch], breaches: () => keeper.notes }
 }
 
-const uncopyableRows: Open = ({ session }, { config: { clock } }) => {
+const uncopyableRows: Open = ({ session }) => {
   const watch = new UncopyableRowWatch()
-  return { loops: [(signal) => watch.run(session, clock, signal)], breaches: () => watch.notes }
+  return { watches: [watch.watchOf(session)], breaches: () => watch.notes }
 }
 
 const materializedViews: Open = (run, { config: { database: address, clock } }) => {
@@ -128,7 +130,7 @@ const materializedViews: Open = (run, { config: { database: address, clock } }) 
     reconciler: { peers },
   } = run
   const watch = new MaterializedViewWatch({ session, address, peers, assignments: () => run.assignments, clock })
-  return { loops: [(signal) => watch.run(signal)], breaches: () => watch.notes }
+  return { watches: [watch.watch], breaches: () => watch.notes }
 }
 
 /** Carries out this database's part in `schema apply`, and in rollouts of server parameters. */
@@ -148,7 +150,7 @@ const rollouts: Open = (run, { config, pool: channels }) => {
 /** Recovers from an interrupted schema change that came through the login for migration tools. */
 const migrationLogin: Open = ({ session, reconciler }, { config }) => {
   const recovery = new MigrationRecovery(config, session, () => reconciler.reassigned(false))
-  return { loops: [(signal) => recovery.run(signal)], notes: () => [recovery.note] }
+  return { watches: [recovery.watch], notes: () => [recovery.note] }
 }
 
 const upgrade: Open = (run, { config: { clock, log } }) => {

@@ -9,9 +9,9 @@ import type { KeyRange, NodeEpoch, ShardId } from '@meridian/topology'
 import { shared } from '../db/connections.ts'
 import { overlapping, union } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
-import { readFence } from '../stored/fence/change.ts'
+import { lastFence, readFence } from '../stored/fence/change.ts'
 import { ENDLESS_MS } from '../stored/fence/endless.ts'
-import { readFenceRows, renewLeases } from '../stored/fence/fence.ts'
+import { fenceRowsOf, renewLeases } from '../stored/fence/fence.ts'
 import type { FenceMirror, ShardRow } from '../stored/fence/mirror.ts'
 import { digestOf, newId } from '../stored/names.ts'
 import { ledPairs, pairOf, takesLease } from '../streams/assignments.ts'
@@ -153,13 +153,16 @@ export class FenceLeases extends RegionLeases {
     const { session, assignments } = this.#parts
     if (!this.#hasReadFence) this.#endless.grant(union(endlessRows(await session.connections.use(readFence))))
     this.#hasReadFence = true
-    const fenceRows = await session.connections.use(readFenceRows)
-    const byShard = this.#rowAssignments.of(fenceRows, assignments())
-    const rows = new Map(fenceRows.map((row) => [row.shard, row]))
+    // The rows are matched with the assignments once for each reading of the fence.
+    const index = memo((fence: FenceMirror) => ({
+      byShard: this.#rowAssignments.of(fenceRowsOf(fence), assignments()),
+      rows: new Map(fence.shards.map((row) => [row.id, row])),
+    }))
     const givenUp = this.#givenUp
     let areAllSet = true
-    await session.connections.use((db) =>
-      renewLeases(db, (shard, fence) => {
+    await session.connections.use(async (db) => {
+      await renewLeases(db, (shard, fence) => {
+        const { byShard, rows } = index(fence)
         const [assignment, endless] = [byShard.get(shard), endlessById(fence).get(shard)]
         const staysEndless = endless !== undefined && givenUp === 0
         // Null: the row must get no lease. Undefined: an earlier run of the agent opened it, and its range is not known
@@ -167,8 +170,11 @@ export class FenceLeases extends RegionLeases {
         const ms = assignment === null ? 0 : this.#leftMs(assignment, endless ?? rows.get(shard), staysEndless)
         areAllSet &&= ms !== undefined
         return ms
-      }),
-    )
+      })
+      // A fence without open rows has asked for no lease, but its former rows must be forgotten too.
+      const last = lastFence(db)
+      if (last !== undefined) index(last)
+    })
     this.#givenUp -= givenUp
     return areAllSet
   }

@@ -6,6 +6,7 @@ import type { NodeId } from '@meridian/topology'
 import { askPeer } from '../assumptions/ask-peer.ts'
 import type { DatabaseAddress } from '../db/address.ts'
 import type { Database } from '../db/connection.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { changeRoles, storeSecrets } from '../roles/changes.ts'
 import { roleDifferences } from '../roles/differences.ts'
 import type { RoleDifference } from '../roles/differences.ts'
@@ -47,7 +48,7 @@ const leadsHome = (state: DatabaseState): boolean =>
  * Keeps the roles of the agent's server equal to those of the home, the database that owns the first range. Otherwise a
  * role that was locked there could still write a tenant that has moved here. `roles/record.ts` has the protocol.
  *
- * While nothing changes, this costs one digest a second. The polls of the other databases show when their records change.
+ * The polls of the other databases show when their records change.
  */
 export class RoleKeeper {
   /** The differences that two comparisons in a row have left, each with its remedy. */
@@ -64,8 +65,19 @@ export class RoleKeeper {
     this.#options = options
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    for (; ; await this.#options.clock.sleep(POLL_EVERY_MS, signal)) await this.poll(signal)
+  readonly watch: Watch = {
+    name: 'the roles',
+    inputs: ['roles', 'passwords'],
+    memory: () => {
+      const { peers, clock } = this.#options
+      const records = peers.values().map(({ state }) => typeof state === 'object' && state.roles)
+      return [clock.nowMs() >= this.#dueMs, this.#isHome(), ...records].join()
+    },
+    pauseMs: () => POLL_EVERY_MS,
+    poll: async (signal) => {
+      await this.poll(signal)
+      return this.#found.length > 0 ? 'unfinished' : 'settled'
+    },
   }
 
   async poll(signal: AbortSignal): Promise<void> {

@@ -13,6 +13,7 @@ import type { Service } from '@meridian/rpc'
 import { fullServerLines } from '../db/connection-slots.ts'
 import type { Database } from '../db/connection.ts'
 import { keysOfSpan } from '../db/keys.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { describeTables } from '../tenants/describe-tables.ts'
@@ -85,29 +86,36 @@ const isHome = ({ assignments }: AgentRun): boolean | undefined =>
   assignments?.some(({ start, role }) => start === EMPTY_KEY && role === 'leader')
 
 const FOLD_EVERY_MS = 5_000
-const EXPIRE_EVERY_FOLDS = 720
+const EXPIRE_EVERY_MS = 3_600_000
 
 /**
  * Periodically sums the rows in which triggers record mixed writes into counters, and deletes old counters. The rows
  * cannot pile up without an agent, because writes end with the database's lease.
  */
-export async function keepCountingMixedWrites(
-  run: AgentRun,
-  clock: Clock,
-  log: Logger,
-  signal: AbortSignal,
-): Promise<void> {
+export function mixedWriteCounter(run: AgentRun, clock: Clock, log: Logger): Watch {
   const { session } = run
-  for (let folds = 1; ; folds++) {
-    await clock.sleep(FOLD_EVERY_MS, signal)
-    const fold = async (db: Database): Promise<void> => {
-      await foldMixedWrites(db, session.state.keyType, isHome(run))
-      for (const table of folds % EXPIRE_EVERY_FOLDS === 1 ? ['mixed_count', 'tenant_change_count'] : [])
-        await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
-    }
-    await session.forSteps.use(fold).catch((error: unknown) => {
-      signal.throwIfAborted()
-      log.warn({ reason: messageOf(error) }, 'cannot count the transactions that write global rows and a tenant')
-    })
+  let expiredAtMs = -Infinity
+  const fold = async (db: Database): Promise<void> => {
+    await foldMixedWrites(db, session.state.keyType, isHome(run))
+    if (clock.nowMs() < expiredAtMs + EXPIRE_EVERY_MS) return
+    for (const table of ['mixed_count', 'tenant_change_count'])
+      await db.query(`delete from meridian.${table} where last_ms < meridian.now_ms() - ${KEPT_MS}`)
+    expiredAtMs = clock.nowMs()
+  }
+  return {
+    name: 'the mixed writes',
+    inputs: ['mixedWrites'],
+    memory: () => isHome(run),
+    pauseMs: () => FOLD_EVERY_MS,
+    poll: async (signal) => {
+      try {
+        await session.forSteps.use(fold)
+        return 'settled'
+      } catch (error) {
+        signal.throwIfAborted()
+        log.warn({ reason: messageOf(error) }, 'cannot count the transactions that write global rows and a tenant')
+        return 'unfinished'
+      }
+    },
   }
 }

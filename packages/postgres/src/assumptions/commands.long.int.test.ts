@@ -7,6 +7,7 @@ import { rows, value } from '../db/connection.ts'
 import { Connections } from '../db/connections.ts'
 import { findPostgres } from '../db/local/programs.ts'
 import { tablesFile } from '../db/tables-file.ts'
+import { readInputs } from '../pulse/pulse.ts'
 import { DROP_DDL_GUARD, ddlGuardStep } from '../setup/install/ddl-guard.ts'
 import { installSteps } from '../setup/install/install.ts'
 import { publish } from '../streams/steps/publications.ts'
@@ -73,13 +74,22 @@ async function startTrials(server: PostgresServer) {
       [],
     ])
     const triggers = await rows(db, TRIGGERS)
+    const inputsOf = async ({ watch }) =>
+      Object.values(await readInputs(db, watch.inputs))
+        .map(([text]) => text)
+        .join()
+    const before = [await inputsOf(watches[0]), await inputsOf(watches[1])]
 
     const error = await hand.query(sql).then(
       () => undefined,
       (thrown: unknown) => thrown as Error & { code: string },
     )
     expect(error?.code ?? '', error?.message).not.toBe('42601')
+    const after = [await inputsOf(watches[0]), await inputsOf(watches[1])]
     const isCompared = await isInDoubt()
+    // The agent does not run a watch whose inputs are unchanged, so that watch must have nothing to find.
+    for (const [at, watch] of watches.entries())
+      if (after[at] === before[at]) expect(await watch.poll(signal), watch.watch.name).toBe('settled')
     const notes = await waitFor('no index is being built', async () => {
       const found = await poll()
       return !found.some((note) => note.includes('builds')) && found

@@ -7,6 +7,7 @@ import { rows } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { common, minus, overlapping, union } from '../db/key-sets.ts'
 import { formatTable, quoteTable } from '../db/quoting.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { homeKeys } from '../stored/home-keys.ts'
 import { keysReadBy, MATERIALIZED_VIEWS_SQL, readMaterializedViews, storeRecord } from '../stored/materialized-views.ts'
 import type { MaterializedView, RefreshRecord } from '../stored/materialized-views.ts'
@@ -23,9 +24,8 @@ import { refreshView, removeOldStatistics } from './refresh-view.ts'
 // `unclaimed` those that it had before Meridian and that have no owner yet. For each view, a stored record says which
 // keys its last refresh saw, and which refresh at the home (`source`) it followed.
 
-const POLL_EVERY_MS = 5_000
-/** While there are materialized views, a change of the copies starts a poll within this time. */
-const REACTION_MS = 100
+const PAUSE_MS = 100
+const RETRY_MS = 5_000
 const ANSWER_MS_MAX = 5_000
 /** After a failed refresh, the next attempt waits this many times as long as the failed one took. */
 const BACKOFF_FACTOR = 10
@@ -63,23 +63,27 @@ export class MaterializedViewWatch {
   /** The failed refreshes, by the OID of the view. */
   #failures = new Map<number, Failure>()
   #hasViews = false
+  #hasFailed = false
 
   constructor(options: MaterializedViewWatchOptions) {
     this.#options = options
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    const { session, clock } = this.#options
-    for (;;) {
-      const { version } = session.state
+  readonly watch: Watch = {
+    name: 'the materialized views',
+    // While there are views, this input starts a poll every few seconds. A change of the copies starts one at once.
+    inputs: ['materializedViews'],
+    memory: () => this.#hasViews && this.#options.session.state.version,
+    pauseMs: () => (this.#hasFailed ? RETRY_MS : PAUSE_MS),
+    poll: async (signal) => {
+      this.#hasFailed = false
       await this.poll(signal).catch((error: unknown) => {
         signal.throwIfAborted()
+        this.#hasFailed = true
         this.notes = [`the materialized views cannot be checked: ${messageOf(error)}`]
       })
-      const dueMs = clock.nowMs() + POLL_EVERY_MS
-      do await clock.sleep(this.#hasViews ? REACTION_MS : POLL_EVERY_MS, signal)
-      while (this.#hasViews && clock.nowMs() < dueMs && session.state.version === version)
-    }
+      return this.#hasFailed ? 'unfinished' : 'settled'
+    },
   }
 
   async poll(signal: AbortSignal): Promise<void> {

@@ -13,7 +13,7 @@ import { askPeer } from './ask-peer.ts'
 // region's database) has the same offset, and to make peers skip ids that were wrongly generated here.
 
 /** How often the offsets of a peer are read, in ms. `troubled` applies while an offset is shared or unknown. */
-const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
+export const ASK_EVERY_MS = { calm: 30_000, troubled: 1_000 }
 const ANSWER_MS_MAX = 5_000
 
 /**
@@ -55,9 +55,15 @@ export class PeerOffsets {
   readonly #options: PeerOffsetsOptions
   readonly #exchanges = new Map<NodeId, Exchange>()
   readonly #asking = new Map<NodeId, Promise<void>>()
+  #exchangeCount = 0
 
   constructor(options: PeerOffsetsOptions) {
     this.#options = options
+  }
+
+  /** Changes when an exchange has ended, and when a peer begins or ceases to answer. */
+  get version(): string {
+    return [this.#exchangeCount, ...this.#options.peers.values().map(({ state }) => typeof state)].join()
   }
 
   /** A peer whose values of the sequence overlap those that have the increment `step` and include `value`. */
@@ -72,20 +78,26 @@ export class PeerOffsets {
     return overlaps(theirs, { step: BigInt(step), next: BigInt(value) })
   }
 
-  /** Starts the exchanges that are due. After a failure, the next call tries again. */
+  /**
+   * Starts the exchanges that are due. After a failure, the next call tries again.
+   *
+   * @returns whether all peers that answer are known to have other offsets
+   */
   ask(
     allocations: readonly SequenceAllocation[],
     signal: AbortSignal,
     ageMsMax: typeof ASK_EVERY_MS = ASK_EVERY_MS,
-  ): void {
+  ): boolean {
     const { peers, clock } = this.#options
     const known = allocations.filter(({ remainder }) => remainder !== null)
     const own = JSON.stringify(known.map(({ name, step, remainder, strayed }) => [name, step, remainder, strayed]))
+    let areDistinct = true
     for (const [node, { address, state }] of peers) {
       const last = this.#exchanges.get(node)
       const hasNoOverlap = known.every(
         ({ name, step, remainder }) => this.#overlapsAt(node, name, step, remainder) === false,
       )
+      areDistinct &&= hasNoOverlap || typeof state !== 'object'
       const isFresh = last?.own === own && clock.nowMs() < last.atMs + ageMsMax[hasNoOverlap ? 'calm' : 'troubled']
       // A peer's `state` is an object only while its database responds.
       if (known.length === 0 || isFresh || typeof state !== 'object' || this.#asking.has(node)) continue
@@ -93,9 +105,11 @@ export class PeerOffsets {
         const offsets = theirs ?? last?.offsets ?? new Map<string, Progression>()
         this.#exchanges.set(node, { own: theirs === undefined ? '' : own, atMs: clock.nowMs(), offsets })
         this.#asking.delete(node)
+        this.#exchangeCount += 1
       }
       this.#asking.set(node, this.#exchange(node, address, known, signal).then(storeExchange))
     }
+    return areDistinct
   }
 
   /** Waits for readings that begin after this call. A peer that does not answer keeps its last reading. */

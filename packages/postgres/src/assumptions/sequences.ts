@@ -1,14 +1,14 @@
 import { messageOf } from '@meridian/topology'
 import { rows, transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import type { Outcome, Watch } from '../pulse/watch.ts'
 import { SEQUENCE_ASSUMPTIONS, shownName } from '../stored/assumptions.ts'
 import { durably } from '../stored/durably.ts'
 import { IS_READABLE, SEQUENCE_STEP, WATCHED_SEQUENCES } from '../stored/sql/sequence-sql.ts'
 import { isLockFailure, LOCK_TIMEOUT } from '../stored/table-locks.ts'
-import { IdFollower } from '../streams/ids/follow-ids.ts'
 import type { Session } from '../streams/session.ts'
 import { paced } from './pace.ts'
-import { PeerOffsets } from './peer-offsets.ts'
+import { ASK_EVERY_MS, PeerOffsets } from './peer-offsets.ts'
 import type { SequenceAllocation, PeerOffsetsOptions } from './peer-offsets.ts'
 
 // The agent's periodic check of its database's sequences. Ids are unique across regions because sequences are interleaved: with
@@ -104,24 +104,27 @@ export class SequenceWatch {
   notes: readonly string[] = []
   readonly #options: SequenceWatchOptions
   readonly #offsets: PeerOffsets
-  readonly #follower: IdFollower
 
   constructor(options: SequenceWatchOptions) {
     this.#options = options
     this.#offsets = new PeerOffsets(options)
-    this.#follower = new IdFollower(options.clock)
   }
 
-  run(signal: AbortSignal): Promise<void> {
-    return paced(this.#options.clock, signal, () =>
+  readonly watch: Watch = {
+    name: 'the sequences',
+    inputs: ['catalog', 'sequences'],
+    memory: () => this.#offsets.version,
+    pauseMs: paced(),
+    recheckMs: ASK_EVERY_MS.calm,
+    poll: (signal) =>
       this.poll(signal).catch((error: unknown) => {
         signal.throwIfAborted()
         if (!isLockFailure(error)) this.notes = [`the sequences cannot be checked: ${messageOf(error)}`]
+        return 'unfinished'
       }),
-    )
   }
 
-  async poll(signal: AbortSignal): Promise<void> {
+  async poll(signal: AbortSignal): Promise<Outcome> {
     const { session, peers, log } = this.#options
     const { rows: sequences } = await session.forSteps.use((db) =>
       transaction(db, () => db.query<Sequence>({ name: 'meridian sequences', text: POLL }), { lock_timeout: '1s' }),
@@ -154,10 +157,10 @@ export class SequenceWatch {
           )
       }
     }
-    this.#offsets.ask(sequences, signal)
-    if (sequences.length > 0 && peers.size > 0)
-      notes.push(...(await session.forSteps.use((db) => this.#follower.poll(db))))
+    const areDistinct = this.#offsets.ask(sequences, signal)
     this.notes = notes
+    if (notes.length > 0 || sequences.some(({ keepsAllocation }) => !keepsAllocation)) return 'found'
+    return areDistinct ? 'settled' : 'unfinished'
   }
 
   /** Whether somebody has moved the sequence from an offset that a peer shares to a free one, as the fix of `check` does. */

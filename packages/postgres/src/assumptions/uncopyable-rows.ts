@@ -1,6 +1,6 @@
-import type { Clock } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import type { Database } from '../db/connection.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { writerFindings } from '../setup/check/replication-findings.ts'
 import { notValidWarnings } from '../setup/row-constraints.ts'
 import type { Session } from '../streams/session.ts'
@@ -24,12 +24,21 @@ export async function uncopyableRowNotes(db: Database): Promise<string[]> {
 export class UncopyableRowWatch {
   notes: readonly string[] = []
 
-  async run(session: Pick<Session, 'forSteps'>, clock: Clock, signal: AbortSignal): Promise<void> {
-    for (; ; await clock.sleep(POLL_EVERY_MS, signal)) {
-      this.notes = await session.forSteps.use(uncopyableRowNotes).catch((error: unknown) => {
-        signal.throwIfAborted()
-        return [`the subscriptions and constraints cannot be checked: ${messageOf(error)}`]
-      })
+  watchOf(session: Pick<Session, 'forSteps'>): Watch {
+    return {
+      name: 'the subscriptions and constraints',
+      inputs: ['uncopyableRows'],
+      pauseMs: () => POLL_EVERY_MS,
+      poll: async (signal) => {
+        try {
+          this.notes = await session.forSteps.use(uncopyableRowNotes)
+          return this.notes.length > 0 ? 'unfinished' : 'settled'
+        } catch (error) {
+          signal.throwIfAborted()
+          this.notes = [`the subscriptions and constraints cannot be checked: ${messageOf(error)}`]
+          return 'unfinished'
+        }
+      },
     }
   }
 }

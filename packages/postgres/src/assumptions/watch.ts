@@ -4,6 +4,7 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { formatTable } from '../db/quoting.ts'
 import type { ShardedTable } from '../db/tables-file.ts'
+import type { Outcome, Watch } from '../pulse/watch.ts'
 import {
   breachSql,
   DATABASE_ASSUMPTIONS,
@@ -64,7 +65,7 @@ export interface WatchOptions {
  * Keeps manual DDL from silently breaking replication or the checks of writes. For example, a data load that disables
  * all triggers of a table also disables Meridian's.
  *
- * The agent, the process that manages this database, polls the catalogs for the assumptions in `stored/assumptions.ts`.
+ * The agent, the process that manages this database, checks the catalogs for the assumptions in `stored/assumptions.ts`.
  * It repairs what Meridian has installed (triggers, replica identities, publications), and reports the rest in its
  * status.
  */
@@ -79,21 +80,27 @@ export class AssumptionWatch {
   /** Tables whose replica identity is being built. */
   readonly #building = new Set<string>()
   #compiledAtMs = -Infinity
+  #repairCount = 0
 
   constructor(options: WatchOptions) {
     this.#options = options
   }
 
-  run(signal: AbortSignal): Promise<void> {
-    return paced(this.#options.clock, signal, () =>
+  readonly watch: Watch = {
+    name: 'the tables',
+    inputs: ['catalog', 'configuration'],
+    pauseMs: paced(),
+    recheckMs: COMPILE_EVERY_MS,
+    poll: (signal) =>
       this.poll(signal).catch((error: unknown) => {
         signal.throwIfAborted()
         this.notes = [`the tables cannot be checked: ${messageOf(error)}`]
+        return 'unfinished'
       }),
-    )
   }
 
-  async poll(signal: AbortSignal): Promise<void> {
+  async poll(signal: AbortSignal): Promise<Outcome> {
+    const repairCount = this.#repairCount
     const { forSteps } = this.#options.session
     const read = (): Promise<Part[]> =>
       forSteps.use(async (db) => (await db.query<Part>({ name: 'meridian assumptions', text: POLL })).rows)
@@ -141,6 +148,8 @@ export class AssumptionWatch {
     const texts = parts.flatMap((part) => part.broken.map((name) => textOf(part, name)))
     const others = (await forSteps.use((db) => value<string[]>(db, BREACHES))) ?? []
     this.notes = [...new Set([...texts, ...others, ...failed, ...building])]
+    if (texts.length + others.length > 0 || this.#repairCount > repairCount) return 'found'
+    return this.notes.length > 0 ? 'unfinished' : 'settled'
   }
 
   /**
@@ -175,7 +184,10 @@ export class AssumptionWatch {
     const before = this.#failures.get(what)
     if (before !== undefined && clock.nowMs() < before.atMs + RETRY_MS) return before.text
     try {
-      if (await session.forSteps.use(work)) log.warn({ what }, 'a change by hand was undone')
+      if (await session.forSteps.use(work)) {
+        this.#repairCount += 1
+        log.warn({ what }, 'a change by hand was undone')
+      }
       this.#failures.delete(what)
       return undefined
     } catch (error) {

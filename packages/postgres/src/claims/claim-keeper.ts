@@ -5,12 +5,13 @@ import { askPeer } from '../assumptions/ask-peer.ts'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
+import type { Outcome, Watch } from '../pulse/watch.ts'
 import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
+import { claimFactsSql } from '../stored/claims/facts-sql.ts'
 import { readClaimSettings } from '../stored/claims/settings.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
-import { MIGRATION_PAUSES } from '../stored/sql/migration-sql.ts'
 import type { Session } from '../streams/session.ts'
 import { repairClaims } from './repair.ts'
 import type { Repaired } from './repair.ts'
@@ -52,19 +53,7 @@ interface Facts {
 }
 
 const FACTS = `with noted as (delete from meridian.unclaimed_write returning relation)
-select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select xmin from meridian.claim_settings),
-    (select sum(hashtext(concat(indexrelid::regclass, i.xmin))) from pg_index i join meridian.listed_table on relation = indrelid where indisunique)) as schema,
-  concat_ws(' ', (select version from meridian.fence), home #>> '{position,term}', hashtext(${HASH_KEY}::text)) as ownership,
-  (select was_on from meridian.claim_settings) as "wasOn", (select commit_obstacle from meridian.claim_settings) as "commitObstacle",
-  ${MIGRATION_PAUSES} as "isPaused",
-  case when exists (select from meridian.listed_table where relation = 'meridian.claim'::regclass) then (
-    select every(coalesce(meridian.lease_end(lease) > meridian.now_ms(), false))
-    from (select distinct lease from meridian.shard where state <> 'closed') leases) end is true as "isOwner",
-  meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, ${HASH_KEY} is not null as "hasKey",
-  array(select name from meridian.claimed_index c where exists (select from noted n where n.relation in (0, c.relation))) as written,
-  (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
-   from meridian.claimed_index join pg_trigger t on tgrelid = relation and tgfoid = 'meridian.claim_row'::regproc) as versions
-from (select (select document from meridian.copy where start_key = '') as home) copy`
+${claimFactsSql('array(select name from meridian.claimed_index c where exists (select from noted n where n.relation in (0, c.relation)))')}`
 
 /** A transaction that stays prepared at the home may yet commit claims, also for rows that a takeover has lost. */
 const IN_DOUBT = `select exists (select from pg_prepared_xacts
@@ -108,30 +97,44 @@ export class ClaimKeeper {
     return [...this.#duplicates.values(), ...this.#unprotected, isLasting ? text : undefined]
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  readonly watch: Watch = {
+    name: 'the claims',
+    inputs: ['claims'],
+    // A home can begin to refuse mixed transactions only by a restart, or by synchronous mode.
+    memory: () =>
+      [...this.#options.peers.values()]
+        .map(
+          ({ state }) =>
+            typeof state === 'object' &&
+            `${state.standing} ${state.boots.find(({ endedMs }) => endedMs === null)?.id} ${state.synchronousNames}`,
+        )
+        .join(),
+    pauseMs: (tookMs) => Math.max(POLL_EVERY_MS, this.#failure === undefined ? REST_PER_WORK * tookMs : 0),
+    poll: (signal) => this.#attempt(signal),
+  }
+
+  async #attempt(signal: AbortSignal): Promise<Outcome> {
     const { session, clock, log } = this.#options
-    for (;;) {
-      const begunMs = clock.nowMs()
-      let restMs = 0
-      try {
-        await session.forSteps.use((db) => this.#poll(db, signal))
-        this.#failure = undefined
-        restMs = REST_PER_WORK * (clock.nowMs() - begunMs)
-      } catch (error) {
-        signal.throwIfAborted()
-        const text = `the claims of unique values cannot be brought up to date: ${messageOf(error)}`
-        if (text !== this.#failure?.text) log.info({ reason: messageOf(error) }, 'cannot repair the claims yet')
-        this.#failure = { text, sinceMs: this.#failure?.sinceMs ?? begunMs }
-      }
-      await clock.sleep(Math.max(POLL_EVERY_MS, restMs), signal)
+    const begunMs = clock.nowMs()
+    try {
+      const mayRest = await session.forSteps.use((db) => this.#poll(db, signal))
+      this.#failure = undefined
+      return mayRest && this.#due.size === 0 ? 'settled' : 'unfinished'
+    } catch (error) {
+      signal.throwIfAborted()
+      const text = `the claims of unique values cannot be brought up to date: ${messageOf(error)}`
+      if (text !== this.#failure?.text) log.info({ reason: messageOf(error) }, 'cannot repair the claims yet')
+      this.#failure = { text, sinceMs: this.#failure?.sinceMs ?? begunMs }
+      return 'unfinished'
     }
   }
 
-  async #poll(db: Database, signal: AbortSignal): Promise<void> {
+  /** @returns false while it waits for the end of a pause, for a lease, or for the end of an obstacle to commits */
+  async #poll(db: Database, signal: AbortSignal): Promise<boolean> {
     const [facts] = (await db.query<Facts>({ name: 'meridian claims', text: FACTS })).rows
-    if (facts === undefined) return
+    if (facts === undefined) return false
     for (const index of facts.written) this.#due.add(index)
-    if (facts.isPaused) return
+    if (facts.isPaused) return false
     if (facts.wasOn === null) await this.#inheritSettings(db, signal)
     if (facts.schema !== this.#schema || facts.written.length > 0) {
       if (facts.wasOn) await refreshClaimed(db)
@@ -139,10 +142,14 @@ export class ClaimKeeper {
       this.#unprotected = unprotectedLines(states, facts.wasOn !== null, this.#options.session.state.keyspace)
       this.#schema = facts.schema
     }
-    if (!facts.isOwner) return this.#duplicates.clear()
+    if (!facts.isOwner) {
+      this.#duplicates.clear()
+      return Object.keys(facts.versions).length === 0 || this.#options.session.state.fenceRows.length === 0
+    }
     await this.#findDue(db, facts)
-    if (this.#due.size + Object.keys(facts.versions).length === 0) return
+    if (this.#due.size + Object.keys(facts.versions).length === 0) return true
     await (facts.isHome ? this.#workAtHome(db, facts) : this.#workAway(db, facts, signal))
+    return facts.commitObstacle === null
   }
 
   async #workAtHome(db: Database, facts: Facts): Promise<void> {

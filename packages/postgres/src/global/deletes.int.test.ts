@@ -200,7 +200,11 @@ describe.each(findPostgres())('global rows on PostgreSQL $major', (programs) => 
       sleep: (_: number, signal?: AbortSignal) => systemClock.sleep(20, signal),
     }
     const sweeper = new Sweeper({ session: { forSteps }, peers: new Map(), clock, log: silentLogger })
-    const running = sweeper.run(stop.signal).catch(() => {})
+    const running = Promise.allSettled(
+      sweeper.watches.map(async ({ poll }) => {
+        for (; ; await systemClock.sleep(20, stop.signal)) await poll(stop.signal)
+      }),
+    )
     const open = await findOpenCascades(agent, 60_000)
     const fails = 'the cascade of a deleted global row fails:'
     expect(open.map(({ table, reason }) => `${table} ${reason}`)).toEqual([

@@ -6,6 +6,7 @@ import pg from 'pg'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
+import type { Watch } from '../pulse/watch.ts'
 import { failureOf, HOME_STREAM_STALE, passes, storeStuck, withoutAction } from '../stored/global/stuck-cascades.ts'
 import type { Failure, Stuck } from '../stored/global/stuck-cascades.ts'
 import type { Peer } from '../stored/peers.ts'
@@ -56,6 +57,7 @@ export class Sweeper {
   #failingSinceMs = new Map<string | null, number>()
   /** The first database that keeps a tombstone from being removed, and since when removals have been waiting. */
   #awaited: { readonly node: NodeId; readonly sinceMs: number } | undefined
+  #others: ReadonlyMap<NodeId, Connections> | undefined
 
   constructor(options: SweeperOptions) {
     this.#options = options
@@ -68,28 +70,41 @@ export class Sweeper {
     return [...stuck, ...(this.#options.clock.nowMs() - sinceMs > PATIENCE_MS ? [waits] : [])]
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
-    const others = [...this.#options.peers].map(
-      ([node, peer]) => [node, new Connections(() => connectUntil(peer.address, options, signal))] as const,
-    )
-    await Promise.all([
-      this.#repeat(() => this.#sweep(), signal),
-      this.#repeat(() => this.#removeTombstones(new Map(others), signal), signal),
-    ])
-  }
+  readonly watches: readonly Watch[] = [
+    this.#watchOf('the cascades of deleted global rows', async () => {
+      await this.#sweep()
+      return this.#failingSinceMs.size === 0
+    }),
+    this.#watchOf('the tombstones', async (signal) => {
+      const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
+      this.#others ??= new Map(
+        [...this.#options.peers].map(([node, peer]) => [
+          node,
+          new Connections(() => connectUntil(peer.address, options, signal)),
+        ]),
+      )
+      await this.#removeTombstones(this.#others, signal)
+      return this.#awaited === undefined
+    }),
+  ]
 
-  async #repeat(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
-    const { clock, log } = this.#options
-    for (let restMs = 0; ;) {
-      await clock.sleep(Math.min(Math.max(POLL_EVERY_MS, restMs), REST_MS_MAX), signal)
-      const begunMs = clock.nowMs()
-      await work().catch((error: unknown) => {
-        signal.throwIfAborted()
-        // `passes` is true for transient errors, such as a lock timeout.
-        if (!passes(error)) log.warn({ reason: messageOf(error) }, 'cannot finish the deletes of global rows')
-      })
-      restMs = REST_PER_WORK * (clock.nowMs() - begunMs)
+  /** @param work runs for as long as there are tombstones, or it returns false */
+  #watchOf(name: string, work: (signal: AbortSignal) => Promise<boolean>): Watch {
+    return {
+      name,
+      inputs: ['tombstones'],
+      pauseMs: (tookMs) => Math.min(Math.max(POLL_EVERY_MS, REST_PER_WORK * tookMs), REST_MS_MAX),
+      poll: async (signal) => {
+        try {
+          return (await work(signal)) ? 'settled' : 'unfinished'
+        } catch (error) {
+          signal.throwIfAborted()
+          // `passes` is true for transient errors, such as a lock timeout.
+          if (!passes(error))
+            this.#options.log.warn({ reason: messageOf(error) }, 'cannot finish the deletes of global rows')
+          return 'unfinished'
+        }
+      },
     }
   }
 

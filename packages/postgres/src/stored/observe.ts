@@ -4,8 +4,9 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { byStart, minus } from '../db/key-sets.ts'
 import { memo } from '../db/memo.ts'
+import { lastFence } from './fence/change.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
-import { readFenceRows } from './fence/fence.ts'
+import { fenceRowsOf, readFenceRows } from './fence/fence.ts'
 import type { FenceRow } from './fence/fence.ts'
 import { IS_RUNNING } from './fence/forced-sql.ts'
 import { SPARE_SQL } from './names.ts'
@@ -153,6 +154,7 @@ select json_build_object(
       array(select prrelid from pg_publication_rel where prpubid = p.oid order by 1) = array(select oid from listed order by 1) as current
     from pg_publication p left join meridian.stamp on name = pubname, meridian.stamp_of(pubname) found
     where pubname ~ '^meridian_([0-9a-f]{12}|all)$' and p.oid not in (select prpubid from ${OLD_PUBLICATIONS})`)},
+  'fenceVersion', (select version from meridian.fence),
   'forced', ${forced},
   'unclaimed', ${all(`select encode(start_key, 'hex') as start, encode(end_key, 'hex') as end from meridian.shard where id is null order by start_key`)}
 ) as state from meridian.installation`
@@ -176,6 +178,7 @@ async function statementFor(db: Database): Promise<typeof STATE> {
 const rangeOfHex = ({ start, end }: KeyRange): KeyRange => ({ start: keyOfHex(start), end: keyOfHex(end) })
 
 interface Reading extends Overview {
+  readonly fenceVersion: number
   /** The changed rows of `meridian.copy`. A document does not repeat its key range. */
   readonly changes: readonly (KeyRange & { readonly document: Copy | null; readonly version: number })[]
   /** All filters. `filter` is null if it has not changed since the known version. */
@@ -235,14 +238,16 @@ function updated(before: Known, { changes, filters, writers, nowMs }: Reading): 
 }
 
 /** Reads the state without the fence (the ranges that accept writes). Later calls on a connection fetch only changed copies. */
-export async function observe(db: Database): Promise<DatabaseState> {
+export const observe = async (db: Database): Promise<DatabaseState> => (await readState(db)).state
+
+async function readState(db: Database): Promise<{ state: DatabaseState; fenceVersion: number }> {
   if (!known.has(db)) await assertConverted(db)
   const before = known.get(db) ?? { version: 0, copies: [], filters: [], writers: [], nowMs: 0 }
   const reading = await read(db, before.version)
   const after = updated(before, reading)
   known.set(db, after)
-  const { changes: _changes, ...overview } = reading
-  return { ...overview, ...after, fenceRows: [], open: {} }
+  const { changes: _changes, fenceVersion, ...overview } = reading
+  return { state: { ...overview, ...after, fenceRows: [], open: {} }, fenceVersion }
 }
 
 const openOf = memo((fenceRows: readonly FenceRow[]): DatabaseState['open'] =>
@@ -253,4 +258,12 @@ const openOf = memo((fenceRows: readonly FenceRow[]): DatabaseState['open'] =>
 export async function observeOwn(db: Database): Promise<DatabaseState> {
   const fenceRows = await readFenceRows(db)
   return { ...(await observe(db)), fenceRows, open: openOf(fenceRows) }
+}
+
+/** As {@link observeOwn}. It saves a statement if the fence is as this connection has read it last, and otherwise costs one more. */
+export async function observeOwnAgain(db: Database): Promise<DatabaseState> {
+  const [fence, { state, fenceVersion }] = [lastFence(db), await readState(db)]
+  if (fence?.version !== fenceVersion) return observeOwn(db)
+  const fenceRows = fenceRowsOf(fence)
+  return { ...state, fenceRows, open: openOf(fenceRows) }
 }

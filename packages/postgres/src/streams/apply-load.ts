@@ -1,18 +1,11 @@
-import type { Clock } from '@meridian/loop'
 import type { NodeId } from '@meridian/topology'
-import { rows } from '../db/connection.ts'
-import type { Session } from './session.ts'
+import { subscriptionOf } from '../stored/state-queries.ts'
+import type { Overview } from '../stored/state.ts'
 
-/** The average time between samples. It is random, because fixed times would meet the stream's heartbeats always or never. */
-const SAMPLE_EVERY_MS = 200
 /** How many samples a result needs, and how many are kept. */
 const SAMPLES = { min: 25, max: 100 }
 /** The threshold for a warning. The alert `MeridianPostgresApplyBusy` uses the same value. */
 const BUSY_SHARE = 0.7
-
-const BUSY = `select s.subname as name, a.wait_event is distinct from 'LogicalApplyMain' as "isBusy"
-  from pg_stat_get_subscription(null) w join pg_subscription s on s.oid = w.subid, pg_stat_get_activity(w.pid) a
-  where w.relid is null and a.backend_type is not null`
 
 /**
  * Measures how busy the apply worker of each permanent (`steady`) subscription is, by sampling its wait event. One
@@ -37,21 +30,16 @@ export class ApplyLoad {
       )
   }
 
-  async run(session: Session, clock: Clock, signal: AbortSignal): Promise<void> {
-    for (;;) {
-      await clock.sleep(2 * SAMPLE_EVERY_MS * Math.random(), signal)
-      const steady = session.state.streams.filter(({ kind }) => kind === 'steady')
-      const workers =
-        steady.length === 0
-          ? []
-          : await session.connections.use((db) => rows<{ name: string; isBusy: boolean }>(db, BUSY))
-      this.#samples = new Map(
-        steady.flatMap(({ name, source }) =>
-          workers
-            .filter((worker) => worker.name === name)
-            .map(({ isBusy }) => [source, [...(this.#samples.get(source) ?? []), isBusy].slice(-SAMPLES.max)] as const),
-        ),
-      )
-    }
+  /** @param json whether each running worker is busy, by the OID of its subscription */
+  addSample(state: Overview, json: string | null | undefined): void {
+    if (!json) return
+    const workers = JSON.parse(json) as Partial<Record<string, boolean>>
+    this.#samples = new Map(
+      state.streams.flatMap(({ kind, name, source }) => {
+        const isBusy = workers[String(subscriptionOf(state, name)?.oid)]
+        if (kind !== 'steady' || isBusy === undefined) return []
+        return [[source, [...(this.#samples.get(source) ?? []), isBusy].slice(-SAMPLES.max)] as const]
+      }),
+    )
   }
 }

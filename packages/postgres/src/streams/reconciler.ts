@@ -42,7 +42,8 @@ const ROUTINE: ReadonlySet<Step['kind']> = new Set([
 
 export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft' | 'isReleased' | 'record'> {
   readonly connections: Connections
-  readonly observe: () => Promise<DatabaseState>
+  /** `isRoutine` says that no step or notification has announced a change. */
+  readonly observe: (isRoutine?: boolean) => Promise<DatabaseState>
   /** Returns the most recently read state, without a query. */
   readonly observed: () => DatabaseState
   readonly peers: ReadonlyMap<NodeId, DatabaseAddress>
@@ -208,9 +209,10 @@ export class Reconciler {
   }
 
   async #read(): Promise<DatabaseState> {
+    const isRoutine = this.#readMs !== undefined && this.#schedule.running.length === 0
     // Infinity stands for a read in progress. If `wake` clears it meanwhile, the loop reads again at once.
     this.#readMs = Infinity
-    const local = await this.#options.observe()
+    const local = await this.#options.observe(isRoutine)
     if (this.#readMs === Infinity) this.#readMs = this.#options.clock.nowMs()
     return local
   }

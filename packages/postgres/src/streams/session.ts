@@ -11,7 +11,7 @@ import { durably } from '../stored/durably.ts'
 import { readInstallation } from '../stored/installation.ts'
 import { MIXED_CHANNEL } from '../stored/mixed/protocol.ts'
 import { digestOf } from '../stored/names.ts'
-import { observeOwn } from '../stored/observe.ts'
+import { observeOwn, observeOwnAgain } from '../stored/observe.ts'
 import { resumePauseSql } from '../stored/pause.ts'
 import { OWN_MARK } from '../stored/sql/mark-sql.ts'
 import { COPIES_CHANNEL } from '../stored/sql/receiver-sql.ts'
@@ -40,7 +40,8 @@ export class Session {
    * connections.
    */
   readonly forSteps: Connections
-  readonly observe: () => Promise<DatabaseState>
+  /** Reads the state. `isRoutine` says that the fence has probably not changed, which only affects the cost. */
+  readonly observe: (isRoutine?: boolean) => Promise<DatabaseState>
   /** The state that `observe` has read last. */
   state: DatabaseState
   /** The number (node epoch) of the agent's last registration with its region, and the name of an unfinished attempt. */
@@ -66,7 +67,16 @@ export class Session {
     this.boot = digestOf(stored.boot)
     // The state is always read on the same connection, which then fetches only what has changed.
     const reader = new Connections(open)
-    this.observe = shared(async () => (this.state = await reader.use(observeOwn)))
+    let expectsChange = true
+    const read = shared(async () => {
+      const work = expectsChange ? observeOwn : observeOwnAgain
+      expectsChange = false
+      return (this.state = await reader.use(work))
+    })
+    this.observe = (isRoutine = false) => {
+      expectsChange ||= !isRoutine
+      return read()
+    }
   }
 
   /**

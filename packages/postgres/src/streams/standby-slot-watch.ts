@@ -4,6 +4,7 @@ import { isMeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../db/address.ts'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import type { Watch } from '../pulse/watch.ts'
 import type { Session } from './session.ts'
 import { ABSENT_STANDBY, ABSENT_STANDBYS, leftoverSlots } from '../setup/check/standby-slots.ts'
 
@@ -44,13 +45,20 @@ export class StandbySlotWatch {
     this.#options = options
   }
 
-  async run(session: Pick<Session, 'forSteps'>, signal: AbortSignal): Promise<void> {
-    for (; ; await this.#options.clock.sleep(POLL_EVERY_MS, signal)) {
-      const polled = session.forSteps.use((db) => this.poll(db))
-      this.notes = await unlessAborted(polled, signal).catch((error: unknown) => {
-        signal.throwIfAborted()
-        return [`the slots of physical standbys cannot be checked: ${messageOf(error)}`]
-      })
+  watchOf(session: Pick<Session, 'forSteps'>): Watch {
+    return {
+      name: 'the physical standbys',
+      inputs: ['physicalStandbys'],
+      pauseMs: () => POLL_EVERY_MS,
+      poll: async (signal) => {
+        const polled = session.forSteps.use((db) => this.poll(db))
+        this.notes = await unlessAborted(polled, signal).catch((error: unknown) => {
+          signal.throwIfAborted()
+          return [`the slots of physical standbys cannot be checked: ${messageOf(error)}`]
+        })
+        // No input shows the slots of the other servers that the URL names.
+        return this.notes.length > 0 || this.#options.address.hosts.length > 1 ? 'unfinished' : 'settled'
+      },
     }
   }
 

@@ -1,9 +1,10 @@
-import { InterruptibleSleep, LinkedAbort } from '@meridian/loop'
+import { LinkedAbort } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { connectUntil } from '../../db/connections.ts'
+import type { Outcome, Watch } from '../../pulse/watch.ts'
 import type { PoolMember } from '../../stored/peers.ts'
 import type { Session } from '../../streams/session.ts'
 import { ENTER } from './enter.ts'
@@ -48,37 +49,43 @@ export class MigrationRecovery {
   readonly #config: PoolMember
   readonly #session: Session
   readonly #changed: () => void
-  readonly #sleep: InterruptibleSleep
+  #endedId: string | undefined
+  #pauseMs = IDLE_POLL_MS
 
   /** @param changed called when a transaction has ended here, so the other databases have changed too */
   constructor(config: PoolMember, session: Session, changed: () => void) {
     this.#config = config
     this.#session = session
     this.#changed = changed
-    this.#sleep = new InterruptibleSleep(config.clock)
-    session.onNews(() => this.#sleep.interrupt())
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    for (let ended: string | undefined; ;) {
-      let waitMs = IDLE_POLL_MS
-      try {
-        const record = await this.#session.connections.use(readRecord)
-        if (record !== undefined && isUndecided(record)) {
-          await this.#resolve(record, signal)
-          waitMs = UNDECIDED_POLL_MS
-        } else {
-          this.note = undefined
-          if (record?.id !== ended) this.#changed()
-          ended = record?.id
-        }
-      } catch (error) {
-        signal.throwIfAborted()
-        const note = `a migration of \`schema run\` cannot be ended here: ${messageOf(error)}`
-        if (note !== this.note) this.#config.log.warn({ reason: messageOf(error) }, 'cannot end a migration')
-        this.note = note
+  readonly watch: Watch = {
+    name: 'the migrations',
+    inputs: ['migration'],
+    subscribe: (wake) => this.#session.onNews(wake),
+    pauseMs: () => this.#pauseMs,
+    poll: (signal) => this.#poll(signal),
+  }
+
+  async #poll(signal: AbortSignal): Promise<Outcome> {
+    this.#pauseMs = IDLE_POLL_MS
+    try {
+      const record = await this.#session.connections.use(readRecord)
+      if (record !== undefined && isUndecided(record)) {
+        await this.#resolve(record, signal)
+        this.#pauseMs = UNDECIDED_POLL_MS
+        return 'found'
       }
-      await this.#sleep.wait(waitMs, signal)
+      this.note = undefined
+      if (record?.id !== this.#endedId) this.#changed()
+      this.#endedId = record?.id
+      return 'settled'
+    } catch (error) {
+      signal.throwIfAborted()
+      const note = `a migration of \`schema run\` cannot be ended here: ${messageOf(error)}`
+      if (note !== this.note) this.#config.log.warn({ reason: messageOf(error) }, 'cannot end a migration')
+      this.note = note
+      return 'unfinished'
     }
   }
 

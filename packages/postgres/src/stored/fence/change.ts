@@ -15,9 +15,14 @@ import { READ_LEASE } from './read-lease.ts'
 const mirrors = new WeakMap<Database, FenceMirror>()
 
 /** Reads the fence. Only the rows that have changed since this connection's last read are fetched. */
-export async function readFence(db: Database): Promise<FenceMirror> {
+export const readFence = (db: Database): Promise<FenceMirror> => readChanges(db, '')
+
+/** The fence as this connection has read it last. */
+export const lastFence = (db: Database): FenceMirror | undefined => mirrors.get(db)
+
+async function readChanges(db: Database, from: string): Promise<FenceMirror> {
   const before = mirrors.get(db)
-  const json = await value<string>(db, `select meridian.fence_changes(${before?.version ?? 0})::text`)
+  const json = await value<string>(db, `select meridian.fence_changes(${before?.version ?? 0})::text${from}`)
   const fence = mirrorFence(before, json ?? '')
   mirrors.set(db, fence)
   return fence
@@ -25,9 +30,9 @@ export async function readFence(db: Database): Promise<FenceMirror> {
 
 /** Runs `work` while nobody else changes the fence. It must not wait for writers: leases are not renewed meanwhile. */
 export async function changing<T>(db: Database, work: (fence: FenceMirror) => Promise<T>): Promise<T> {
-  await db.query(`select pg_advisory_lock(${CHANGE_LOCK})`)
   try {
-    const fence = await readFence(db)
+    // `fence_changes` is volatile, so it takes its snapshot after the lock has been granted.
+    const fence = await readChanges(db, ` from pg_advisory_lock(${CHANGE_LOCK})`)
     return await work(fence.isOld || Object.values(fence.leases).includes(null) ? await prepare(db, fence) : fence)
   } finally {
     // A broken connection has lost the lock.

@@ -77,7 +77,11 @@ const fenceRows = new WeakMap<readonly ShardRow[], readonly FenceRow[]>()
  * none.
  */
 export async function readFenceRows(db: Database): Promise<readonly FenceRow[]> {
-  const { shards } = await readConverted(db)
+  return fenceRowsOf(await readConverted(db))
+}
+
+/** Returns the same array for as long as no shard changes. */
+export function fenceRowsOf({ shards }: FenceMirror): readonly FenceRow[] {
   const found =
     fenceRows.get(shards) ??
     shards.map(({ id, start, end, token, state }) => ({

@@ -12,7 +12,9 @@ import type { TableAssumption } from '../assumptions.ts'
 import { CLAIM_TRIGGER } from '../claims/index-sql.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
+import { PULSE_SQL } from './pulse-sql.ts'
 import { SEQUENCE_SQL } from './sequence-sql.ts'
+import { versionsOf } from './versions-sql.ts'
 
 // Detects manual changes that make regions differ without any replication error. Example: ALTER COLUMN ... TYPE ... USING
 // rewrites all rows of a table at the owner, logical replication sends nothing, and a failover would bring the old values
@@ -49,15 +51,13 @@ const breach = ({ message }: TableAssumption): string =>
 const ENDANGERING = Object.values<TableAssumption>(TABLE_ASSUMPTIONS).filter((each) => each.endangersCopies)
 
 /** A cheap digest that changes with any catalog row that the full check reads. Temporary tables do not count. */
-const CATALOG = `(select coalesce(sum(hashtext(xmin::text)), 0) from (${[
+const CATALOG = `${versionsOf(
   `pg_class where oid > 16383 and relkind in ('r', 'p', 'f') and relpersistence <> 't'`,
   'pg_attribute where attnum > 0 and attrelid in (select relation::oid from meridian.listed_table)',
   'pg_trigger where not tgisinternal',
   ...['inherits', 'enum', 'publication', 'publication_rel'].map((name) => `pg_${name}`),
   ...['listed_table', 'stamp', 'seen'].map((name) => `meridian.${name}`),
-]
-  .map((from) => `select xmin from ${from}`)
-  .join(' union all ')}) versions) + (select count(*) from pg_subscription where subskiplsn <> '0/0')`
+)} # (select count(*) from pg_subscription where subskiplsn <> '0/0')`
 
 const change = (kind: keyof typeof CHANGES, name = 'title'): string => `format(${quoteText(CHANGES[kind])}, ${name})`
 
@@ -146,12 +146,19 @@ begin
     when 'leading' then own is null and document #> '{position,barrier}' is not null end;
 end $$;
 
+-- A cheap digest that changes with any catalog row that look_for_changes reads.
+create or replace function meridian.catalog_digest() returns bigint language plpgsql ${SETTINGS} set synchronize_seqscans = off as $$
+begin
+  return ${CATALOG};
+end $$;
+${PULSE_SQL}
 -- Runs the check, and returns the doubt that the mark of this transaction must report. The row lock on the mark serializes
 -- calls.
 create or replace function meridian.look_for_changes() returns jsonb language plpgsql ${SETTINGS} as $$
 declare
   horizon bigint := pg_snapshot_xmin(pg_current_snapshot())::text::bigint;
-  digest bigint := ${CATALOG};
+  -- The setting passes the digest on to meridian.pulse.
+  digest bigint := set_config('meridian.catalog_digest', meridian.catalog_digest()::text, true);
   is_calm boolean := true;
   changed record;
   what text;

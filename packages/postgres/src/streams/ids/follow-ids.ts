@@ -1,8 +1,11 @@
 import type { Clock } from '@meridian/loop'
+import { messageOf } from '@meridian/topology'
 import { transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import type { Connections } from '../../db/connections.ts'
+import type { Watch } from '../../pulse/watch.ts'
 import { MIGRATION_PAUSES } from '../../stored/sql/migration-sql.ts'
-import { LOCK_TIMEOUT } from '../../stored/table-locks.ts'
+import { isLockFailure, LOCK_TIMEOUT } from '../../stored/table-locks.ts'
 import { skipValues, jump, readIdSequences, stepsTo, whyStuck } from './id-sequences.ts'
 
 const POLL_EVERY_MS = 1_000
@@ -24,23 +27,40 @@ const REPORT_IDS = `select meridian.tell_ids(), meridian.durable() from meridian
  * replication, and catches up with the values that others have reported.
  */
 export class IdFollower {
+  /** A message with a remedy for each sequence that cannot be advanced. */
+  notes: readonly string[] = []
   readonly #clock: Clock
-  #lastPoll = { atMs: -Infinity, notes: [] as readonly string[] }
+  #isPaused = false
   #lastReport = { atMs: -Infinity, values: '' }
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /**
-   * Runs one round, if one is due.
-   *
-   * @returns a message with a remedy for each sequence that cannot be advanced
-   */
+  watchOf(connections: Connections): Watch {
+    return {
+      name: 'the ids of other regions',
+      inputs: ['catalog', 'sequences', 'reportedIds', 'migration'],
+      pauseMs: () => POLL_EVERY_MS,
+      recheckMs: REPORT_AGAIN_MS,
+      poll: async (signal) => {
+        try {
+          await connections.use((db) => this.poll(db))
+          return this.#isPaused ? 'unfinished' : 'settled'
+        } catch (error) {
+          signal.throwIfAborted()
+          if (!isLockFailure(error)) this.notes = [`the sequences cannot follow other regions: ${messageOf(error)}`]
+          return 'unfinished'
+        }
+      },
+    }
+  }
+
+  /** Runs one round. @returns the notes */
   async poll(db: Database): Promise<readonly string[]> {
     const atMs = this.#clock.nowMs()
-    if (atMs < this.#lastPoll.atMs + POLL_EVERY_MS || (await value(db, `select ${MIGRATION_PAUSES}`)) === true)
-      return this.#lastPoll.notes
+    this.#isPaused = (await value(db, `select ${MIGRATION_PAUSES}`)) === true
+    if (this.#isPaused) return this.notes
     const withLockTimeout = <T>(work: () => Promise<T>): Promise<T> =>
       transaction(db, work, { lock_timeout: LOCK_TIMEOUT })
     const sequences = await withLockTimeout(() => readIdSequences(db))
@@ -62,7 +82,7 @@ export class IdFollower {
       if (steps <= STEPS_MAX || !(await jump(db, sequence, reported)))
         await withLockTimeout(() => skipValues(db, sequence, reported, STEPS_MAX))
     }
-    this.#lastPoll = { atMs, notes }
+    this.notes = notes
     return notes
   }
 }
