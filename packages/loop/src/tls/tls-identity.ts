@@ -103,10 +103,10 @@ export class TlsIdentity implements Disposable {
   async #look(log: Logger): Promise<void> {
     this.#tellEnd(log)
     try {
-      const pems = await readPems(this.folder)
+      const pems = await readFiles(this.folder)
       const { ca, cert, key } = this.#pems
       if (pems.ca.equals(ca) && pems.cert.equals(cert) && pems.key.equals(key)) return
-      this.#pems = pems
+      this.#pems = checked(pems, this.folder)
       log.info({ folder: this.folder, until: new Date(this.untilMs).toISOString() }, 'certificate renewed')
       for (const listener of this.#listeners.values()) listener(pems)
     } catch (error) {
@@ -140,11 +140,19 @@ const hostOf = (address: string): string => address.slice(0, address.lastIndexOf
 
 /** @throws Error when a file is missing or not in PEM format, the key is that of another certificate, or no root is trusted */
 export async function readPems(folder: string): Promise<TlsPems> {
+  return checked(await readFiles(folder), folder)
+}
+
+async function readFiles(folder: string): Promise<TlsPems> {
   const [ca, cert, key] = await Promise.all([
     readFileUpTo(join(folder, TLS_FILES.ca)),
     readFileUpTo(join(folder, TLS_FILES.cert)),
     readFileUpTo(join(folder, TLS_FILES.key)),
   ])
+  return { ca, cert, key }
+}
+
+function checked({ ca, cert, key }: TlsPems, folder: string): TlsPems {
   if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
     throw new Error(`${join(folder, TLS_FILES.key)} is not the key of ${TLS_FILES.cert}`)
   }
