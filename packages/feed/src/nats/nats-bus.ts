@@ -53,6 +53,8 @@ const RECONNECT_ATTEMPT = 2
 const CLOSE_FLUSH_MS_MAX = 500
 /** Limit for published bytes that the server has not confirmed. Further messages are dropped. */
 const UNCONFIRMED_BYTES_MAX = 8 * 1024 * 1024
+/** The server is asked to confirm them once there are so many. A confirmation costs as much as a small message. */
+const CONFIRM_AT_BYTES = 64 * 1024
 
 /**
  * The bus over NATS core messages. If servers are down, `connected` is false; this is not an error. The bus connects
@@ -140,7 +142,8 @@ class NatsBus implements FeedBus {
       return
     }
     this.#unconfirmedBytes += payload.length
-    if (!this.#confirming) this.#scope.start('confirmation', () => this.#confirm(nats))
+    if (!this.#confirming && this.#unconfirmedBytes >= CONFIRM_AT_BYTES)
+      this.#scope.start('confirmation', () => this.#confirm(nats))
   }
 
   async subscribe(subject: string, handler: (payload: Uint8Array) => void): Promise<AsyncDisposable> {
@@ -226,7 +229,7 @@ class NatsBus implements FeedBus {
   /** One at a time. When the server answers, all earlier messages have left this process. */
   async #confirm(nats: NatsConnection): Promise<void> {
     this.#confirming = true
-    while (this.#unconfirmedBytes > 0) {
+    while (this.#unconfirmedBytes >= CONFIRM_AT_BYTES) {
       const bytes = this.#unconfirmedBytes
       // No answer, because the connection was lost. Its messages are lost too.
       await this.#flushed(nats)
