@@ -30,3 +30,5 @@ export type { SpanFacts, TraceParent, Tracer } from './tracing.ts'
 export { withTimeLimit } from './time-limit.ts'
 export { WorkMeter } from './work-meter.ts'
 export { FileTooLargeError, readFileUpTo, SMALL_FILE_BYTES_MAX } from './read-file.ts'
+/** @internal */
+export { ReusedStream } from './reused-stream.ts'

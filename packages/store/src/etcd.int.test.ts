@@ -2,12 +2,13 @@ import { silentLogger, systemClock } from '@meridian/loop'
 import type { EtcdCluster, Link, TcpCutter, Toxiproxy } from '@meridian/testkit'
 import { freePort, startEtcd, startTcpCutter, startToxiproxy, waitFor } from '@meridian/testkit'
 import { isMeridianError } from '@meridian/topology'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { after, NEVER, put, settled, text, write } from '../test/conformance/context.ts'
 import type { StoreTestbed, TestbedClient } from '../test/conformance/index.ts'
 import { campaign } from './campaign.ts'
 import { storeConformance } from '../test/conformance/index.ts'
 import { WatchRecorder } from '../test/conformance/watch-recorder.ts'
+import { EtcdEndpoint } from './etcd/endpoint.ts'
 import { openEtcdStore } from './etcd/index.ts'
 import { observeLeader } from './observe-leader.ts'
 import type { Store, Txn } from './store.ts'
@@ -185,6 +186,14 @@ describe('one etcd member', () => {
     await store.revokeLease(lease.id)
     await store.revokeLease(lease.id)
     expect(await store.renewLease(lease.id)).toBeUndefined()
+  })
+
+  it('renews leases on one open stream, and gives each renewal its own answer', async () => {
+    const leases = await Promise.all([store.grantLease(60_000), store.grantLease(70_000)])
+    expect(await Promise.all(leases.map(({ id }) => store.renewLease(id)))).toEqual([60_000, 70_000])
+    using opened = vi.spyOn(EtcdEndpoint.prototype, 'stream')
+    for (const { id, ttlMs } of leases) expect(await store.renewLease(id)).toBe(ttlMs)
+    expect(opened).not.toHaveBeenCalledWith('Lease', 'leaseKeepAlive')
   })
 
   it('continues after a restart of the member', async () => {

@@ -44,7 +44,7 @@ interface GeneratedClient {
   ) => Cancellable
 }
 interface GeneratedStreamClient {
-  readonly [method: string]: (metadata: Metadata, options: { deadline?: Date }) => ClientDuplexStream<object, unknown>
+  readonly [method: string]: (metadata: Metadata) => ClientDuplexStream<object, unknown>
 }
 
 export interface CallOptions {
@@ -146,23 +146,15 @@ export class EtcdEndpoint {
   }
 
   /** The caller must listen for 'error' at once, and must cancel the stream at the end. */
-  stream<Request extends object, Response>(
-    service: Service,
-    method: string,
-    options: { readonly timeoutMs?: number },
-  ): ClientDuplexStream<Request, Response> {
+  stream<Request extends object, Response>(service: Service, method: string): ClientDuplexStream<Request, Response> {
     const client = this.#client(service)
     const metadata = new Metadata()
     metadata.set('hasleader', 'true')
-    const { timeoutMs } = options
     // See the cast in `call`.
-    const stream = (client as unknown as GeneratedStreamClient)[method]?.(
-      metadata,
-      timeoutMs === undefined ? {} : { deadline: new Date(Date.now() + timeoutMs) },
-    )
+    const stream = (client as unknown as GeneratedStreamClient)[method]?.(metadata)
     if (stream === undefined) throw new Error(`etcd has no ${service}.${method}`)
     this.#open.add(stream)
-    stream.on('close', () => this.#open.delete(stream))
+    stream.on('status', () => this.#open.delete(stream))
     return stream as ClientDuplexStream<Request, Response>
   }
 

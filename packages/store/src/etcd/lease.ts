@@ -1,9 +1,9 @@
-import type { ILeaseGrantResponse, ILeaseKeepAliveResponse } from 'etcd3'
+import type { ILeaseGrantResponse } from 'etcd3'
 import type { LeaseId, StoreLease } from '../store.ts'
 import type { CallContext } from './calls.ts'
 import { write } from './calls.ts'
-import type { EtcdEndpoint } from './endpoint.ts'
 import { isNotFound } from './errors.ts'
+import { keepAlive } from './keep-alive.ts'
 
 /** etcd counts whole seconds and grants at least 1.5 election time-outs. The answer has the granted TTL. */
 export async function grantLease(context: CallContext, ttlMs: number, signal?: AbortSignal): Promise<StoreLease> {
@@ -26,7 +26,7 @@ export function renewLease(context: CallContext, id: LeaseId, signal?: AbortSign
     'the renewal of a lease',
     'Lease',
     async (endpoint, bounds) => {
-      const { TTL } = await keepAliveOnce(endpoint, id, bounds.timeoutMs, bounds.signal)
+      const { TTL } = await keepAlive(endpoint, id, bounds.timeoutMs, bounds.signal)
       const leftMs = Number(TTL) * 1000
       return leftMs > 0 ? leftMs : undefined
     },
@@ -49,34 +49,4 @@ export async function revokeLease(context: CallContext, id: LeaseId, signal?: Ab
     },
     signal,
   )
-}
-
-/**
- * etcd renews leases only by stream. With one stream per renewal, each renewal has its own deadline, and no other
- * answer can be mistaken for its own.
- */
-async function keepAliveOnce(
-  endpoint: EtcdEndpoint,
-  id: LeaseId,
-  timeoutMs: number,
-  signal: AbortSignal,
-): Promise<ILeaseKeepAliveResponse> {
-  const stream = endpoint.stream<{ ID: string }, ILeaseKeepAliveResponse>('Lease', 'leaseKeepAlive', {
-    timeoutMs,
-  })
-  const onAbort = (): void => stream.cancel()
-  try {
-    return await new Promise((resolve, reject) => {
-      stream.on('error', reject)
-      stream.on('data', resolve)
-      stream.on('end', () => reject(new Error('the stream of renewals ended without an answer')))
-      signal.addEventListener('abort', onAbort, { once: true })
-      if (signal.aborted) onAbort()
-      stream.write({ ID: id })
-    })
-  } finally {
-    signal.removeEventListener('abort', onAbort)
-    // The listener for the error that cancelling causes is still there.
-    stream.cancel()
-  }
 }

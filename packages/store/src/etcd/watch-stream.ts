@@ -69,7 +69,7 @@ export class WatchStream implements Disposable {
     const endpoint = new EtcdEndpoint(url, tls, true)
     try {
       await endpoint.connect('Watch', connectTimeoutMs, signal)
-      const watch = new WatchStream(endpoint, endpoint.stream('Watch', 'watch', {}), clock, signal)
+      const watch = new WatchStream(endpoint, endpoint.stream('Watch', 'watch'), clock, signal)
       watch.#stream.write({
         create_request: { ...span, start_revision: String(fromRevision), progress_notify: true, fragment: true },
       })
