@@ -67,9 +67,10 @@ export async function recordEndlessKeys(keys: EndlessKeys, options: RecordOption
   const client = (): ClientOf<typeof EndlessLeaseServiceDefinition> =>
     clientOf(EndlessLeaseServiceDefinition, pool.channel(api.address))
   const call = { timeoutMs: ANSWER_MS_MAX, signal }
+  const poll = { ...call, isPeriodic: true }
   for (; ; await clock.sleep(ASK_EVERY_MS, signal)) {
     try {
-      const { wanted, recorded, revision } = await api.ask(() => client().getEndlessKeys({ nodeId, keyspace }, call))
+      const { wanted, recorded, revision } = await api.ask(() => client().getEndlessKeys({ nodeId, keyspace }, poll))
       if (!keys.narrow(wanted.map(fromWireSpan), recorded.map(fromWireSpan)) || !(await shorten())) continue
       await api.ask(() => client().setEndlessKeys({ nodeId, nodeEpoch: epoch(), keys: wanted, revision }, call))
       keys.grant(wanted.map(fromWireSpan))

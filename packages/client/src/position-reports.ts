@@ -56,7 +56,10 @@ export class PositionReports implements AsyncDisposable {
     const { pool, name: follower, life } = this.#options
     this.#told.add(server)
     await clientOf(MapServiceDefinition, pool.channel(server))
-      .reportPositions({ follower, life, positions, ended: false }, { timeoutMs: REPORT_MS_MAX, signal })
+      .reportPositions(
+        { follower, life, positions, ended: false },
+        { timeoutMs: REPORT_MS_MAX, signal, isPeriodic: true },
+      )
       .catch(() => {})
   }
 

@@ -25,7 +25,7 @@ import { noStorage } from './jobs/backup-storage.ts'
 import type { RunBackupTask } from './jobs/backup-storage.ts'
 import { leaseObjection } from './lease-objection.ts'
 import type { Feed } from './map/feed.ts'
-import { askLogPositions } from './nodes/node-positions.ts'
+import { askLogPositions, pollLogPositions } from './nodes/node-positions.ts'
 import { placesIn, RangeLoads } from './nodes/range-loads.ts'
 import { schemaGate } from './nodes/schema-gate.ts'
 import { regionProbes, silenceQuestions } from './region-probes.ts'
@@ -111,6 +111,7 @@ export function composeOperations(sources: OperationSources): Operations {
     lateRegions: () => authority.regions().flatMap((each) => (each.verdict === 'renewing' ? [] : each.region)),
     places: placesIn(regionSights(sources)),
     ask: (place, shards, signal) => askLogPositions(pool, place, shards, signal),
+    poll: (place, shards, signal) => pollLogPositions(pool, place, shards, signal),
     clock,
     wallMs,
     log: log.child({ component: 'loads' }),

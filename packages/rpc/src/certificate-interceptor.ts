@@ -7,6 +7,7 @@ import type { Identity } from '@meridian/topology'
 import { UNNAMED } from './access-control.ts'
 import type { CallGate } from './call-gate.ts'
 import { endAfter } from './connection-end.ts'
+import { PERIODIC_SUFFIX } from './definition.ts'
 import { toStatus } from './errors.ts'
 import type { Caller } from './service.ts'
 
@@ -16,8 +17,14 @@ type InterceptedCall = Parameters<ServerInterceptor>[1]
 const STANDARD = '/grpc.'
 const UNVOUCHED = 'is signed by the CA of another region or tier; issue one with: meridian certs issue'
 
+/** Who has made a call. */
+export interface Admission {
+  readonly certificate: Identity
+  readonly caller: Caller
+}
+
 /** Refuses a gRPC call before its message is read. @param callers gets who made each call, by the metadata that came with it */
-export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata, Caller>): ServerInterceptor {
+export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata, Admission>): ServerInterceptor {
   const connections = new WeakMap<ServerHttp2Session, Identity>()
 
   /** Reading a certificate takes longer than most calls, so it is read once for each connection. The connection ends with it. */
@@ -50,7 +57,7 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
     }
     if (path.startsWith(STANDARD)) return
     const caller = await gate.admit(path, certificate, { peer, headers })
-    if (caller !== undefined) callers.set(headers, caller)
+    if (caller !== undefined) callers.set(headers, { certificate, caller })
   }
 
   return ({ path }, call) =>
@@ -58,7 +65,7 @@ export function certificateInterceptor(gate: CallGate, callers: WeakMap<Metadata
       start: (next) => {
         next({
           onReceiveMetadata: (metadata, pass) => {
-            admit(path, call, metadata).then(
+            admit(path.replace(PERIODIC_SUFFIX, ''), call, metadata).then(
               () => pass(metadata),
               (error: unknown) => call.sendStatus(toStatus(error)),
             )

@@ -14,6 +14,11 @@ export interface UnaryOptions {
   readonly signal?: AbortSignal
   /** The caller is under the fault of a drill, so those that are cut off with it answer. */
   readonly isInside?: boolean
+  /**
+   * The caller repeats this call every few seconds, so it travels on a stream that stays open. The handler, its access checks
+   * and the errors are those of a unary call. The stream keeps the process alive until the channel is disposed, or for 30 s.
+   */
+  readonly isPeriodic?: boolean
   readonly forwarding?: Forwarding
 }
 

@@ -1,5 +1,5 @@
 import { Client, connectivityState, credentials, Metadata } from '@grpc/grpc-js'
-import type { ServiceError } from '@grpc/grpc-js'
+import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
 import { currentTrace, serverCheck, tracedFrom } from '@meridian/loop'
 import type { TlsIdentity } from '@meridian/loop'
@@ -8,7 +8,7 @@ import { hasRole, isProxied, MeridianError, ROLES } from '@meridian/topology'
 import type { Role } from '@meridian/topology'
 import type { Channel, Forwarding, StreamOptions, UnaryOptions } from './channel.ts'
 import { withAnswerLimits, withConnectLimits } from './connect-limit.ts'
-import { methodPath } from './definition.ts'
+import { methodPath, PERIODIC_SUFFIX } from './definition.ts'
 import type { MethodDefinition, RequestOf, ResponseOf, ServiceDefinition } from './definition.ts'
 import { fromServiceError } from './errors.ts'
 import { forwardingFor } from './forwarded.ts'
@@ -19,6 +19,7 @@ import {
   KEEPALIVE_TIMEOUT_MS,
   MESSAGE_BYTES_MAX,
 } from './limits.ts'
+import { PeriodicCalls } from './periodic-calls.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import { ACCESS_TOKEN_HEADER, FORWARDED_HEADER, INSIDE_HEADER, REASON_HEADER, TRACE_HEADER } from './headers.ts'
 import { tlsCredentials } from './tls-credentials.ts'
@@ -33,6 +34,7 @@ export class GrpcChannel implements Channel {
   readonly #via: Via
   /** Each connects only to a process with one of its roles. Most channels need one. */
   readonly #clients: { readonly roles: readonly Role[]; readonly client: Client }[] = []
+  readonly #periodic = new PeriodicCalls()
   #isClosed = false
   readonly #hlc: MessageClock | undefined
   readonly #login: Via['login']
@@ -101,6 +103,7 @@ export class GrpcChannel implements Channel {
     request: RequestOf<M>,
     options: UnaryOptions,
   ): Promise<ResponseOf<M>> {
+    if (this.#fitsStream(options)) return this.#onStream(service, method, request, options)
     const send = (metadata: Metadata): Promise<ResponseOf<M>> => {
       if (this.#via.reason) metadata.set(REASON_HEADER, Buffer.from(this.#via.reason))
       if (options.isInside === true) metadata.set(INSIDE_HEADER, '1')
@@ -116,6 +119,38 @@ export class GrpcChannel implements Channel {
     return login === undefined
       ? withConnectLimits(() => send(new Metadata()))
       : withLogin(login).then((metadata) => withConnectLimits(() => send(metadata)))
+  }
+
+  /** A stream has no metadata for a single request. */
+  #fitsStream({ isPeriodic, isInside, forwarding, signal }: UnaryOptions): boolean {
+    if (isPeriodic !== true || signal?.aborted === true) return false
+    return isInside !== true && (forwarding ?? this.#login ?? this.#via.reason ?? currentTrace()) === undefined
+  }
+
+  async #onStream<M extends MethodDefinition>(
+    service: ServiceDefinition,
+    method: M,
+    request: RequestOf<M>,
+    options: UnaryOptions,
+  ): Promise<ResponseOf<M>> {
+    const [path, untilMs] = [methodPath(service, method) + PERIODIC_SUFFIX, performance.now() + options.timeoutMs]
+    const open = (): ClientDuplexStream<unknown, unknown> =>
+      withConnectLimits(() =>
+        this.#clientFor(service).makeBidiStreamRequest(
+          path,
+          (message: unknown) => encodeMessage(method.requestType, message, this.#hlc),
+          (bytes: Buffer): unknown => decodeMessage(method.responseType, bytes, this.#hlc),
+        ),
+      )
+    try {
+      const response = await this.#periodic.ask(path, open, request, options)
+      // The decoder of this method has made it.
+      if (response !== undefined) return response as ResponseOf<M>
+    } catch (error) {
+      throw isServiceError(error) ? fromServiceError(error, this.address, this.#hlc) : error
+    }
+    const timeoutMs = Math.ceil(untilMs - performance.now())
+    return this.unary(service, method, request, { ...options, timeoutMs, isPeriodic: false })
   }
 
   #unary<M extends MethodDefinition>(
@@ -181,6 +216,7 @@ export class GrpcChannel implements Channel {
 
   [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true
+    this.#periodic.close()
     for (const { client } of this.#clients) client.close()
     return Promise.resolve()
   }

@@ -2,6 +2,7 @@ import type { Http2SecureServer, ServerHttp2Stream } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
 import type { Logger } from '@meridian/loop'
 import { identityIn, identityText } from '@meridian/topology'
+import { PERIODIC_SUFFIX } from './definition.ts'
 import { connectionName, limitHandshakes } from './handshake-limits.ts'
 import type { HandshakeLimits } from './handshake-limits.ts'
 
@@ -33,7 +34,7 @@ export const CONNECTION_LIMITS: ConnectionLimits = {
 }
 
 interface OpenCall {
-  /** Reflection sends requests as long as it likes. */
+  /** Reflection sends requests as long as it likes, and periodic calls until the server ends their stream. */
   readonly hasOneRequest: boolean
   receivedBytes: number
   waitedMs: number
@@ -91,7 +92,8 @@ export function limitConnections(server: Http2SecureServer, limits: ConnectionLi
 }
 
 function follow(connection: Connection, stream: ServerHttp2Stream, path: string): void {
-  const call = { hasOneRequest: !path.startsWith('/grpc.reflection.'), receivedBytes: 0, waitedMs: 0 }
+  const hasOneRequest = !path.startsWith('/grpc.reflection.') && !path.endsWith(PERIODIC_SUFFIX)
+  const call = { hasOneRequest, receivedBytes: 0, waitedMs: 0 }
   connection.idleMs = 0
   connection.calls.set(stream, call)
   // grpc-js has paused the stream by now, so this listener does not start it.

@@ -27,3 +27,6 @@ export type ResponseOf<M extends MethodDefinition> = M['responseType'] extends M
 export function methodPath(service: ServiceDefinition, method: MethodDefinition): string {
   return `/${service.fullName}/${method.name}`
 }
+
+/** Follows the path of a unary method in the path of the stream for its periodic calls. No name in a proto file has a dash. */
+export const PERIODIC_SUFFIX = '-periodic'

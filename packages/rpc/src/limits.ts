@@ -11,3 +11,7 @@ export const KEEPALIVE_MS = 5000
 export const KEEPALIVE_TIMEOUT_MS = 2000
 /** A server asks a silent caller after this time whether it is there, and waits as long for the answer. */
 export const SERVER_KEEPALIVE_MS = 30_000
+/** A caller begins periodic calls on one stream for this long, ms. That is less than a connection lasts after its farewell. */
+export const PERIODIC_REUSE_MS = 25_000
+/** A server ends such a stream after this time, ms. */
+export const PERIODIC_LIFE_MS = 30_000

@@ -5,17 +5,20 @@ import { experimental, Server, ServerCredentials } from '@grpc/grpc-js'
 import type {
   Metadata,
   sendUnaryData,
+  ServerDuplexStream,
   ServerUnaryCall,
   ServerWritableStream,
   UntypedServiceImplementation,
 } from '@grpc/grpc-js'
 import type { MessageClock } from '@meridian/hlc'
+import { LinkedAbort } from '@meridian/loop'
 import { hostOf, MeridianError } from '@meridian/topology'
 import { CallGate } from './call-gate.ts'
 import { certificateInterceptor } from './certificate-interceptor.ts'
+import type { Admission } from './certificate-interceptor.ts'
 import { CONNECTION_LIMITS, limitConnections } from './connection-limits.ts'
 import { CutShort, cutShort } from './cut-short.ts'
-import { methodPath } from './definition.ts'
+import { methodPath, PERIODIC_SUFFIX } from './definition.ts'
 import type { MethodDefinition } from './definition.ts'
 import { toStatus } from './errors.ts'
 import {
@@ -26,22 +29,26 @@ import {
   SERVER_KEEPALIVE_MS,
 } from './limits.ts'
 import { healthService } from './health.ts'
+import { answerPeriodically } from './periodic-answers.ts'
 import { addReflection } from './reflection.ts'
-import type { Caller, Service } from './service.ts'
+import type { Service } from './service.ts'
 import { decodeMessage, encodeMessage } from './stamped-message.ts'
 import type { RpcServer, ServeOptions } from './transport.ts'
 
 interface Serving {
   readonly gate: CallGate
-  readonly callers: WeakMap<Metadata, Caller>
+  readonly callers: WeakMap<Metadata, Admission>
   readonly hlc: MessageClock | undefined
+  /** Aborts when the server takes no more calls. */
+  readonly draining: AbortSignal
+  /** Aborts when it no longer waits for the running ones. */
   readonly closing: AbortSignal
 }
 
 /** @throws MeridianError PORT_IN_USE when the address cannot be bound */
 export async function serve(options: ServeOptions): Promise<RpcServer> {
   const gate = new CallGate(options)
-  const callers = new WeakMap<Metadata, Caller>()
+  const callers = new WeakMap<Metadata, Admission>()
   const server = new Server({
     ...(options.tls === undefined ? {} : { interceptors: [certificateInterceptor(gate, callers)] }),
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
@@ -53,11 +60,12 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
     'grpc.keepalive_time_ms': SERVER_KEEPALIVE_MS,
     'grpc.keepalive_timeout_ms': SERVER_KEEPALIVE_MS,
   })
-  const closing = new AbortController()
-  // Every running call adds a listener to it.
-  setMaxListeners(0, closing.signal)
+  const [draining, closing] = [new AbortController(), new AbortController()]
+  // Running calls add listeners to them.
+  setMaxListeners(0, draining.signal, closing.signal)
+  const serving = { gate, callers, hlc: options.hlc, draining: draining.signal, closing: closing.signal }
   for (const service of gate.services) {
-    const { definitions, implementation } = bind(service, { gate, callers, hlc: options.hlc, closing: closing.signal })
+    const { definitions, implementation } = bind(service, serving)
     server.addService(definitions, implementation)
   }
   const names = gate.services.map((service) => service.definition.fullName)
@@ -76,9 +84,12 @@ export async function serve(options: ServeOptions): Promise<RpcServer> {
   return {
     address: `${hostOf(options.listen)}:${port}`,
     gate,
-    setServing: (serving) => health.setServing(serving),
+    setServing: (isServing) => health.setServing(isServing),
     [Symbol.asyncDispose]: () =>
-      (closed ??= drain(server, closing, options.drainMs ?? 2000, () => health.setServing(false))),
+      (closed ??= drain(server, closing, options.drainMs ?? 2000, () => {
+        health.setServing(false)
+        draining.abort()
+      })),
   }
 }
 
@@ -144,6 +155,15 @@ function bind({ definition }: Service, serving: Serving) {
       ? (call: ServerWritableStream<unknown, unknown>) => void answerStream(call, path, serving)
       : (call: ServerUnaryCall<unknown, unknown>, reply: sendUnaryData<unknown>) =>
           void answerUnary(call, reply, path, serving)
+    if (method.responseStream) continue
+    const periodic = name + PERIODIC_SUFFIX
+    definitions[periodic] = {
+      ...definitions[name],
+      path: path + PERIODIC_SUFFIX,
+      requestStream: true,
+      responseStream: true,
+    }
+    implementation[periodic] = (call: ServerDuplexStream<unknown, unknown>) => void answerPeriodic(call, path, serving)
   }
   // The definition type of grpc-js, built field by field above.
   return { definitions: definitions as Parameters<Server['addService']>[0], implementation }
@@ -167,11 +187,28 @@ async function answerUnary(
   using cut = new CutShort(call, closing)
   const { metadata: headers } = call
   try {
-    const admitted = { caller: callers.get(headers), headers, peer: call.getPeer(), signal: cut.signal }
+    const admitted = { caller: callers.get(headers)?.caller, headers, peer: call.getPeer(), signal: cut.signal }
     reply(null, await gate.unary(path, call.request, admitted))
   } catch (error) {
     reply(toStatus(error, hlc))
   }
+}
+
+async function answerPeriodic(
+  call: ServerDuplexStream<unknown, unknown>,
+  path: string,
+  { gate, callers, hlc, draining, closing }: Serving,
+): Promise<void> {
+  using cut = new CutShort(call, closing)
+  const visit = { headers: call.metadata, peer: call.getPeer() }
+  const certificate = callers.get(call.metadata)?.certificate
+  const answer = async (request: unknown): Promise<unknown> => {
+    using own = new LinkedAbort(cut.signal)
+    // Each request counts against the caller's rate, and a role may have been revoked since the stream began.
+    const caller = await gate.admit(path, certificate, visit)
+    return await gate.unary(path, request, { ...visit, caller, signal: own.signal })
+  }
+  await answerPeriodically(call, { answer, statusOf: (error) => toStatus(error, hlc), draining })
 }
 
 async function answerStream(
@@ -182,7 +219,7 @@ async function answerStream(
   using cut = new CutShort(call, closing)
   const [{ signal }, headers] = [cut, call.metadata]
   try {
-    const admitted = { caller: callers.get(headers), headers, peer: call.getPeer(), signal }
+    const admitted = { caller: callers.get(headers)?.caller, headers, peer: call.getPeer(), signal }
     for await (const response of gate.stream(path, call.request, admitted)) {
       if (signal.aborted) break
       if (!call.write(response)) await drained(call, signal)

@@ -10,7 +10,7 @@ import { loadTopology, splitHostPort } from '@meridian/deploy'
 import { initCerts, issueCerts, issueClient, LOOPBACK_HOSTS } from '@meridian/deploy/certs'
 import { aborted, silentLogger, TlsIdentity } from '@meridian/loop'
 import { MapServiceDefinition } from '@meridian/protocol'
-import { CONNECTION_LIMITS, GrpcChannel, implement, isServing, serve } from '@meridian/rpc'
+import { clientOf, CONNECTION_LIMITS, GrpcChannel, implement, isServing, serve } from '@meridian/rpc'
 import type { ConnectionLimits } from '@meridian/rpc'
 import { freePort, tempDir, waitFor } from '@meridian/testkit'
 import { nodeId } from '@meridian/topology'
@@ -82,6 +82,7 @@ async function start(limits: Partial<ConnectionLimits> = {}, refusal?: string) {
   return {
     address,
     reached,
+    refuse: (why: string) => void (refusal = why),
     servesAlice: () => isServing(opened.use(new GrpcChannel(address, { tls: alice })), 20_000),
     connectThief: () => {
       const session = connect(`https://${address}`, thief.pems).on('error', () => {})
@@ -104,6 +105,19 @@ function stranger(address: string, localAddress = '127.0.0.2') {
   opened.defer(() => void socket.destroy())
   return socket.resume()
 }
+
+it('a stream of periodic calls may stay open, but each of them needs the role', async () => {
+  const { address, reached, refuse } = await start()
+  const map = clientOf(MapServiceDefinition, opened.use(new GrpcChannel(address, { tls: alice })))
+  const request = { follower: 'alice', life: '1', positions: [], ended: false }
+  const report = () => map.reportPositions(request, { timeoutMs: 20_000, isPeriodic: true })
+  await report()
+  vi.advanceTimersByTime(messageMs + lookEveryMs)
+  expect(reached).toEqual([])
+  refuse('the role was revoked')
+  await expect(report(), 'on the open stream').rejects.toMatchObject({ code: 'FORBIDDEN' })
+  await expect(report(), 'on a new one').rejects.toMatchObject({ code: 'FORBIDDEN' })
+})
 
 it('a stranger keeps only some connections, and others are served', async () => {
   const { address, servesAlice } = await start()

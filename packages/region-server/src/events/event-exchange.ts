@@ -121,7 +121,7 @@ export class EventExchange {
       const only = confinement.has(region) ? regionalLogName(region) : ''
       const version = last?.page.more === false ? last.page.version : 0n
       const request = { after: new Cursor(events.all).id, only, version }
-      const call = { timeoutMs: ANSWER_MS + (version === 0n ? 0 : HOLD_MS), signal }
+      const call = { timeoutMs: ANSWER_MS + (version === 0n ? 0 : HOLD_MS), signal, isPeriodic: version !== 0n }
       const servers = last === undefined ? (globalView.regions.get(region)?.servers ?? []) : [last.address]
       last = undefined
       try {

@@ -33,6 +33,17 @@ export async function askLogPositions(
   return (await client.getPositions({ ...request, compareFor }, { timeoutMs: ASKED_MS_MAX, signal })).positions
 }
 
+/** Like `askLogPositions`, for a node that is asked every few seconds. */
+export async function pollLogPositions(
+  pool: Pick<ChannelPool, 'channel'>,
+  address: string,
+  shards: readonly ShardId[],
+  signal: AbortSignal,
+): Promise<readonly WirePosition[]> {
+  const call = { timeoutMs: ASKED_MS_MAX, signal, isPeriodic: true }
+  return (await shardClient(pool.channel(address)).getPositions({ shardIds: [...shards] }, call)).positions
+}
+
 /** Whether the leader of a shard here reports that it serves. @throws MeridianError if it does not answer */
 export async function leaderServes(
   positions: ReplicaPositions,

@@ -70,6 +70,8 @@ export interface RangeLoadsOptions {
   readonly ranges: () => readonly RangeDescriptor[]
   readonly places: (range: RangeDescriptor) => RangePlaces | undefined
   readonly ask: (address: string, shards: readonly ShardId[], signal: AbortSignal) => Promise<readonly LogPosition[]>
+  /** Replaces `ask` for ranges of named pools. Those have few nodes, so each round asks the same ones. */
+  readonly poll?: RangeLoadsOptions['ask']
   /** Regions whose ranges may be taken over soon. */
   readonly lateRegions?: () => readonly RegionId[]
   readonly clock: Clock
@@ -221,7 +223,8 @@ export class RangeLoads {
   }
 
   async #hear(places: readonly RangePlaces[], signal: AbortSignal): Promise<Heard> {
-    const { clock, ask, log } = this.#options
+    const { clock, poll, log } = this.#options
+    const ask = poll !== undefined && places.every(({ isPooled }) => isPooled === true) ? poll : this.#options.ask
     const heard = new Map<string, Map<string, LogPosition>>()
     const questions = [...asked(places)].map(async ([address, shards]) => {
       const told = new Map<string, LogPosition>()

@@ -51,7 +51,7 @@ export async function collectDemand(
   const ask = async (address: string): Promise<void> => {
     try {
       const client = clientOf(TaxServiceDefinition, pool.channel(address))
-      const { rows } = await client.getTax({}, { timeoutMs: ANSWER_MS_MAX, signal })
+      const { rows } = await client.getTax({}, { timeoutMs: ANSWER_MS_MAX, signal, isPeriodic: true })
       surplus.told(address, surplusOf(rows))
       const now = demandOf(rows)
       const before = counted.get(address)

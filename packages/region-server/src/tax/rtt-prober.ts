@@ -53,7 +53,7 @@ export interface ClockOffset {
 const hasSettled = (summary: RttSummary | undefined): boolean => (summary?.samples ?? 0) >= FIRST_SAMPLES
 
 /**
- * Measures the round trips to one server of each other region, by small unary calls on the existing connections. It
+ * Measures the round trips to one server of each other region, by small calls on the existing connections. It
  * also asks these servers for their measurements, so that every server knows the whole matrix. The first answer on a
  * connection is ignored, because it includes the time to connect.
  *
@@ -166,7 +166,10 @@ export class RttProber {
     const client = clientOf(ProbeServiceDefinition, pool.channel(address))
     const sentUs = wallUs()
     const sentMs = clock.nowMs()
-    const answer = await client.probe({ source: region, sentUs }, { timeoutMs: ANSWER_MS_MAX, signal })
+    const answer = await client.probe(
+      { source: region, sentUs },
+      { timeoutMs: ANSWER_MS_MAX, signal, isPeriodic: true },
+    )
     const atMs = clock.nowMs()
     if (answer.region !== target) {
       throw new MeridianError('CONFIG_INVALID', `${address} is of region ${answer.region}, not of ${target}`)
@@ -183,7 +186,7 @@ export class RttProber {
       if (server === undefined) return
       try {
         const client = clientOf(TaxServiceDefinition, pool.channel(server))
-        const { rtts } = await client.getRtt({}, { timeoutMs: ANSWER_MS_MAX, signal })
+        const { rtts } = await client.getRtt({}, { timeoutMs: ANSWER_MS_MAX, signal, isPeriodic: true })
         for (const { source, target, ageMs, ...figures } of rtts) {
           // Measurements of others do not replace those of this server.
           if (source !== region) this.matrix.put(source, target, { ...figures, ageMs: Number(ageMs) })

@@ -1,0 +1,48 @@
+import type { ServerDuplexStream, StatusObject } from '@grpc/grpc-js'
+import { PERIODIC_LIFE_MS } from './limits.ts'
+
+interface PeriodicHandler {
+  /** Answers one request as if it were a unary call. */
+  readonly answer: (request: unknown) => Promise<unknown>
+  readonly statusOf: (error: unknown) => StatusObject
+  /** Aborts when the server takes no more calls. */
+  readonly draining: AbortSignal
+}
+
+/**
+ * Answers the requests of a stream of periodic calls, one at a time, and resolves when the stream has ended. The first error
+ * ends it. It ends without an error only between two requests, so the caller knows that a request without an answer had no effect.
+ */
+export async function answerPeriodically(
+  call: ServerDuplexStream<unknown, unknown>,
+  { answer, statusOf, draining }: PeriodicHandler,
+): Promise<void> {
+  let isOver = draining.aborted
+  let wake = (): void => {}
+  const end = (): void => {
+    isOver = true
+    wake()
+  }
+  for (const event of ['readable', 'drain']) call.on(event, () => wake())
+  for (const event of ['end', 'cancelled']) call.on(event, end)
+  draining.addEventListener('abort', end)
+  const old = setTimeout(end, PERIODIC_LIFE_MS).unref()
+  try {
+    while (!isOver && !call.cancelled) {
+      const request: unknown = call.writableNeedDrain ? null : call.read()
+      if (request !== null) call.write(await answer(request))
+      else {
+        const woken = Promise.withResolvers<void>()
+        wake = woken.resolve
+        await woken.promise
+      }
+    }
+    call.end()
+  } catch (error) {
+    const status = statusOf(error)
+    call.emit('error', Object.assign(new Error(status.details), status))
+  } finally {
+    clearTimeout(old)
+    draining.removeEventListener('abort', end)
+  }
+}
