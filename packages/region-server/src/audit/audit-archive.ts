@@ -13,6 +13,7 @@ import {
 import type { ChainEnd } from '@meridian/topology'
 import { missingRecords } from './missing-records.ts'
 import type { Copied, Missing } from './missing-records.ts'
+import { RecentRecords } from './recent-records.ts'
 
 /** Pause between a new record and its copy, ms. So a copy does not compete with the changes, and takes several at once. */
 const COPY_AFTER_MS = 1000
@@ -94,6 +95,7 @@ export class AuditArchive {
   /** Copies new records until `signal` aborts. */
   async run(signal: AbortSignal, report?: DutyReport): Promise<void> {
     const { mirror, clock, log } = this.#options
+    using recent = new RecentRecords(mirror)
     let isDue = true
     const unsubscribe = mirror.subscribe(({ changes }) => {
       if (!changes.some(({ key }) => key === AUDIT_KEY)) return
@@ -114,7 +116,7 @@ export class AuditArchive {
         if (signal.aborted) return
         isDue = false
         try {
-          await this.copy('local', signal)
+          await this.copy('local', signal, recent)
           report?.worked()
         } catch (error) {
           if (signal.aborted) return
@@ -131,9 +133,9 @@ export class AuditArchive {
     }
   }
 
-  /** Copies what the store has now. @throws errors of the store and of the disk */
-  copy(consistency: 'local' | 'linearizable', signal: AbortSignal): Promise<void> {
-    const copying = this.#copying.catch(() => {}).then(() => this.#copy(consistency, signal))
+  /** Copies what the store has now, or what `recent` has if that is complete. @throws errors of the store and of the disk */
+  copy(consistency: 'local' | 'linearizable', signal: AbortSignal, recent?: RecentRecords): Promise<void> {
+    const copying = this.#copying.catch(() => {}).then(() => this.#copy(consistency, signal, recent))
     this.#copying = copying
     return copying
   }
@@ -164,10 +166,12 @@ export class AuditArchive {
     return file
   }
 
-  async #copy(consistency: 'local' | 'linearizable', signal: AbortSignal): Promise<void> {
+  async #copy(consistency: 'local' | 'linearizable', signal: AbortSignal, recent?: RecentRecords): Promise<void> {
     try {
       const file = await this.#opened()
-      await this.#copyMissing(file, await missingRecords(this.#options.store, this.#copied, consistency, signal))
+      const missing =
+        recent?.after(this.#copied) ?? (await missingRecords(this.#options.store, this.#copied, consistency, signal))
+      await this.#copyMissing(file, missing)
       this.#failsSinceMs = undefined
     } catch (error) {
       if (!signal.aborted) this.#failsSinceMs ??= this.#options.clock.nowMs()

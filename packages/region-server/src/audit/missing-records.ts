@@ -16,7 +16,7 @@ export interface Copied {
 
 export interface Missing {
   /** The oldest first. */
-  readonly records: readonly StoreRecord[]
+  readonly records: readonly Pick<StoreRecord, 'value' | 'modRevision'>[]
   /** Older ones may be missing. */
   readonly gap: boolean
 }

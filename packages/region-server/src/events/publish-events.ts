@@ -5,6 +5,7 @@ import type { Mirror } from '@meridian/store/mirror'
 import { AUDIT_KEY, isMeridianError } from '@meridian/topology'
 import type { AuditRecord } from '@meridian/topology'
 import { missingRecords } from '../audit/missing-records.ts'
+import { RecentRecords } from '../audit/recent-records.ts'
 import { appended, numbered } from './append-events.ts'
 import { deriveEvents } from './derive-events.ts'
 import type { EventLog } from './event-log.ts'
@@ -89,6 +90,7 @@ class Publisher {
   async run(signal: AbortSignal, worked: () => void): Promise<void> {
     const { source, clock } = this.#options
     await this.#checkHistory(signal)
+    using recent = new RecentRecords(source.mirror)
     const pause = new InterruptibleSleep(clock)
     const isBehind = (): boolean => (source.mirror.get(AUDIT_KEY)?.modRevision ?? 0n) > (this.#read ?? 0n)
     const unsubscribe = source.mirror.subscribe(() => {
@@ -98,7 +100,7 @@ class Publisher {
       for (;;) {
         if (isBehind()) {
           await clock.sleep(GATHER_MS, signal)
-          if (!(await this.#readRecords(signal))) return
+          if (!(await this.#readRecords(recent, signal))) return
         }
         if (clock.nowMs() >= this.#dueMs() && !(await this.#commit(signal))) return
         worked()
@@ -129,10 +131,10 @@ class Publisher {
   }
 
   /** @returns false if a commit was refused */
-  async #readRecords(signal: AbortSignal): Promise<boolean> {
+  async #readRecords(recent: RecentRecords, signal: AbortSignal): Promise<boolean> {
     const { source, clock } = this.#options
     const last = this.#read === undefined ? undefined : { revision: this.#read, text: '', isInStore: true }
-    const { records, gap } = await missingRecords(source.store, last, 'local', signal)
+    const { records, gap } = recent.after(last) ?? (await missingRecords(source.store, last, 'local', signal))
     if (gap && last !== undefined) this.#lose('the store dropped its history before they were published')
     for (const { value, modRevision } of records) {
       for (const event of this.#derive(value)) this.#pending.add(event)
