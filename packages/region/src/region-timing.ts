@@ -10,7 +10,7 @@ export interface LargeRegionLimits {
 export interface RegionTiming extends LargeRegionLimits {
   /** At most one commit of renewals per period. */
   readonly renewalPeriodMs: number
-  /** Longest pause between rounds of the controller while a node is late or a range needs work. Each round is one linearizable read of E. */
+  /** Longest pause between rounds of the controller while a node is late or a range needs work. A round after such a pause is one linearizable read of E. */
   readonly probeEveryMs: number
   /** The silence of nodes counts only while the gaps between linearizable reads of E are not longer than this. */
   readonly storeGapMsMax: number

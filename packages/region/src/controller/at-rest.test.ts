@@ -16,3 +16,16 @@ it('a controller at rest reads the renewals rarely, and still notices a silent n
   await rig.pass(NODE_WAIT_MS + 600)
   expect(view.nodes.get(node.id)?.node.status).toBe('down')
 })
+
+it('a controller opens a range without reading the renewals again', async () => {
+  await using rig = new Rig()
+  const { store, view } = await rig.server('s1')
+  await rig.join('a@z1 b@z2 c@z3')
+  await rig.pass(4000)
+  using list = vi.spyOn(store, 'list')
+  while (list.mock.calls.length === 0) await rig.pass(50)
+  list.mockClear()
+  await rig.open('1:-')
+  expect(view.pages.size).toBe(1)
+  expect(list).not.toHaveBeenCalled()
+})

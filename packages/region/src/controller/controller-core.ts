@@ -110,6 +110,8 @@ export type ControllerEvent =
       readonly lost?: readonly LostLife[]
       readonly world: RegionWorld
     }
+  /** Ranges or pages have changed. The renewals were not read again, so no node is declared dead. */
+  | { readonly kind: 'changed'; readonly nowMs: number; readonly world: RegionWorld }
   /** A request to E failed, so silence measured before it proves nothing. */
   | { readonly kind: 'troubled' }
   /** A renewal reported the revision that its node has applied. */
@@ -175,6 +177,8 @@ export function step(
     }
     case 'observed':
       return observed(state, event)
+    case 'changed':
+      return planned(advanced(state, event.world, event.nowMs), event.world, event.nowMs)
     case 'troubled':
       return [{ ...state, provenMs: undefined }, []]
     case 'reported': {
@@ -208,21 +212,7 @@ function observed(
   const nodeWaitMs = waitMsOf(renewals?.leaseMs ?? UNRECORDED_LEASE_MS)
   const nodes = nodesById(world.nodes)
   watches.observe(world.nodes, renewals, nowMs, restart)
-  const seen: ControllerState = {
-    ...before,
-    nodeWaitMs,
-    provenMs: nowMs,
-    raftTerm,
-    nodes,
-    past: before.past !== undefined && nowMs - before.past.sinceMs < nodeWaitMs ? before.past : undefined,
-    pagelessMs: since(before.pagelessMs, pagelessOf(before.region, world), nowMs),
-    unfollowedMs: since(before.unfollowedMs, unfollowedOf(before.region, world), nowMs),
-  }
-  const holds = stillHeld(seen, world, nowMs)
-  const tokens = tokensOf(world, seen.leaderRequests)
-  const leaderRequests = new Map(
-    [...seen.leaderRequests].filter(([shard, { token }]) => compareTokens(tokens.get(shard) ?? token, token) <= 0),
-  )
+  const seen = advanced({ ...before, nodeWaitMs, provenMs: nowMs, raftTerm }, world, nowMs)
 
   const late = watches.overdue(nowMs, nodeWaitMs).flatMap((id) => nodes.get(id) ?? [])
   const [brake, silent] = braked(before.brake, {
@@ -245,7 +235,7 @@ function observed(
           isFree: (life) => seen.leaseUse.isFree(life, nowMs, nodeWaitMs),
         })
   const fallen = [...brake.fallen, ...early.map(({ zone }) => ({ atMs: nowMs, zone }))]
-  const state: ControllerState = { ...seen, brake: { ...brake, fallen }, holds, leaderRequests }
+  const state: ControllerState = { ...seen, brake: { ...brake, fallen } }
   const dead = [...silent, ...early.map(({ nodeId }) => nodeId)]
   if (dead.length > 0) {
     // The next round changes the pages. It needs the node epochs that this transaction writes.
@@ -256,6 +246,32 @@ function observed(
       [{ kind: 'expire-nodes', lives, renewalsRevision: event.renewalsRevision, isEarly: early.length > 0 }],
     ]
   }
+  return planned(state, world, nowMs)
+}
+
+/** Begins and ends the waits of shards and ranges. */
+function advanced(before: ControllerState, world: RegionWorld, nowMs: number): ControllerState {
+  const seen: ControllerState = {
+    ...before,
+    nodes: nodesById(world.nodes),
+    past: before.past !== undefined && nowMs - before.past.sinceMs < before.nodeWaitMs ? before.past : undefined,
+    pagelessMs: since(before.pagelessMs, pagelessOf(before.region, world), nowMs),
+    unfollowedMs: since(before.unfollowedMs, unfollowedOf(before.region, world), nowMs),
+  }
+  const tokens = tokensOf(world, seen.leaderRequests)
+  const leaderRequests = new Map(
+    [...seen.leaderRequests].filter(([shard, { token }]) => compareTokens(tokens.get(shard) ?? token, token) <= 0),
+  )
+  return { ...seen, holds: stillHeld(seen, world, nowMs), leaderRequests }
+}
+
+function planned(
+  state: ControllerState,
+  world: RegionWorld,
+  nowMs: number,
+): readonly [ControllerState, readonly ControllerEffect[]] {
+  const { timing, leaderRequests } = state
+  const tokens = tokensOf(world, leaderRequests)
   const vacant = [...leaderRequests].filter(([shard, { token }]) => isAt(tokens, shard, token))
   const plan = planPages({
     ...world,

@@ -72,8 +72,16 @@ export interface ControllerTermOptions {
   readonly sideDuties?: SideDuties
 }
 
+interface ReadRenewals {
+  readonly raftTerm: bigint
+  readonly renewals: ReturnType<typeof decodeRenewals> | undefined
+  readonly renewalsRevision: Revision
+}
+
+/** A round for more ranges than this always reads the renewals. */
+const FEW_RANGES_MAX = 8
 const STORE_RETRY = { delayMsMin: 50, delayMsMax: 1000 }
-/** Of `storeGapMsMax`: the longest pause between rounds at rest. The remainder is for the read. */
+/** Of `storeGapMsMax`: the longest pause between reads at rest. The remainder is for the read. */
 const RESTING_SHARE = 0.75
 /** Time limit for an answer of G. The request is repeated later. */
 const GLOBAL_MS_MAX = 10_000
@@ -103,6 +111,8 @@ export class ControllerTerm implements AsyncDisposable {
   #changed = false
   /** G changed since the last plan was made. */
   #moved = false
+  /** A renewal was committed, or the record of a node changed, since the last read of the renewals began. */
+  #haveNodesChanged = false
   readonly #asking = new Set<string>()
 
   constructor(options: ControllerTermOptions) {
@@ -166,6 +176,7 @@ export class ControllerTerm implements AsyncDisposable {
       onCommit: (tookMs) => {
         onRenewals?.(tookMs)
         // Silence counts from the round that first read a renewal, so start one now.
+        this.#haveNodesChanged = true
         this.#ring()
       },
     })
@@ -248,6 +259,7 @@ export class ControllerTerm implements AsyncDisposable {
         if (event.removals.length > 0) this.#tell({ kind: 'removed', nowMs: clock.nowMs(), removals: event.removals })
         for (const removal of event.removals) this.#noteRemoval(removal)
         this.#agenda.viewChanged(event)
+        this.#haveNodesChanged ||= event.nodes.length > 0
         if (event.pages.length > 0 || event.nodes.length > 0) ring()
       }),
       ranges.subscribe((ids) => {
@@ -293,10 +305,12 @@ export class ControllerTerm implements AsyncDisposable {
   /** Time until the next round if nothing changes: short enough to notice at once that a node was silent for W_N. */
   #nextLookInMs(): number {
     const { clock, timing } = this.#options
-    const [{ watches, nodeWaitMs }, nowMs] = [this.#state, clock.nowMs()]
+    const [{ watches, nodeWaitMs, provenMs }, nowMs] = [this.#state, clock.nowMs()]
     // At rest, the commits of renewals start enough rounds.
     const isAtRest = this.#agenda.isEmpty && watches.overdue(nowMs, nodeWaitMs / 2).length === 0
-    const mostMs = isAtRest ? Math.max(timing.probeEveryMs, RESTING_SHARE * timing.storeGapMsMax) : timing.probeEveryMs
+    const readEveryMs = Math.max(timing.probeEveryMs, RESTING_SHARE * timing.storeGapMsMax)
+    const readInMs = Math.max(0, (provenMs ?? nowMs) + readEveryMs - nowMs)
+    const mostMs = isAtRest ? readInMs : Math.min(readInMs, timing.probeEveryMs)
     return Math.ceil(watches.overdueInMs(nowMs, nodeWaitMs, mostMs))
   }
 
@@ -314,10 +328,61 @@ export class ControllerTerm implements AsyncDisposable {
     }
   }
 
-  /** One round: reads E, decides, performs the effects. @returns whether there may be more to do at once */
+  /** One round: reads E if it has to, decides, performs the effects. @returns whether there may be more to do at once */
   async #look(signal: AbortSignal): Promise<boolean> {
+    const needsRead = this.#needsRead()
     this.#changed = false
-    const { store, view, clock } = this.#options
+    const { clock } = this.#options
+    const read = needsRead ? await this.#readRenewals(signal) : undefined
+    this.#moved = false
+    const beganMs = clock.nowMs()
+    const sight = { nowMs: beganMs, world: this.#world() }
+    const effects = this.#tell(
+      read === undefined
+        ? { kind: 'changed', ...sight }
+        : {
+            kind: 'observed',
+            ...sight,
+            ...read,
+            renewals: this.#batcher.counts.seen(read.renewals),
+            lost: this.probes.lost,
+          },
+    )
+    // A plan is carried out for at least as long as it took to make. Otherwise frequent changes of G would leave time only to plan.
+    const keptUntilMs = 2 * clock.nowMs() - beganMs
+    let changed = false
+    for (const effect of effects) {
+      // G changed, and client writes may wait for the change. So start a new round, which plans the other work again.
+      const yields = effect.kind === 'write-pages' && effect.txn.purpose !== PAGE_PURPOSES[0]
+      if (yields && this.#moved && clock.nowMs() >= keptUntilMs) return true
+      changed = (await this.#perform(effect, signal)) || changed
+    }
+    return changed
+  }
+
+  /**
+   * Only decisions about silence need the renewals. So a change of a few ranges is planned at once, while all nodes renew in time.
+   * With many ranges, the wait for the read gathers changes for one plan, and lets the server do other work.
+   */
+  #needsRead(): boolean {
+    const { provenMs, watches, nodeWaitMs } = this.#state
+    const { clock, timing } = this.#options
+    const nowMs = clock.nowMs()
+    return (
+      !this.#changed ||
+      this.#haveNodesChanged ||
+      provenMs === undefined ||
+      // The other half is for the commits of this round.
+      nowMs - provenMs >= timing.storeGapMsMax / 2 ||
+      this.#agenda.size > FEW_RANGES_MAX ||
+      this.probes.lost.length > 0 ||
+      watches.overdue(nowMs, nodeWaitMs / 2).length > 0
+    )
+  }
+
+  async #readRenewals(signal: AbortSignal): Promise<ReadRenewals> {
+    const { store, view } = this.#options
+    this.#haveNodesChanged = false
     const { records, raftTerm } = await store.list(RENEWALS_KEY, { signal })
     const stored = records.find(({ key }) => key === RENEWALS_KEY)
     const unreadable = new UnreadableRecords()
@@ -330,27 +395,7 @@ export class ControllerTerm implements AsyncDisposable {
     const [why] = unreadable.reasons.values()
     // Until the next renewal has written the record anew, nobody knows which nodes are silent.
     if (why !== undefined) throw new MeridianError('UNAVAILABLE', why)
-    this.#moved = false
-    const beganMs = clock.nowMs()
-    const effects = this.#tell({
-      kind: 'observed',
-      nowMs: beganMs,
-      raftTerm,
-      renewals: this.#batcher.counts.seen(renewals),
-      renewalsRevision: stored?.modRevision ?? (0n as Revision),
-      lost: this.probes.lost,
-      world: this.#world(),
-    })
-    // A plan is carried out for at least as long as it took to make. Otherwise frequent changes of G would leave time only to plan.
-    const keptUntilMs = 2 * clock.nowMs() - beganMs
-    let changed = false
-    for (const effect of effects) {
-      // G changed, and client writes may wait for the change. So start a new round, which plans the other work again.
-      const yields = effect.kind === 'write-pages' && effect.txn.purpose !== PAGE_PURPOSES[0]
-      if (yields && this.#moved && clock.nowMs() >= keptUntilMs) return true
-      changed = (await this.#perform(effect, signal)) || changed
-    }
-    return changed
+    return { raftTerm, renewals, renewalsRevision: stored?.modRevision ?? (0n as Revision) }
   }
 
   async #perform(effect: ControllerEffect, signal: AbortSignal): Promise<boolean> {

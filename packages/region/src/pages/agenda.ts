@@ -31,6 +31,11 @@ export class Agenda {
     return this.#open.size === 0
   }
 
+  /** The number of ranges to look at. */
+  get size(): number {
+    return this.#open.size
+  }
+
   /** G or another region changed these ranges. Undefined: any of them. */
   note(ids: Iterable<RangeId> | undefined): void {
     const { view, ranges } = this.#sources
