@@ -2,21 +2,29 @@ import type { MeridianClient } from '@meridian/client'
 import type { Txn } from '@meridian/store'
 import { EMPTY_KEY, keyOfText, operationId, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { KEYSPACE, PROFILES } from './cluster/plan.ts'
 import { SimCluster } from './cluster/sim-cluster.ts'
 import { Processes } from './cluster/start.ts'
 import { forgettableSignals } from './kernel/forgettable-signals.ts'
 import { REGIONS, rttMs } from './net/geography.ts'
+import { SimChannel } from './net/sim-channel.ts'
+import { SimStore } from './store/sim-store.ts'
 import { waitsOf } from './waits.ts'
 
 // Counts in virtual time, which no load can change. Raise a budget only for work that is worth its time.
 
 /** Transactions that are sent to the global tier, and to the regional ones. Renewals count only in the idle minute. */
 const BUDGETS = {
-  idleMinute: { global: 93, regional: 365, bytes: 45_000 },
+  idleMinute: { global: 93, regional: 280, bytes: 45_000 },
   transfer: { global: 6, regional: 3 },
   takeover: { global: 3, regional: 1 },
+}
+
+/** Reads and status calls to both tiers, and calls between our processes that need a gRPC request of their own. */
+const REQUESTS = {
+  idleMinute: { store: 690, calls: 495 },
+  transfer: { store: 50 },
 }
 
 /** The global leader is in the first. */
@@ -97,10 +105,24 @@ it('a transfer or a merge pauses writes for two round trips and one global commi
   expect(await mergePause(), 'a merge').toBeLessThan(mostMs)
 })
 
-it('an idle minute, a transfer and a takeover stay within their commits', async () => {
+it('an idle minute, a transfer and a takeover stay within their commits and requests', async () => {
   using _ = forgettableSignals()
   const { sim, sent, processes, pass, clientIn, transferPause } = await startCluster()
   const routine = new Set<string>()
+  using get = vi.spyOn(SimStore.prototype, 'get')
+  using list = vi.spyOn(SimStore.prototype, 'list')
+  using status = vi.spyOn(SimStore.prototype, 'status')
+  using members = vi.spyOn(SimStore.prototype, 'members')
+  using unary = vi.spyOn(SimChannel.prototype, 'unary')
+  const expectRequests = (name: keyof typeof REQUESTS): void => {
+    const counts = {
+      store: [get, list, status, members].flatMap(({ mock }) => mock.calls).length,
+      calls: unary.mock.calls.filter(([, , , { isPeriodic }]) => isPeriodic !== true).length,
+    }
+    for (const [what, most] of Object.entries(REQUESTS[name]))
+      expect.soft(counts[what], `${name}: ${what}`).toBeLessThanOrEqual(most)
+    vi.clearAllMocks()
+  }
   const expectWithin = (name: keyof typeof BUDGETS): void => {
     const all = sent.splice(0).filter(({ txn }) => txn.operations.some(({ key }) => !routine.has(key)))
     const writes = all.flatMap(({ txn }) => txn.operations)
@@ -116,8 +138,10 @@ it('an idle minute, a transfer and a takeover stay within their commits', async 
   sent.length = 0
   await pass(60_000)
   expectWithin('idleMinute')
+  expectRequests('idleMinute')
   await transferPause(NEAR, FAR)
   expectWithin('transfer')
+  expectRequests('transfer')
   for (const { servers, nodes } of sim.plans.filter(({ region }) => region === FAR))
     for (const name of [...servers, ...nodes]) processes.kill(name)
   await pass(20_000)

@@ -63,6 +63,7 @@ import { decodeRegionLease, REGION_LEASE_PREFIX } from './region-lease/region-le
 import { ENDLESS_PREFIX, endlessCodec, endlessKey } from './endless/endless-record.ts'
 import { SYNCHRONOUS_PREFIX, synchronousCodec, synchronousKey } from './synchronous/synchronous-record.ts'
 import type { SynchronousRecord } from './synchronous/synchronous-record.ts'
+import { PREFERENCE_KEY } from './leader-placement/leader-preference.ts'
 import { PAUSE_KEY } from './takeover-pause/pause-record.ts'
 
 /** Prefixes that a mirror of G must follow for this view and for region leases. */
@@ -88,6 +89,7 @@ export const GLOBAL_MIRROR_PREFIXES = [
   ACCESS_KEY,
   DRILLS_KEY,
   PAUSE_KEY,
+  PREFERENCE_KEY,
   SYNCHRONOUS_PREFIX,
   ENDLESS_PREFIX,
   ...EVENT_PREFIXES,

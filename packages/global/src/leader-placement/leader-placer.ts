@@ -13,9 +13,10 @@ import type {
   RttMatrix,
 } from '@meridian/tax'
 import { isMeridianError } from '@meridian/topology'
+import type { GlobalView } from '../global-view.ts'
 import { readDrainingRegions } from '../takeover/draining-regions.ts'
 import { readLastMove, writeLastMove } from './last-move.ts'
-import { readLeaderPreference } from './leader-preference.ts'
+import { PREFERENCE_KEY, preferenceIn, readLeaderPreference } from './leader-preference.ts'
 import { VoterWatch } from './voters.ts'
 import type { Voters } from './voters.ts'
 
@@ -23,6 +24,8 @@ const LOOK_EVERY_MS = 2000
 
 export interface LeaderPlacerOptions {
   readonly store: Store
+  /** Without it, each look reads the preferred region and the drained ones from the store. */
+  readonly view?: Pick<GlobalView, 'record' | 'drained'>
   /** Region of a voter by the name of its member. */
   readonly regionOf: (memberName: string) => string | undefined
   /** Whether a voter's region has no servers, and so no clients. By default, no region is a witness. */
@@ -123,11 +126,11 @@ export class LeaderPlacer {
     leadership: Leadership,
     signal: AbortSignal,
   ): Promise<PlacementState> {
-    const { store, clock, matrix, objective, isWitness } = this.#options
+    const { store, view, clock, matrix, objective, isWitness } = this.#options
     const [members, preferred, draining] = await Promise.all([
       store.members(signal),
-      readLeaderPreference(store, signal),
-      readDrainingRegions(store, signal),
+      view === undefined ? readLeaderPreference(store, signal) : Promise.try(preferenceIn, view.record(PREFERENCE_KEY)),
+      view?.drained ?? readDrainingRegions(store, signal),
     ])
     const voters = watch.look(members, draining)
     const regions = [...voters.health.keys()]

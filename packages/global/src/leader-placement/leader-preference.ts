@@ -1,4 +1,4 @@
-import type { Store } from '@meridian/store'
+import type { Store, StoreRecord } from '@meridian/store'
 import { MeridianError, regionId } from '@meridian/topology'
 import type { RegionId, Revision } from '@meridian/topology'
 
@@ -10,7 +10,10 @@ const NONE = 0n as Revision
  * Region in which an operator wants the leader of G, as the nearest member knows it. Undefined: there is no preference.
  */
 export async function readLeaderPreference(store: Store, signal: AbortSignal): Promise<RegionId | undefined> {
-  const record = await store.get(PREFERENCE_KEY, { consistency: 'local', signal })
+  return preferenceIn(await store.get(PREFERENCE_KEY, { consistency: 'local', signal }))
+}
+
+export function preferenceIn(record: StoreRecord | undefined): RegionId | undefined {
   return record === undefined ? undefined : regionId(Buffer.from(record.value).toString())
 }
 

@@ -32,6 +32,11 @@ export class TierStream implements Disposable {
     return this.#view.snapshot()
   }
 
+  /** The revision that this server has applied. */
+  get revision(): Revision {
+    return this.#mirror.revision
+  }
+
   /** Resolves once this server has applied `revision`. */
   waitFor(revision: Revision, signal: AbortSignal): Promise<void> {
     return this.#mirror.waitFor(revision, signal)

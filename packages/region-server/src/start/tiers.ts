@@ -5,7 +5,6 @@ import { backoffMs, LoopScope } from '@meridian/loop'
 import type { Logger } from '@meridian/loop'
 import { REGION_VIEW_PREFIXES, RegionView } from '@meridian/region'
 import type { FaultGate } from '@meridian/rpc'
-import { StampedStore } from '@meridian/store'
 import { Mirror } from '@meridian/store/mirror'
 import {
   checkRelease,
@@ -28,6 +27,7 @@ import { TierStream } from '../map/tier-stream.ts'
 import type { RegionServerPorts } from '../ports.ts'
 import type { RegionServerOptions } from '../region-server.ts'
 import { untilAdmitted } from './membership.ts'
+import { ProvenStore } from './proven-store.ts'
 import { openGlobalTier, openRegionStore } from './region-store.ts'
 import type { RegionStoreOptions } from './region-store.ts'
 import type { ServerClocks } from './server-clocks.ts'
@@ -39,8 +39,8 @@ const START_BACKOFF = { delayMsMin: 100, delayMsMax: 2000 }
 
 /** Both tiers as this server follows them, and the region lease. */
 export interface Tiers {
-  readonly globalStore: StampedStore
-  readonly regionStore: StampedStore
+  readonly globalStore: ProvenStore
+  readonly regionStore: ProvenStore
   readonly clockKeeper: ClockKeeper
   readonly identity: StoreIdentity
   readonly globalView: GlobalView
@@ -90,7 +90,7 @@ export async function openTiers(
     const store = await ports.openStore(tier)
     const auditor = { server: place.id, known: (key: string) => mirrors[tier]?.get(key), stamp: () => stampOrLast(hlc) }
     const gated = tier === 'global' ? gatedStore(store, gate, clock) : store
-    return running.use(new StampedStore(gated, hlc, auditor, ports.giveWay))
+    return running.use(new ProvenStore(clock, gated, hlc, auditor, ports.giveWay))
   }
   const globalStore = await openStore('global')
   const regionStore = await openStore('regional')

@@ -59,6 +59,7 @@ export function openDistance(
   const meter = new ControlMeter(region, matrix, voters, regionalFloor, metrics)
   const placer = new LeaderPlacer({
     store: globalStore,
+    view: globalView,
     regionOf: voterRegion,
     isWitness: (voter) => !regions().has(voter),
     matrix,

@@ -2,6 +2,7 @@ import type { Clock, Logger } from '@meridian/loop'
 import type { Store, StoreRecord } from '@meridian/store'
 import { RecentMinimum } from '@meridian/tax'
 import { INCARNATION_KEY, isMeridianError } from '@meridian/topology'
+import type { ProvenStore } from '../start/proven-store.ts'
 import { floorText } from './floor-text.ts'
 
 const PROBE_EVERY_MS = 2000
@@ -12,7 +13,7 @@ const PROBE_KEY = '/probe'
 
 export interface RegionalFloorOptions {
   /** The region's own tier. */
-  readonly store: Store
+  readonly store: Store & Partial<Pick<ProvenStore, 'lastWrite'>>
   /** Writes once to the disk and waits until it is stored. Returns the time that this took, ms. */
   readonly fsync: () => Promise<number>
   readonly clock: Clock
@@ -52,7 +53,8 @@ export class RegionalFloor {
    * answers them.
    */
   answerAgeMs(): number {
-    return this.#options.clock.nowMs() - this.#answeredMs
+    const { clock, store } = this.#options
+    return clock.nowMs() - Math.max(this.#answeredMs, store.lastWrite?.answeredMs ?? -Infinity)
   }
 
   /** Takes note of the time of one commit, ms. */
@@ -88,9 +90,11 @@ export class RegionalFloor {
         const confirmedMs = clock.nowMs()
         this.#confirms.record(confirmedMs, confirmedMs - begunMs)
         onRead?.(records)
-        // It goes through the log of a majority like any other write, and leaves nothing behind.
-        await store.txn({ guards: [], operations: [{ kind: 'delete', key: PROBE_KEY }] }, signal)
-        this.#answeredMs = clock.nowMs()
+        if (confirmedMs - (store.lastWrite?.answeredMs ?? -Infinity) >= PROBE_EVERY_MS) {
+          // It goes through the log of a majority like any other write, and leaves nothing behind.
+          await store.txn({ guards: [], operations: [{ kind: 'delete', key: PROBE_KEY }] }, signal)
+          this.#answeredMs = clock.nowMs()
+        }
       } catch (error) {
         if (signal.aborted) return
         if (!isMeridianError(error)) throw error

@@ -1,6 +1,9 @@
 import type { Clock, Logger } from '@meridian/loop'
 import type { Store } from '@meridian/store'
 import { isMeridianError } from '@meridian/topology'
+import type { ProvenStore } from '../start/proven-store.ts'
+
+type GlobalStore = Store & Partial<Pick<ProvenStore, 'lastRead'>>
 
 /** While somebody listens, a new leader is noticed at most this late, ms. Commits that the old leader dropped wait until then. */
 const LEADER_EVERY_MS = 250
@@ -18,19 +21,21 @@ export function voterRegion(memberName: string): string | undefined {
 
 /** The regions of the voters of G, and the region of their leader, as of a moment ago. */
 export class VoterPlaces {
-  readonly #store: Store
+  readonly #store: GlobalStore
   readonly #clock: Clock
   readonly #log: Logger
   readonly #regionCount: () => number
   #regionOf: ReadonlyMap<string, string> = new Map()
   #roundTripsMs: ReadonlyMap<string, number> = new Map()
   #leader: string | undefined
+  /** The Raft term in which `#leader` was seen. */
+  #raftTerm: bigint | undefined
   /** The last known leader. Kept while there is none. */
   #lastLeader: string | undefined
   readonly #listeners = new Set<() => void>()
 
   /** @param regionCount how many regions have servers now */
-  constructor(store: Store, clock: Clock, log: Logger, regionCount: () => number = () => 1) {
+  constructor(store: GlobalStore, clock: Clock, log: Logger, regionCount: () => number = () => 1) {
     this.#regionCount = regionCount
     this.#store = store
     this.#clock = clock
@@ -67,8 +72,18 @@ export class VoterPlaces {
     if (isAnother) for (const listener of this.#listeners) listener()
   }
 
-  #mayRest(restedMs: number): boolean {
-    return this.#leader !== undefined && this.#listeners.size === 0 && restedMs < IDLE_EVERY_MS
+  #isRefreshDue(refreshedMs: number): boolean {
+    const isGrowing = this.#regionOf.size < VOTERS_WANTED && this.#regionCount() > 1
+    return this.#clock.nowMs() - refreshedMs > (isGrowing ? IDLE_EVERY_MS / 2 : MEMBERS_EVERY_MS)
+  }
+
+  #mayRest(askedMs: number, refreshedMs: number): boolean {
+    if (this.#leader === undefined || this.#listeners.size > 0) return false
+    const [nowMs, read] = [this.#clock.nowMs(), this.#store.lastRead]
+    if (nowMs - askedMs < IDLE_EVERY_MS) return true
+    // A term has one leader, and a linearizable read needs it.
+    const isConfirmed = read !== undefined && read.raftTerm === this.#raftTerm && nowMs - read.askedMs < IDLE_EVERY_MS
+    return isConfirmed && !this.#isRefreshDue(refreshedMs)
   }
 
   /** Asks the cluster again. @throws MeridianError UNAVAILABLE */
@@ -94,12 +109,12 @@ export class VoterPlaces {
     while (!signal.aborted) {
       const askedMs = this.#clock.nowMs()
       try {
-        const isGrowing = this.#regionOf.size < VOTERS_WANTED && this.#regionCount() > 1
-        if (this.#clock.nowMs() - refreshedMs > (isGrowing ? IDLE_EVERY_MS / 2 : MEMBERS_EVERY_MS)) {
+        if (this.#isRefreshDue(refreshedMs)) {
           await this.refresh(signal)
           refreshedMs = this.#clock.nowMs()
         }
         const status = await this.#store.status(signal)
+        this.#raftTerm = status.raftTerm
         this.#seen(status.leader)
       } catch (error) {
         if (signal.aborted) return
@@ -108,7 +123,7 @@ export class VoterPlaces {
         this.#log.debug({ err: error }, 'leader of the global tier not seen')
       }
       do await this.#clock.sleep(LEADER_EVERY_MS, signal).catch(() => {})
-      while (!signal.aborted && this.#mayRest(this.#clock.nowMs() - askedMs))
+      while (!signal.aborted && this.#mayRest(askedMs, refreshedMs))
     }
   }
 }
