@@ -21,12 +21,18 @@ declare
   noted text := coalesce(nullif(current_setting('meridian.generated', true), ''), '[]');
   earlier jsonb := convert_from(decode(nullif(substr(current_setting('${MIXED.replayed}', true), 2), ''), 'hex'), 'UTF8');
   root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  -- The tables in which this transaction has found no generated column that its role may set. The query itself is not kept in
+  -- a setting, because the caller of a SECURITY DEFINER function could replace it.
+  plain text := current_setting('meridian.plain_tables', true);
+  tag text := concat(' ', root::oid, '/', current_user, ';');
   query text;
   digest text;
   generated jsonb;
   place integer;
 begin
-  if noted = 'too many' then return new; end if;
+  -- Only a transaction that has written no tenant is replayed with its values. The global rows may have a gate of their own.
+  if noted = 'too many' or strpos(plain, tag) > 0
+    or earlier is null and current_setting('meridian.gates', true) like '%; %' then return new; end if;
   select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
       string_agg(format(stable_form, field), ', ' order by attname) filter (where not is_generated),
       string_agg(field, ', ') filter (where is_generated)) into query
@@ -37,7 +43,10 @@ begin
       from pg_attribute join pg_type t on t.oid = atttypid left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
     having bool_or(is_generated);
-  if query is null then return new; end if;
+  if query is null then
+    perform set_config('meridian.plain_tables', concat(plain, tag), true);
+    return new;
+  end if;
   execute query into digest, generated using new;
   digest := left(encode(sha256(convert_to(root::text || digest, 'UTF8')), 'base64'), 16);
   select min(n) - 1 into place from jsonb_array_elements(earlier) with ordinality e (entry, n) where entry ->> 0 = digest;
