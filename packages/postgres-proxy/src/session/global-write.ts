@@ -28,7 +28,8 @@ export class GlobalWrite {
   readonly #requests: string[] = []
   #isCommitting = false
   #mayGoOnAfterCommit = false
-  #hasSeveralStatements = false
+  #hasProcedure = false
+  #isHomeMoving = false
   #isFlushEarly = false
 
   /** The global table that the transaction has written. */
@@ -62,15 +63,20 @@ export class GlobalWrite {
   }
 
   /**
-   * Whether only the notice of a global write has made the database send the first results of a query string. They must wait
+   * Whether only the notice of a global write has made the database send the first results of a batch. They must wait
    * for the next message, because a transaction whose client has a part of a response cannot be replayed.
    */
   get isFlushEarly(): boolean {
     return this.#isFlushEarly
   }
 
-  noteStatement({ afterEnd, hasProcedure, isAtomic }: SqlShape): void {
-    this.#hasSeveralStatements = !isAtomic && !hasProcedure
+  /** Whether the last error came because the home was moving. */
+  get isHomeMoving(): boolean {
+    return this.#isHomeMoving
+  }
+
+  noteStatement({ afterEnd, hasProcedure }: SqlShape): void {
+    this.#hasProcedure = hasProcedure
     this.#replayValue = undefined
     this.#mayGoOnAfterCommit = afterEnd === 'work' || hasProcedure
   }
@@ -88,7 +94,9 @@ export class GlobalWrite {
    */
   noteResponse(reader: MessageReader, detail: string): boolean | MixedRequest {
     const { type } = reader
-    this.#isFlushEarly = type === SERVER.notice && detail === GLOBAL_WRITES.written && this.#hasSeveralStatements
+    const isOwnNotice = type === SERVER.notice && (detail === GLOBAL_WRITES.written || detail === MIXED.notice)
+    this.#isFlushEarly = isOwnNotice && !this.#hasProcedure
+    if (type === SERVER.error) this.#isHomeMoving = fieldsOf(reader)?.get('s') === MIXED.homeIsMoving
     if (type === SERVER.error) this.#isUndone = true
     else if (type === SERVER.commandComplete) this.#isUndone = detail === 'ROLLBACK'
     if (type !== SERVER.notice) {
@@ -97,7 +105,7 @@ export class GlobalWrite {
       this.#isCommitting = false
       return false
     }
-    if (detail !== GLOBAL_WRITES.written && detail !== MIXED.notice) return false
+    if (!isOwnNotice) return false
     const fields = fieldsOf(reader)
     const [table, id] = [fields?.get('t'), fields?.get('c')]
     if (detail === GLOBAL_WRITES.written) {

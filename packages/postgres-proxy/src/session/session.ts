@@ -246,7 +246,8 @@ export class Session {
     if (context.phase.name === 'passing' && context.transaction.hasSent && context.isQuiet) holdCommit(context)
     this.#noteWait()
     const { exchange, transaction } = context
-    const isEarly = transaction.globalWrite.isFlushEarly && exchange.unanswered === 1 && !exchange.isInBatch
+    const isEarly =
+      transaction.globalWrite.isFlushEarly && !exchange.isAnswered && !exchange.hasLaterStatement && !exchange.isInBatch
     if (!holdsResponsesBack(context.phase) && !isEarly && !toClient.isEmpty) {
       const bytes = toClient.take()
       context.recorder.received(bytes)

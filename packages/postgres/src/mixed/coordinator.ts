@@ -4,7 +4,7 @@ import { counted, getOrInsert, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections } from '../db/connections.ts'
-import { HOME_NODE, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
+import { HOME_NODE, MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedRefusal } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
 import type { Session } from '../streams/session.ts'
@@ -23,6 +23,15 @@ const VOTE_MARGIN_MS = 1_000
 /** A request is kept this long after its outcome, for the proxy to read it. */
 const KEPT_MS = 30_000
 const REPORT_AFTER_MS = 5_000
+/** How long a commit waits for this database to follow a new home. A move of its tenant waits only a little longer for it. */
+const NEW_HOME_MS = 1_500
+const NEW_HOME_EVERY_MS = 20
+const HOME_IS_MOVING: MixedRefusal = {
+  code: '40001',
+  message: 'meridian: the home is moving',
+  hint: 'Run the transaction again.',
+  schema: MIXED.homeIsMoving,
+}
 
 export interface MixedParts {
   /** The node of this agent. */
@@ -130,9 +139,8 @@ export class Coordinator {
     const { self, peers, clock } = this.#parts
     let why = 'the agent was busy, or not running'
     for (const endMs = clock.nowMs() + VOTE_MS_MAX - VOTE_MARGIN_MS - ageMs; clock.nowMs() < endMs;) {
-      const home = await this.#local.use((db) => value<string>(db, `select ${HOME_NODE}`))
-      if (home === undefined)
-        return { code: '40001', message: 'meridian: the home is moving', hint: 'Run the transaction again.' }
+      const home = await this.#findHome(Math.min(endMs, clock.nowMs() + NEW_HOME_MS), signal)
+      if (home === undefined) return HOME_IS_MOVING
       const gid = newGid({ origin: self, request: id, tenant })
       try {
         return (await this.#at(home, (db) => prepareAt(db, gid, id, document), signal)) ?? { home, gid }
@@ -144,6 +152,20 @@ export class Coordinator {
     }
     const message = `meridian: the home has not accepted the global rows of this transaction: ${why}`
     return { code: '57P03', message, hint: 'Nothing has committed. See: meridian status' }
+  }
+
+  /**
+   * Returns the node of the home. During a move, this database follows none for a moment. Returns undefined if that lasts
+   * until `endMs`, or if this database has become the home, where the transaction has to begin again as an ordinary one.
+   */
+  async #findHome(endMs: number, signal: AbortSignal): Promise<string | undefined> {
+    const { clock } = this.#parts
+    const sql = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere"`
+    for (;;) {
+      const [found] = await this.#local.use((db) => rows<{ home: string | null; isHere: boolean }>(db, sql))
+      if (found?.home !== null || found.isHere || clock.nowMs() >= endMs) return found?.home ?? undefined
+      await clock.sleep(NEW_HOME_EVERY_MS, signal)
+    }
   }
 
   async #at<T>(home: string, work: (db: Database) => Promise<T>, signal: AbortSignal): Promise<T> {

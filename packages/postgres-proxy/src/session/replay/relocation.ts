@@ -19,6 +19,7 @@ import { AbortedTransaction } from '../aborted-transaction.ts'
 import { CANCELED, unlessCanceled } from '../cancel.ts'
 import type { SessionContext } from '../context.ts'
 import { countRefusal } from '../count-refusal.ts'
+import { holdForHome, mayAwaitHome } from '../moving-home.ts'
 import { askOwn, ROLLBACK } from '../own-queries.ts'
 import { PASSING } from '../phase.ts'
 import type { Reroute, Resumed } from '../phase.ts'
@@ -73,13 +74,16 @@ export function play(session: SessionContext, { sent, received }: Recording): vo
 export function repeat(session: SessionContext): void {
   const { recorder, client } = session
   session.enter(PASSING)
-  const taken = session.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
+  const awaitsHome = mayAwaitHome(session)
+  const taken =
+    session.isIdle && client.reader.unread === 0 && (awaitsHome || !recorder.isRepeat) ? recorder.take() : undefined
   if (session.exchange.status === IDLE) recorder.forget()
   if (taken === undefined || session.locks.hasRun || !mayRepeat(taken, session.watch.statementOf)) return
   recorder.willRepeat()
   session.toClient.clear()
   client.reader.push(Buffer.concat(taken.sent))
   session.block()
+  if (awaitsHome) holdForHome(session)
 }
 
 /**

@@ -2,7 +2,7 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { MIXED_ADMISSION_SQL } from '../mixed/admission-sql.ts'
-import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
+import { IS_TENTATIVE, MIXED, TENTATIVE } from '../mixed/protocol.ts'
 import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
@@ -82,6 +82,9 @@ begin
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
+  elsif has_written and code = 'RANGE_FROZEN' and tenant = ${quoteText(homeTenant(type))} then
+    raise exception using errcode = '40001', message = 'meridian: RANGE_FROZEN', detail = detail, schema = '${MIXED.homeIsMoving}',
+      hint = ${hintSql('code')};
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then

@@ -31,6 +31,8 @@ export const MIXED = {
    * table name a table of the application that has changed, if there is one.
    */
   notice: 'MD003',
+  /** The schema name in an error 40001 whose cause is a move of the home. */
+  homeIsMoving: 'meridian home',
   /** The limit for the changed global rows of one transaction, as JSON. A request is twice as long, because it is in hex. */
   bytesMax: 4 * 1024 * 1024,
   /** Stores the request $2 of the transaction $1. $3 is empty, or a {@link MixedRefusal} with which its commit must fail. */
