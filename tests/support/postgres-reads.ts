@@ -45,6 +45,7 @@ export async function proxyOf(
   regions: Awaited<ReturnType<typeof startPostgresRegions>>,
   site: Name,
   database: string,
+  Proxy = PostgresProxy,
 ) {
   const region = regionId(site)
   const { router } = stack.use(
@@ -52,7 +53,7 @@ export async function proxyOf(
   )
   const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
   const { server } = stack.use(
-    new PostgresProxy({
+    new Proxy({
       routes: routesOf(router, region),
       keyspace: { name: keyspaceName('shop'), database, keyType: 'bigint' },
       users: () => users,

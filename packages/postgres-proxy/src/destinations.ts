@@ -25,6 +25,7 @@ import type { OwnerRegion, Routes, ServedKeyspace } from './routes.ts'
 import type { ServerConnection, ServerLogin } from './server-connection.ts'
 import { ReplayStatistics } from './session/replay/statistics.ts'
 import { UnusedLeases } from './unused-leases.ts'
+import { WatchUse } from './watch-use.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 const WHY: Readonly<Record<NoRouteReason, string>> = {
@@ -73,6 +74,7 @@ export class Destinations implements Disposable {
   readonly commitConnections = new OwnConnections('meridian commits', 60_000)
   readonly probes = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
+  readonly watchUse = new WatchUse()
   /** The key whose owner also owns the global tables. */
   readonly homeKey: Key
   readonly running = new Set<Running>()
@@ -205,6 +207,7 @@ export class Destinations implements Disposable {
 
   /** Returns the monitoring connection to a database, and opens it if necessary. @param login the credentials of any session */
   watch(address: string, login: ServerLogin): FenceWatch {
+    this.watchUse.used(address)
     const known = this.#watches.get(address)
     if (known?.refusedKeys !== undefined) this.#refusedKeys.add(known.refusedKeys)
     // A session with outdated credentials must not keep all others from the database, so those need not wait for their turn.
@@ -245,6 +248,19 @@ export class Destinations implements Disposable {
       return typeof found === 'string' ? undefined : this.#watches.get(found.clientAddress)
     }
     this.unused.release(this.#routes.moving?.(this.keyspace.name) ?? [], sourceOf)
+  }
+
+  /** Stops polling the other regions' databases that no session uses, so that global writes need not wait for them. */
+  closeUnusedWatches(): void {
+    const [unused, home] = [this.watchUse.unused(), this.find(this.homeKey)]
+    if (typeof home === 'string' || this.#isUnmapped) return
+    for (const address of unused) {
+      const watch = this.#watches.get(address)
+      // A failed watch remembers since when its database has been silent.
+      if (address === this.reading.address || address === home.clientAddress || watch?.failure !== undefined) continue
+      watch?.close()
+      this.#watches.delete(address)
+    }
   }
 
   closeWatches(): void {

@@ -312,6 +312,7 @@ export class PostgresProxy implements AsyncDisposable {
   /** Checks that running transactions may still use their databases, and moves idle sessions whose tenant has left. */
   async #review(): Promise<void> {
     if (this.takenPlaces === 0) return this.#destinations.closeWatches()
+    this.#destinations.closeUnusedWatches()
     for (const transaction of this.#destinations.running) transaction.review()
     this.#prepareSoon()
     if (this.#isReviewing) return

@@ -11,6 +11,9 @@ describe('what a proxy asks after a global write', () => {
     await using regions = await startNotes(servers, { schema, global: ['users'] })
     const [us, eu, ap] = regions.sites
     const [app, blocker] = [await us.connectApp(), await eu.connectApp()]
+    // Only regions with sessions of an application are awaited.
+    for (const site of [eu, ap]) await site.sql(`set application_name = 'reports'`)
+    await regions.until('both are read', async () => (await us.sql('table meridian.unread_copy')).length === 0)
     const write = async (id: number) => {
       await app.query('insert into users values ($1)', [id])
       await app.query('select meridian.ask_readers()')

@@ -2,7 +2,10 @@
 // region. For example, a user who was just inserted into a global table (which every region copies) must be visible to the
 // next request, wherever that runs.
 
+import { systemClock } from '@meridian/loop'
+import { COPY_LEASE } from '@meridian/postgres'
 import type { Key } from '@meridian/topology'
+import { COPY_EVERY_MS } from '../reads/copy-watch.ts'
 import { RECEIPT } from '../reads/receipts.ts'
 import { statement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
@@ -13,6 +16,11 @@ import { askOwn, beginOwn, COMMIT } from './own-queries.ts'
 import { stateQuestion } from './session-state.ts'
 
 const ASK = statement('select meridian.ask_readers()', [])
+const NEAR_RECEIPT = statement(`select 'near receipt', * from meridian.ask_receipt()`, [])
+const AWAIT_ALL = statement(`select 'awaited', meridian.await_readers()`, [])
+const IS_NEAR_BEHIND = statement(`select 'near is behind', current_setting('meridian.near_is_behind', true)`, [])
+/** How long a commit waits for the database of the proxy's region, as the home does for the others, ms. */
+const NEAR_WAIT_MS = 3_000
 
 /** The warning for a client whose commit has not reached every region in time. */
 export const NOT_EVERYWHERE: Buffer = errorResponse(
@@ -24,23 +32,83 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
   ),
 )
 
-/**
- * Waits until the reachable standbys of this database have applied all that it has committed.
- *
- * @param reader the node name of the only standby that matters, reachable or not
- * @param more further queries for the same round trip
- * @returns the rows of all queries, or undefined if a standby is too slow
- */
-export async function awaitReaders(
-  server: ServerConnection,
-  signal: AbortSignal,
-  { reader = '', more = [] }: { reader?: string | undefined; more?: readonly Buffer[] },
-): Promise<Row[] | undefined> {
+/** Waits until the standby with this node name has applied all that the database has committed. False if it is too slow. */
+async function awaitReader(server: ServerConnection, signal: AbortSignal, node = ''): Promise<boolean> {
   const begin = beginOwn(server)
-  const wait = statement(`select 'awaited', meridian.await_readers($1)`, [reader])
-  const messages = [...begin, ASK, COMMIT, ...begin, wait, COMMIT, ...more]
+  const wait = statement(`select 'awaited', meridian.await_readers($1)`, [node])
+  const messages = [...begin, ASK, COMMIT, ...begin, wait, COMMIT]
   const rows = await askOwn(server, signal, () => server.ask(messages, signal)).catch(unlessRefused)
-  return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') ? rows : undefined
+  return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') === true
+}
+
+/** The queries that follow a commit of global rows at the home. */
+interface GlobalRowsQuestion {
+  /** They begin and commit transactions of their own. */
+  readonly messages: readonly Buffer[]
+  /** Takes their rows, and resolves to whether every region that may read has the commit. */
+  isEverywhere(rows: readonly Row[] | undefined): Promise<boolean>
+}
+
+/**
+ * The home waits for the other regions, but the proxy itself waits for its own. The rows reach that region together with
+ * the home's answer, whereas a confirmation would have to travel to the home and back. A home with the schema of 0.6.0
+ * ignores the setting, and waits for all regions.
+ */
+function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
+  const [begin, near] = [beginOwn(session.server), nearReader(session)]
+  const leaveOut = statement(`select 'near', set_config('meridian.near_reader', $1, true)`, [near?.node ?? ''])
+  const ask = near === undefined ? [ASK] : [ASK, NEAR_RECEIPT]
+  return {
+    messages: [...begin, ...ask, COMMIT, ...begin, leaveOut, AWAIT_ALL, IS_NEAR_BEHIND, COMMIT],
+    async isEverywhere(rows = []) {
+      const valuesOf = (kind: string): Row => rows.find(([first]) => first === kind)?.slice(1) ?? []
+      if (valuesOf('awaited')[0] !== 't') return false
+      if (near === undefined || valuesOf('near is behind')[0] !== 'true') return true
+      return await awaitReceipt(session, near.address, valuesOf('near receipt'))
+    },
+  }
+}
+
+/**
+ * Waits after a commit of global rows at the home, until every reachable region with sessions has them.
+ *
+ * @param more further queries for the same round trip
+ * @returns the rows of all queries, or undefined if a region is too slow
+ */
+export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<Row[] | undefined> {
+  const [{ server }, question] = [session, globalRowsQuestion(session)]
+  const rows = await session.step((signal) =>
+    askOwn(server, signal, () => server.ask([...question.messages, ...more], signal)).catch(unlessRefused),
+  )
+  return (await question.isEverywhere(rows)) ? rows : undefined
+}
+
+/** Returns the database of the proxy's region, if it is not the home, and both answer the polls that report receipts. */
+function nearReader({ destinations, server }: SessionContext): { node: string; address: string } | undefined {
+  const found = destinations.find(undefined)
+  if (typeof found === 'string' || found.leader === undefined || found.clientAddress === server.address)
+    return undefined
+  const hasReceipts = (address: string): boolean => {
+    const { receipts = {}, polledAtMs = -Infinity } = destinations.copyAt(address)?.view ?? {}
+    return Object.keys(receipts).length > 0 && systemClock.nowMs() - polledAtMs < COPY_LEASE.ageMs
+  }
+  const address = found.clientAddress
+  return hasReceipts(address) && hasReceipts(server.address) ? { node: found.leader, address } : undefined
+}
+
+/** Polls a database until it has applied a node's commits up to an LSN. Returns false if that takes too long. */
+async function awaitReceipt(session: SessionContext, address: string, [node = '', lsn]: Row): Promise<boolean> {
+  const { destinations, upstream, ended } = session
+  for (const startMs = systemClock.nowMs(); ;) {
+    const { copy } = destinations.watch(address, upstream.options.login)
+    // The rows usually arrive within milliseconds. If not, the waiting sessions share their polls.
+    const nowMs = systemClock.nowMs()
+    await copy.next('reader', nowMs - startMs < COPY_EVERY_MS ? nowMs : startMs, COPY_EVERY_MS, ended.signal)
+    if ((copy.view?.receipts[node] ?? 0) >= Number(lsn)) return true
+    const waitedMs = systemClock.nowMs() - startMs
+    if (waitedMs > NEAR_WAIT_MS) return false
+    await systemClock.sleep(Math.min(waitedMs, COPY_EVERY_MS), ended.signal)
+  }
 }
 
 /**
@@ -52,7 +120,7 @@ export async function isHomeCurrent(session: SessionContext, key: Key, interrupt
   const found = session.destinations.find(key)
   if (typeof found === 'string') return false
   if (found.clientAddress === session.server.address) return true
-  return (await session.step((signal) => awaitReaders(session.server, signal, { reader: found.leader }))) !== undefined
+  return await session.step((signal) => awaitReader(session.server, signal, found.leader))
 }
 
 /**

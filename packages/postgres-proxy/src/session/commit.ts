@@ -5,7 +5,7 @@
 
 import { statement } from '../server-connection.ts'
 import { CLIENT, IDLE, IN_TRANSACTION, message, ready } from '../wire/messages.ts'
-import { awaitReaders, NOT_EVERYWHERE } from './await-readers.ts'
+import { awaitEverywhere, NOT_EVERYWHERE } from './await-readers.ts'
 import type { SessionContext } from './context.ts'
 import { awaitHome } from './mixed-commit.ts'
 import { followSessionTenant } from './naming.ts'
@@ -92,7 +92,7 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
   const { server } = session
   // Reading the session's state now saves a round trip when the session returns to its own database.
   const more = session.recorder.reroutes > 0 ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
-  const rows = await session.step((signal) => awaitReaders(server, signal, { more }))
+  const rows = await awaitEverywhere(session, more)
   if (rows === undefined) warn(session, NOT_EVERYWHERE)
   else if (more.length > 0) session.upstream.noteState(rows)
 }

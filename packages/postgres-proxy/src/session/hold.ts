@@ -26,9 +26,15 @@ export const stepsOf =
  * Logs in to a database. The connection that polls its tenant ownership opens meanwhile, so the first statement need not
  * wait for it.
  */
-export function logIn({ destinations, login }: PermitOptions, address: string, step: Step): Promise<ServerConnection> {
+export async function logIn(
+  { destinations, login }: PermitOptions,
+  address: string,
+  step: Step,
+): Promise<ServerConnection> {
   destinations.watch(address, login)
-  return step((limited) => ServerConnection.open(address, login, limited))
+  const server = await step((limited) => ServerConnection.open(address, login, limited))
+  destinations.watchUse.connected(server)
+  return server
 }
 
 export interface NotYet {

@@ -3,6 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
+import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
 import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
@@ -137,7 +138,8 @@ end $$;
 create or replace function meridian.open_token(tenant text) returns text language sql volatile
   return (select case when meridian.gauge('meridian.open_', gate) = opening
                        and meridian.gauge('meridian.until_', gate) > meridian.now_ms()
-                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms() then token end
+                       and coalesce(pg_sequence_last_value('meridian.paused_until'::text::regclass), 0) <= meridian.now_ms()
+                       and ${HAS_CAUGHT_UP} then token end
           from (select gate, opening, token, high from meridian.shard
                 where low${exact} <= tenant::${type} order by low${exact} desc limit 1) below
           where gate is not null and (high is null or tenant::${type} < high${exact}));

@@ -1,3 +1,4 @@
+import { UNREAD_SQL } from '../sql/unread-sql.ts'
 import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 
@@ -6,12 +7,15 @@ import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
 // shards that this database owns, cannot refuse them, because triggers see only writes.
 
 /** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
-export const WATCH_SQL = `
+export const WATCH_SQL = `${UNREAD_SQL}
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
-  changes jsonb := meridian.fence_changes(seen);
+  changes jsonb;
 begin
+  -- The home may have acknowledged global writes without waiting for this database. No read lease begins before they are here.
+  while not meridian.note_reader() loop perform pg_catalog.pg_sleep(0.005); end loop;
+  changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);
     return changes;

@@ -92,14 +92,14 @@ alter table meridian.proof add if not exists receipt numeric;
 create unlogged table if not exists meridian.echo (source text primary key, wall_ms bigint);
 
 -- The timestamps to echo. NULL while a range here has no write lease: another database may write it, unknown to these
--- marks.
+-- marks. The result also carries the declaration that this database is unread.
 create or replace function meridian.echoes() returns jsonb language plpgsql as $$
 begin
   if (${CALM} + (select version from meridian.fence)::bigint * ${CALM_STEP_MS} > meridian.now_ms()) is not true then
     if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
         where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
   end if;
-  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms) || meridian.declare_unread()
     from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
 end $$;
 

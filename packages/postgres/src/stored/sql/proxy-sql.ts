@@ -1,4 +1,5 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
+import { UNREAD_NODES } from './unread-sql.ts'
 
 // Global rows belong to no tenant. Only the home region writes them, and the other regions (readers) replicate them. So a
 // proxy routes a transaction that writes them to the home, and then waits for the readers. Otherwise a client could create
@@ -24,22 +25,27 @@ end $$;
 
 -- Call this after ask_readers has committed. Waits for the reachable readers to confirm all earlier commits, and returns
 -- false at the timeout. A reader named by "node" is awaited even if it is unreachable, because somebody is about to read
--- there.
+-- there. Otherwise readers without sessions are left out, and so is the node in the setting meridian.near_reader, which the
+-- caller can watch without a round trip. The setting meridian.near_is_behind then tells the caller whether it has to.
 create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
 declare
   end_ms bigint := meridian.now_ms() + ${AWAIT_MS};
+  near text := current_setting('meridian.near_reader', true);
+  behind text[];
 begin
-  while exists (
-    select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and (node = f.reader or node = '' and active)
+  loop
+    select array_agg(f.reader) into behind
+    from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+    where database = current_database() and (node = f.reader or node = '' and active and f.reader not in (${UNREAD_NODES}))
       and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
       and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
       and (node <> '' or not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS})))
-  loop
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - ${SILENT_MS}));
+    exit when behind is null or behind <@ array[near];
     if meridian.now_ms() > end_ms then return false; end if;
     perform pg_sleep(0.002);
   end loop;
+  perform set_config('meridian.near_is_behind', (behind is not null)::text, true);
   return true;
 end $$;
 

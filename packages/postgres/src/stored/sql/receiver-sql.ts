@@ -1,5 +1,6 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
+import { UNREAD_KEY } from './unread-sql.ts'
 
 // The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that manages
 // the database) runs. Example: a range of tenants moves from us-east to eu-west, and ap-south replicates it. If ap-south
@@ -168,6 +169,7 @@ declare
   stream jsonb := (select document from meridian.stream where name = own);
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+  unread text := new.mark -> 'echoes' ->> '${UNREAD_KEY}';
 begin
   if stream is null then return null; end if;
   if new.news ? 'receipt' then
@@ -192,6 +194,10 @@ begin
   if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
+  end if;
+  if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
+    delete from meridian.unread_copy where node = stream ->> 'source';
+    insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
   end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;

@@ -1,0 +1,92 @@
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { ServerConnection } from '../../../packages/postgres-proxy/src/server-connection.ts'
+import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { startWithUnreadRegion } from '../../support/postgres-first-session.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+const servers = sharedServers(3)
+const stack = new AsyncDisposableStack()
+let regions: Awaited<ReturnType<typeof startWithUnreadRegion>>
+
+beforeAll(async () => void (regions = await startWithUnreadRegion(stack, servers)), 400_000)
+afterAll(() => stack.disposeAsync())
+
+it('does not wait for a region without sessions, whose first sessions still read the row', () =>
+  regions.expectFirstSessionsToRead())
+
+it('holds a statement that is sent ahead to an unread region, until that has caught up', async () => {
+  const { ap, until } = regions
+  const token = async () => (await ap.sql(`select meridian.open_token('90') as token`))[0].token
+  await ap.sql('set meridian.watched = on')
+  await until('the fence looks closed', async () => (await regions.becomeUnread()) && (await token()) === null)
+  await until('it opens', async () => (await token()) !== null)
+  await ap.sql('reset meridian.watched')
+})
+
+it('waits for a region with a session that bypasses the proxies', async () => {
+  await regions.becomeUnread()
+  const app = await regions.ap.connectApp()
+  await app.query(`set application_name = 'reports'`)
+  const noticed = 'select from meridian.read_at where last_value > 0'
+  await regions.until('ap notices it', async () => (await regions.ap.sql(noticed)).length > 0)
+  await regions.until('the home waits for ap', async () => !(await regions.isUnread()))
+  await app.end()
+})
+
+it("waits for the writer's own region in the proxy, so that the home needs no confirmation from there", async () => {
+  using asked = vi.spyOn(ServerConnection.prototype, 'askEach')
+  const isLeftToProxy = () => JSON.stringify(asked.mock.settledResults).includes('["near is behind","true"]')
+  const { found } = await regions.until('the home has answered before eu has the row', async () => {
+    asked.mockClear()
+    await using stream = new AsyncDisposableStack()
+    stream.use(await regions.holdStream(regions.eu))
+    let hasEnded = false
+    const read = regions
+      .signUp()
+      .then((id) => id && regions.eu.sql(`select from people where id = ${id}`))
+      .finally(() => (hasEnded = true))
+    await regions.until('the home answers', () => hasEnded || isLeftToProxy())
+    // This query queues behind the read of a write that was acknowledged too early.
+    await regions.eu.sql('select')
+    await stream.disposeAsync()
+    const rows = await read
+    return rows !== undefined && isLeftToProxy() && { found: rows }
+  })
+  expect(found).toHaveLength(1)
+})
+
+it.each(['shop', 'shop/57'])('budget: a global write from afar takes 3 round trips in %s', async (name) => {
+  const app = await regions.connect(name)
+  let ids = 0
+  using asked = vi.spyOn(ServerConnection.prototype, 'askEach')
+  /** The statement, each query of the proxy at the home, and each wait for the home to apply the commits of eu. */
+  const roundTrips = async (sql: string): Promise<number> => {
+    asked.mockClear()
+    await app.query(sql, [name.length * 1000 + ++ids])
+    await app.query('select from people')
+    const { calls, contexts } = asked.mock
+    const isFar = ([batches], at: number) =>
+      contexts[at].address.endsWith(`:${servers[0].port}`) || Buffer.concat(batches).includes('await_readers')
+    return 1 + calls.filter(isFar).length
+  }
+  for (const sql of ['insert into people values ($1)', 'update people set id = id where id in (1, $1)']) {
+    // The first write logs in at the home, and a cache of the proxy may expire during another.
+    const counts = await Array.fromAsync([1, 2, 3, 4], () => roundTrips(sql))
+    expect(Math.min(...counts)).toBe(3)
+  }
+})
+
+it('reads the columns of a global table without generated values once in a transaction', async () => {
+  const app = await regions.us.connectApp()
+  const scans = () => one(app, `select pg_stat_get_xact_numscans('pg_attribute_relid_attnum_index'::regclass)::int`)
+  const scansFor = async (first: number, relayed: string) => {
+    await app.query(`set local meridian.relayed = ${relayed}`)
+    const before = await scans()
+    await app.query(`insert into people select generate_series(${first}, ${first + 199})`)
+    return (await scans()) - before
+  }
+  await app.query('begin')
+  await scansFor(10_000, 'on')
+  expect((await scansFor(20_000, 'on')) - (await scansFor(30_000, 'off'))).toBeLessThan(100)
+  await app.end()
+})
