@@ -486,6 +486,7 @@ declare
   stream jsonb := (select document from meridian.stream where name = own);
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+  unread text := new.mark -> 'echoes' ->> '/unread';
 begin
   if stream is null then return null; end if;
   if new.news ? 'receipt' then
@@ -510,6 +511,10 @@ begin
   if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
+  end if;
+  if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
+    delete from meridian.unread_copy where node = stream ->> 'source';
+    insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
   end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
@@ -564,18 +569,22 @@ CREATE FUNCTION meridian.await_readers(node text DEFAULT ''::text) RETURNS boole
     AS $$
 declare
   end_ms bigint := meridian.now_ms() + 3000;
+  near text := current_setting('meridian.near_reader', true);
+  behind text[];
 begin
-  while exists (
-    select from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and (node = f.reader or node = '' and active)
+  loop
+    select array_agg(f.reader) into behind
+    from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+    where database = current_database() and (node = f.reader or node = '' and active and f.reader not in (select u.node from meridian.unread_copy u join meridian.copy c on c.start_key = '' and u.generation = c.document #>> '{position,generation}'))
       and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
       and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
       and (node <> '' or not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000)))
-  loop
+        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000));
+    exit when behind is null or behind <@ array[near];
     if meridian.now_ms() > end_ms then return false; end if;
     perform pg_sleep(0.002);
   end loop;
+  perform set_config('meridian.near_is_behind', (behind is not null)::text, true);
   return true;
 end $$;
 
@@ -1196,6 +1205,31 @@ begin
   return case when found then 'commit' else 'rollback' end;
 end $$;
 
+CREATE FUNCTION meridian.declare_unread() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  now_ms bigint := meridian.now_ms();
+  generation text;
+begin
+  if pg_sequence_last_value('meridian.read_at') > now_ms - 30000 then return '{}'; end if;
+  -- Tombstones are replicated exactly if some table can have global rows.
+  select c.document #>> '{position,generation}' into generation from meridian.copy c left join meridian.echo e on e.source = c.document ->> 'source'
+    where c.start_key = '' and c.document ->> 'state' = 'following' and e.wall_ms > now_ms - 2000
+    and exists (select from meridian.listed_table where relation = to_regclass('meridian.tombstone'));
+  if generation is null then return '{}'; end if;
+  -- Sessions that bypass the proxies count too. The backend_type of another role's session may be hidden.
+  if pg_sequence_last_value('meridian.read_at') is null or exists (select from pg_catalog.pg_stat_activity where datname = current_database()
+      and usesysid is not null and coalesce(backend_type = 'client backend', true) and application_name not like 'meridian%') then
+    perform setval('meridian.read_at', now_ms);
+    return '{}';
+  end if;
+  -- note_reader also writes its own sequence before it reads the other, so at least one of the two sees the other's value.
+  perform setval('meridian.unread_at', greatest(pg_sequence_last_value('meridian.unread_at'), now_ms, (select wall_ms from meridian.mark where shard = '' and term = '')));
+  if pg_sequence_last_value('meridian.read_at') > now_ms - 30000 then return '{}'; end if;
+  return jsonb_build_object('/unread', generation);
+end $$;
+
 CREATE FUNCTION meridian.doubt(own text, doubt jsonb) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1238,7 +1272,7 @@ begin
     if exists (select from (select distinct lease from meridian.shard where id is not null and state <> 'closed') groups
         where (meridian.lease_end(lease) > meridian.now_ms()) is not true) then return null; end if;
   end if;
-  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms)
+  return (select jsonb_object_agg(s.document ->> 'source', m.wall_ms) || meridian.declare_unread()
     from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2) where s.document ->> 'kind' = 'steady');
 end $$;
 
@@ -1807,12 +1841,18 @@ declare
   noted text := coalesce(nullif(current_setting('meridian.generated', true), ''), '[]');
   earlier jsonb := convert_from(decode(nullif(substr(current_setting('meridian.replayed', true), 2), ''), 'hex'), 'UTF8');
   root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  -- The tables in which this transaction has found no generated column that its role may set. The query itself is not kept in
+  -- a setting, because the caller of a SECURITY DEFINER function could replace it.
+  plain text := current_setting('meridian.plain_tables', true);
+  tag text := concat(' ', root::oid, '/', current_user, ';');
   query text;
   digest text;
   generated jsonb;
   place integer;
 begin
-  if noted = 'too many' then return new; end if;
+  -- Only a transaction that has written no tenant is replayed with its values. The global rows may have a gate of their own.
+  if noted = 'too many' or strpos(plain, tag) > 0
+    or earlier is null and current_setting('meridian.gates', true) like '%; %' then return new; end if;
   select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
       string_agg(format(stable_form, field), ', ' order by attname) filter (where not is_generated),
       string_agg(field, ', ') filter (where is_generated)) into query
@@ -1825,7 +1865,10 @@ begin
       from pg_attribute join pg_type t on t.oid = atttypid left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
       where attrelid = root and attnum > 0 and not attisdropped and attgenerated = '') columns
     having bool_or(is_generated);
-  if query is null then return new; end if;
+  if query is null then
+    perform set_config('meridian.plain_tables', concat(plain, tag), true);
+    return new;
+  end if;
   execute query into digest, generated using new;
   digest := left(encode(sha256(convert_to(root::text || digest, 'UTF8')), 'base64'), 16);
   select min(n) - 1 into place from jsonb_array_elements(earlier) with ordinality e (entry, n) where entry ->> 0 = digest;
@@ -2226,6 +2269,26 @@ begin
   return nextval('meridian.versions');
 end $$;
 
+CREATE FUNCTION meridian.note_reader() RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  now_ms bigint := setval('meridian.read_at', meridian.now_ms());
+  unread_ms bigint := coalesce(pg_sequence_last_value('meridian.unread_at'), 0);
+begin
+  if unread_ms = 0 then return true; end if;
+  if exists (select from meridian.copy c left join meridian.echo e on e.source = c.document ->> 'source'
+    where c.start_key = '' and c.document ->> 'state' = 'following' and (e.wall_ms > unread_ms) is not true) then
+    -- The clock may have been set back.
+    if abs(now_ms - unread_ms) < 4000 then return false; end if;
+    raise log 'meridian: sessions begin to read global rows that may be outdated, because the home has not answered';
+  end if;
+  -- An older snapshot may show a copy that did not follow the home yet, so it proves nothing for other sessions.
+  if current_setting('transaction_isolation') = 'read committed' then perform setval('meridian.unread_at', 0); end if;
+  return true;
+end $$;
+
 CREATE FUNCTION meridian.note_row(part oid, removed tid, added tid, image anyelement) RETURNS void
     LANGUAGE plpgsql
     AS $_$
@@ -2275,7 +2338,7 @@ CREATE TABLE meridian.shard (
 
 CREATE FUNCTION meridian.open_token(tenant text) RETURNS text
     LANGUAGE sql
-    RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms())) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
+    RETURN (SELECT CASE WHEN ((meridian.gauge('meridian.open_'::text, below.gate) = below.opening) AND (meridian.gauge('meridian.until_'::text, below.gate) > meridian.now_ms()) AND (COALESCE(pg_sequence_last_value(('meridian.paused_until'::text)::regclass), (0)::bigint) <= meridian.now_ms()) AND CASE WHEN ((current_setting('meridian.watched'::text, true) = 'on'::text) AND (current_setting('transaction_read_only'::text) = 'off'::text)) THEN meridian.note_reader() ELSE true END) THEN below.token ELSE NULL::text END AS "case" FROM (SELECT shard.gate, shard.opening, shard.token, shard.high FROM meridian.shard WHERE (shard.low <= (open_token.tenant)::bigint) ORDER BY shard.low DESC LIMIT 1) below WHERE ((below.gate IS NOT NULL) AND ((below.high IS NULL) OR ((open_token.tenant)::bigint < below.high))));
 
 CREATE FUNCTION meridian.outdated_copies(target regclass) RETURNS TABLE(copy name, body text)
     LANGUAGE plpgsql STABLE
@@ -2781,6 +2844,11 @@ begin
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
+  elsif has_written and code = 'RANGE_FROZEN' and tenant = '0' then
+    raise exception using errcode = '40001', message = 'meridian: RANGE_FROZEN', detail = detail, schema = 'meridian home',
+      hint = case code when 'NO_REGION_LEASE'
+  then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
+  else 'Run the transaction again, in the region that owns the tenant.' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
@@ -3306,8 +3374,11 @@ CREATE FUNCTION meridian.watch_fence() RETURNS jsonb
     AS $$
 declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');
-  changes jsonb := meridian.fence_changes(seen);
+  changes jsonb;
 begin
+  -- The home may have acknowledged global writes without waiting for this database. No read lease begins before they are here.
+  while not meridian.note_reader() loop perform pg_catalog.pg_sleep(0.005); end loop;
+  changes := meridian.fence_changes(seen);
   if not (changes->'isOld')::boolean then
     perform set_config('meridian.seen', changes->>'version', false);
     return changes;
@@ -3890,6 +3961,13 @@ CREATE UNLOGGED SEQUENCE meridian.purges
     NO MAXVALUE
     CACHE 1;
 
+CREATE UNLOGGED SEQUENCE meridian.read_at
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE TABLE meridian.read_checks (
     single boolean DEFAULT true NOT NULL,
     is_on boolean NOT NULL,
@@ -4106,6 +4184,18 @@ CREATE UNLOGGED TABLE meridian.unclaimed_write (
 )
 WITH (vacuum_truncate='false');
 
+CREATE UNLOGGED SEQUENCE meridian.unread_at
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED TABLE meridian.unread_copy (
+    node text NOT NULL,
+    generation text NOT NULL
+);
+
 CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
 );
@@ -4296,6 +4386,9 @@ ALTER TABLE ONLY meridian.tenant_setting
 
 ALTER TABLE ONLY meridian.tombstone
     ADD CONSTRAINT tombstone_pkey PRIMARY KEY (relation, key);
+
+ALTER TABLE ONLY meridian.unread_copy
+    ADD CONSTRAINT unread_copy_pkey PRIMARY KEY (node);
 
 ALTER TABLE ONLY meridian.unrecorded
     ADD CONSTRAINT unrecorded_pkey PRIMARY KEY (completed);
