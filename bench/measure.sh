@@ -25,6 +25,7 @@ measure() {
 }
 trap 'exit 130' INT
 
+measure price price
 for parts in sizes lag-fence-transfer-pause-moves tenants proxy checks schema migration copy global tax list; do
   measure "postgres-$parts" postgres --only "$(echo "$parts" | tr - ,)"
 done

@@ -14,7 +14,7 @@ needs_postgres() {
   if [ "$(needs_of "$@")" != servers ]; then return 1; fi
   command_of "$@"
   case $command-$subcommand in
-    test-* | bench-postgres | bench-placement) return 0 ;;
+    test-* | bench-postgres | bench-price | bench-placement) return 0 ;;
     drill-run) drill_needs_postgres "$@" && return 0 ;;
     demo-*) demo_needs_postgres "$@" && return 0 ;;
   esac

@@ -22,6 +22,7 @@ test.each([
   ['demo --act transfer loss', false],
   ['--data postgres demo --act=reference', false],
   ['bench postgres', true],
+  ['bench price', true],
   ['bench moves', false],
   ['drill run lose-region --lab', false],
   ['drill run lose-region --set workload.kind=postgres', true],

@@ -13,16 +13,18 @@ import { addCoordinationBench } from './coordination.ts'
 import { addDistanceOptions } from './distance-options.ts'
 import { addPlacementBench } from './placement.ts'
 import { addPostgresBench } from './postgres.ts'
+import { addPriceBench } from './price.ts'
 import { addWaitBenches } from './waits.ts'
 
 export function addBenchCommands(program: Command): void {
   const bench = program.command('bench').summary('Run benchmarks and write their results.')
+  addPriceBench(bench)
   addPlacementBench(bench)
   const latencyTax = bench
     .command('latency-tax')
     .summary('Compare the time of a commit with the least that distance allows.')
     .description(
-      'Starts a cluster with measured links. For every region as global leader and every client region it measures raw etcd without links, over links of 0 ms and over delayed links, and the Meridian API. Prints where the time goes and which goals are met. Writes the results and an HTML report.',
+      "Starts a cluster with measured links. For every region as global leader and every client region it measures raw etcd without links, over links of 0 ms and over delayed links, and the Meridian API. Prints where the time goes. Ends with the floor, the measured commit, Meridian's share and the best place for the leader. Writes the results and an HTML report.",
     )
   worldArguments(latencyTax)
     .option('--samples <n>', 'samples per run and cell (default 100, with --quick 30)')

@@ -6,7 +6,7 @@ import { readResults, renderedFigures } from './render.ts'
 
 it('the figures in documents are those of the results files; if not, run `meridian bench render`', async () => {
   const rendered = await renderedFigures()
-  expect([...rendered.keys()].filter((path) => path.endsWith('.md'))).toHaveLength(2)
+  expect([...rendered.keys()].filter((path) => path.endsWith('.md'))).toHaveLength(3)
   for (const [path, content] of rendered) expect(await readFile(path, 'utf8'), path).toBe(content)
 })
 

@@ -11,6 +11,7 @@ import { scaleFigures } from '../documents/scale-figures.ts'
 import { speedFigures } from '../documents/speed-figures.ts'
 import { tlsFigures } from '../documents/tls-figures.ts'
 import { upkeepFigures } from '../documents/upkeep-figures.ts'
+import { priceHeadline, priceTable } from '../price/price-figures.ts'
 import { pausePlot } from '../report/pause-plot.ts'
 import { parseResults } from '../report/report-input.ts'
 import { renderMatrixSvg, renderReport } from '../report/render-report.ts'
@@ -19,7 +20,7 @@ import { readLines } from '../results-file.ts'
 import { RESULTS_DIR, writeResults } from './results.ts'
 
 /** The pages with the figures of the latest runs: for users, and for developers. */
-const PAGES = [join(HOME, 'docs/reference/benchmarks.md'), join(RESULTS_DIR, 'README.md')]
+const PAGES = [join(HOME, 'README.md'), join(HOME, 'docs/reference/benchmarks.md'), join(RESULTS_DIR, 'README.md')]
 const SPEEDS = 'api console contention definitions idle map region router start'.split(' ')
 /** Exit code of `--check` when a file differs from the results. */
 const STALE = 1
@@ -41,6 +42,8 @@ export async function renderedFigures(): Promise<ReadonlyMap<string, string>> {
   }
   const blockOf = (name: string): string | undefined => {
     if (name === 'repair' || name === 'split') return upkeepFigures(name, texts)
+    if (name === 'price') return priceTable(texts.get('price'))
+    if (name === 'price-headline') return priceHeadline(texts.get('price'))
     if (name === 'scale') return scaleFigures(texts.get(name))
     if (name === 'operations') return operationFigures(texts.get(name))
     if (name === 'tls') return tlsFigures(texts.get(name))

@@ -11,8 +11,8 @@ import { MeridianError } from '@meridian/topology'
 import { SHOP } from './shop.ts'
 import type { ShopRegion } from './shop.ts'
 
-/** `MERIDIAN_PGBOUNCER`, or the one that is installed. @throws MeridianError TOOL_MISSING */
-export function findPgBouncer(): string {
+/** `MERIDIAN_PGBOUNCER`, or the one that is installed. @param otherParts those that run without it @throws MeridianError TOOL_MISSING */
+export function findPgBouncer(otherParts = 'fence,transfer,copy,tenants'): string {
   const chosen = process.env['MERIDIAN_PGBOUNCER']
   const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin']
   const found = (chosen ? [chosen] : folders.map((folder) => join(folder, 'pgbouncer'))).find(existsSync)
@@ -20,16 +20,17 @@ export function findPgBouncer(): string {
   throw new MeridianError(
     'TOOL_MISSING',
     `the proxy is compared with PgBouncer, but ${chosen ? `MERIDIAN_PGBOUNCER names ${chosen}, which does not exist` : 'it is not installed'}. ` +
-      'Install the package pgbouncer, name the program in MERIDIAN_PGBOUNCER, or leave that part out: --only fence,transfer,copy,tenants',
+      `Install the package pgbouncer, name the program in MERIDIAN_PGBOUNCER, or leave that part out: --only ${otherParts}`,
   )
 }
 
-/** In session mode, as the proxy works. It offers TLS if it gets a certificate. */
+/** Starts PgBouncer, by default in session mode, as the proxy works. It offers TLS if it gets a certificate. */
 export async function startPgBouncer(
-  { port: databasePort, passwordFile }: ShopRegion,
+  { port: databasePort, passwordFile }: Pick<ShopRegion, 'port' | 'passwordFile'>,
   port: number,
   connections: number,
   pems: TlsPems | undefined,
+  poolMode: 'session' | 'transaction' = 'session',
 ): Promise<AsyncDisposable & { readonly pid: number | undefined }> {
   await using started = new AsyncDisposableStack()
   // It refuses root, as PostgreSQL does.
@@ -43,7 +44,7 @@ export async function startPgBouncer(
     unix_socket_dir: '',
     auth_type: 'scram-sha-256',
     auth_file: 'users',
-    pool_mode: 'session',
+    pool_mode: poolMode,
     max_client_conn: connections,
     default_pool_size: connections,
     ignore_startup_parameters: 'options',

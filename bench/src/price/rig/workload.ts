@@ -1,0 +1,78 @@
+// The statements that the benchmark sends to the sample shop of `meridian up --postgres`.
+import { mkdtempDisposable, readdir, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { value } from '@meridian/postgres'
+import type { Database } from '@meridian/postgres'
+import { pgbench } from '../../postgres/pgbench.ts'
+import type { PgbenchTarget } from '../../postgres/pgbench.ts'
+import { until } from '../trial.ts'
+import type { Trial } from '../trial.ts'
+
+/** Tenants 1 to 40 take the load, and stay in the first region. */
+export const TENANTS = { marker: 41, moving: 42, distant: 57 } as const
+
+const RANDOM_ROW = '\\set tenant random(1, 40)\n\\set id random(1, 10)\n'
+const UPDATE = 'update accounts set balance = balance + 1 where tenant_id = :tenant and id = :id;\n'
+
+/** Scripts of pgbench. */
+export const SCRIPTS: Readonly<Record<'read' | 'write' | 'distant', string>> = {
+  read: `${RANDOM_ROW}select balance from accounts where tenant_id = :tenant and id = :id;\n`,
+  write: `${RANDOM_ROW}begin;\n${UPDATE}insert into payments (tenant_id, account, amount) values (:tenant, :id, 1);\ncommit;\n`,
+  distant: `\\set tenant ${TENANTS.distant}\n\\set id 1\n${UPDATE}`,
+}
+
+/** Meridian or plain PostgreSQL, as far as the two are measured alike. */
+export interface Stack {
+  /** The processes that all its others descend from. */
+  readonly roots: readonly number[]
+  /** How the application logs in. */
+  readonly app: PgbenchTarget
+  /** A superuser's session in the database that takes the writes. */
+  readonly publisher: Database
+  /** A superuser's session in the database that follows it. */
+  readonly subscriber: Database
+}
+
+export interface Transaction {
+  /** When it ended. */
+  readonly atMs: number
+  readonly tookMs: number
+}
+
+/** Runs a script of pgbench with the extended protocol. @throws Error if a transaction fails */
+export async function runScript(
+  { folder, signal }: Trial,
+  target: PgbenchTarget,
+  script: string,
+  args: readonly string[],
+): Promise<Transaction[]> {
+  await using logs = await mkdtempDisposable(join(folder, 'pgbench-'))
+  const fixed = ['--no-vacuum', '--protocol=extended', '--file=-', '--log', `--log-prefix=${join(logs.path, 'log')}`]
+  const output = await pgbench(target, [...fixed, ...args], signal, script)
+  if (!output.includes('failed transactions: 0 ')) throw new Error(`some transactions of pgbench failed:\n${output}`)
+  const [file = ''] = await readdir(logs.path)
+  return (await readFile(join(logs.path, file), 'utf8'))
+    .trim()
+    .split('\n')
+    .map((line) => {
+      const [, , tookUs, , seconds, us] = line.split(' ')
+      return { atMs: 1000 * Number(seconds) + Number(us) / 1000, tookMs: Number(tookUs) / 1000 }
+    })
+}
+
+/** Commits a marker, runs `meanwhile`, and returns how long the subscriber then needs to apply the marker, ms. */
+export async function catchUpMs(
+  trial: Trial,
+  { publisher, subscriber }: Stack,
+  meanwhile?: () => Promise<unknown>,
+): Promise<number> {
+  const row = `tenant_id = ${TENANTS.marker} and id = 1`
+  const marker = await value(publisher, `update accounts set balance = balance + 1 where ${row} returning balance`)
+  if (marker === undefined) throw new Error('assertion: the account of the marker is missing')
+  await meanwhile?.()
+  const begunMs = performance.now()
+  const hasArrived = async (): Promise<boolean> =>
+    (await value(subscriber, `select balance from accounts where ${row}`)) === marker
+  await until(trial, 'the standby to catch up', hasArrived, 10)
+  return performance.now() - begunMs
+}

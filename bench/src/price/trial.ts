@@ -1,0 +1,77 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pollUntil, systemClock } from '@meridian/loop'
+import { MeridianError } from '@meridian/topology'
+
+export interface Sizes {
+  readonly idleSeconds: number
+  /** The length of one run of pgbench. */
+  readonly loadSeconds: number
+  /** How often Meridian and plain PostgreSQL take turns. */
+  readonly turns: number
+  /** The transactions that a standby has to catch up with. */
+  readonly backlog: number
+  /** The samples of a distant write, and of a global write. */
+  readonly writes: number
+  /** The moves in each direction. */
+  readonly moves: number
+  readonly commits: number
+}
+
+export const FULL: Sizes = {
+  idleSeconds: 60,
+  loadSeconds: 4,
+  turns: 3,
+  backlog: 6000,
+  writes: 21,
+  moves: 7,
+  commits: 120,
+}
+export const QUICK: Sizes = {
+  idleSeconds: 10,
+  loadSeconds: 2,
+  turns: 1,
+  backlog: 400,
+  writes: 5,
+  moves: 1,
+  commits: 10,
+}
+
+/** What a part needs to measure one release. */
+export interface Trial extends Sizes {
+  /** The folder with the sources of the release. */
+  readonly home: string
+  /** A folder for databases and logs. */
+  readonly folder: string
+  readonly basePort: number
+  readonly signal: AbortSignal
+  readonly progress: (text: string) => void
+}
+
+/** A period in milliseconds since 1970, which the logs of other processes can be compared with. */
+export interface Period {
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+export const within = <Event extends { readonly atMs: number }>(
+  events: readonly Event[],
+  { fromMs, toMs }: Period,
+): Event[] => events.filter(({ atMs }) => fromMs <= atMs && atMs < toMs)
+
+/** Does nothing for a while, and returns that period. */
+export async function rest({ signal }: Trial, seconds: number): Promise<Period> {
+  const fromMs = Date.now()
+  await sleep(1000 * seconds, undefined, { signal })
+  return { fromMs, toMs: Date.now() }
+}
+
+/** @throws MeridianError UNAVAILABLE if the condition is still false after two minutes */
+export async function until(
+  { signal }: Trial,
+  what: string,
+  holds: () => Promise<boolean>,
+  everyMs = 200,
+): Promise<void> {
+  if (!(await pollUntil(holds, Boolean, { clock: systemClock, signal, everyMs, limitMs: 120_000 })))
+    throw new MeridianError('UNAVAILABLE', `gave up waiting for ${what}`)
+}
