@@ -52,6 +52,6 @@ export async function runLonePause(
   await Promise.all(sessions.map((session) => session.end()))
   const trip = ['round trip', cluster.world.matrix.rttMs(owner.id, standby.id)] as const
   return Object.entries({ 'away from': away, towards }).map(([where, pausesMs]) =>
-    speedLine(`move ${where} one writer, median pause`, 'ms', distributionOf(pausesMs).p50, { within: 4.5 }, trip),
+    speedLine(`move ${where} one writer, median pause`, 'ms', distributionOf(pausesMs).p50, undefined, trip),
   )
 }

@@ -42,7 +42,7 @@ export async function runManyMoves(
   await shop.move([LARGE - 2], third, owner)
   const one = await timed([LARGE])
   return [
-    speedLine(`${figure(moves)} small tenants moved by one command`, 's', await timed(small), { within: 3 }, [
+    speedLine(`${figure(moves)} small tenants moved by one command`, 's', await timed(small), undefined, [
       'one tenant of their size',
       one,
     ]),

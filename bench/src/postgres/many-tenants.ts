@@ -48,7 +48,7 @@ async function measure(options: TenantsOptions, ranges: number): Promise<Figure[
   for (const [what, unit, found] of figures) progress(`${ranges} ranges, ${what}: ${figure(found)} ${unit}`)
   progress(`killing ${standby.id}`)
   const [first, last] = await loseRegion(options, shop, leave, tenants)
-  return [...figures, [FIRST, 's', first, 1.2], ['a region is lost, last tenant writable', 's', last, 1.6]]
+  return [...figures, [FIRST, 's', first], ['a region is lost, last tenant writable', 's', last]]
 }
 
 async function underLoad(

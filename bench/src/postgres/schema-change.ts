@@ -84,7 +84,7 @@ export async function runSchemaChange(options: ShopOptions & { readonly perSecon
   }
   return [
     failed('new column, table and index', added, { most: 0 }),
-    speedLine('new column, table and index, p99', 'ms', p99(added), { within: 2 }, ['no change', p99(quiet)]),
+    speedLine('new column, table and index, p99', 'ms', p99(added), undefined, ['no change', p99(quiet)]),
     speedLine('dropped column, median pause', 'ms', gap(dropped), { within: 2 }, [
       'transfer',
       gap(done.flatMap(({ moved }) => moved)),

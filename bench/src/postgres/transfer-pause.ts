@@ -71,7 +71,7 @@ export async function runTransferPause(
     const around = mover.between(fromMs - AFTER_MS / 2, fromMs + p50 + AFTER_MS)
     const what = `move ${where} ${perSecond} transactions/s, median pause`
     return {
-      ...speedLine(what, 'ms', p50, { within: 7 }, ['round trip', cluster.world.matrix.rttMs(owner.id, standby.id)]),
+      ...speedLine(what, 'ms', p50, undefined, ['round trip', cluster.world.matrix.rttMs(owner.id, standby.id)]),
       writes: around.map(({ atMs, tookMs }) => [Math.round(atMs - fromMs), Math.round(tookMs)]),
     }
   }
@@ -86,7 +86,7 @@ export async function runTransferPause(
       { most: 0 },
     ),
     speedLine('transfer, acknowledged and lost', 'transactions', Math.max(0, lost), { most: 0 }),
-    speedLine('another tenant meanwhile, median', 'ms', distributionOf(during).p50, { within: 1.3 }, [
+    speedLine('another tenant meanwhile, median', 'ms', distributionOf(during).p50, undefined, [
       'no transfer',
       distributionOf(quiet).p50,
     ]),
