@@ -36,8 +36,8 @@ function cellOf(lines: Lines, release: ReleaseName, { part, figure: name, beside
   if (beside === 'plain') base = figureOf(lines, release, part, `plain.${name}`)
   if (beside === 'previous' && release === 'checkout') base = figureOf(lines, 'previous', part, name)
   // Noise can make a difference of two medians negative, and its ratio would then meet any aim.
-  const hasRatio = value !== undefined && base !== undefined && value > 0 && base > 0
-  return { value, base, ratio: hasRatio ? value / base : undefined }
+  const ratio = value !== undefined && base !== undefined && value > 0 && base > 0 ? value / base : undefined
+  return { value, base, ratio }
 }
 
 const cellText = ({ value, ratio }: Cell): string =>

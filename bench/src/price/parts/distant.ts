@@ -26,7 +26,7 @@ export async function measureDistant(trial: Trial, cluster: Cluster): Promise<Me
       return { fromMs: Number(cutsMs[WARM_UP]), toMs: Number(cutsMs.at(-1)) }
     })
     const statements = tally(
-      all.flatMap(({ user, region, text }) => (user === 'app' ? `${region}: ${text}` : [])),
+      all.flatMap(({ application, region, text }) => (application === 'pgbench' ? `${region}: ${text}` : [])),
       1 / writes,
     )
     figures[`${name}Statements`] = total(statements)

@@ -1,11 +1,13 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { Control } from '@meridian/client'
 import { value } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
-import { SHOP } from '../../postgres/shop.ts'
+import { EMPTY_KEY } from '@meridian/topology'
+import { hasCompleteCopies, SHOP } from '../../postgres/shop.ts'
 import { median, numbered, tally } from '../amounts.ts'
 import type { Measured } from '../price-lines.ts'
-import { roundTripMs, runMeridian } from '../rig/cluster.ts'
+import { newOperation, roundTripMs, runMeridian } from '../rig/cluster.ts'
 import type { Cluster } from '../rig/cluster.ts'
 import { openSession } from '../rig/sessions.ts'
 import { loggedStatements } from '../rig/statement-log.ts'
@@ -19,14 +21,18 @@ const TABLES = {
   global: ['users'],
 }
 const WARM_UP = 3
+/** A copy counts as unused once its database has had no session for 30 seconds. */
+const SETTLE_SECONDS = 33
 const loginsIn = (db: Database): Promise<unknown> => value(db, 'select logins from users where id = $1', [1])
 
-/** Measures an update of a global row. Applications in two regions read that row, and the third region has none. */
+/** Measures an update of a global row. Applications in two regions read that row, and the third region has only a copy. */
 export async function measureGlobal(trial: Trial, cluster: Cluster): Promise<Measured> {
   await addGlobalTable(trial, cluster)
   const tripMs = await roundTripMs(trial, cluster)
   using near = await openSession(cluster.near.app)
   using far = await openSession(cluster.far.app)
+  trial.progress(`waiting ${SETTLE_SECONDS} s, until the third region counts as unused`)
+  await rest(trial, SETTLE_SECONDS)
   let staleReads = 0
   const write = async (writer: Database): Promise<Period> => {
     await rest(trial, 0.05)
@@ -57,7 +63,7 @@ export async function measureGlobal(trial: Trial, cluster: Cluster): Promise<Mea
   }
 }
 
-async function addGlobalTable(trial: Trial, { regions, near }: Cluster): Promise<void> {
+async function addGlobalTable(trial: Trial, { regions, near, calls }: Cluster): Promise<void> {
   trial.progress('adding a global table')
   for (const { admin } of regions)
     await admin.query(`set local role meridian;
@@ -66,8 +72,14 @@ async function addGlobalTable(trial: Trial, { regions, near }: Cluster): Promise
   const file = join(trial.folder, 'tables.yaml')
   await writeFile(file, JSON.stringify(TABLES))
   await runMeridian(trial, ['postgres', 'install', SHOP, '--tables', file])
-  for (const { id, admin } of regions)
-    await until(trial, `the global table in ${id}`, async () => (await loginsIn(admin)) !== undefined)
-  // The agents and proxies notice a little later that the copies are complete.
-  await rest(trial, 5)
+  // The standbys of the first range get the global rows.
+  const standbys = regions.filter((region) => region !== near)
+  const firstRange = { start: EMPTY_KEY, owner: near.id, standbys: standbys.map(({ id }) => id) }
+  await new Control(calls).assign(newOperation(), SHOP, [firstRange], [], { signal: trial.signal })
+  for (const { id, admin } of standbys)
+    await until(
+      trial,
+      `the global table in ${id}`,
+      async () => (await loginsIn(admin)) !== undefined && hasCompleteCopies(admin),
+    )
 }

@@ -22,7 +22,7 @@ export async function measurePause(trial: Trial, cluster: Cluster): Promise<Meas
   let acknowledged = 0
   const move = async (target: Region): Promise<Period> => {
     const gaps = await writeDuring(trial, writer, async () => {
-      await rest(trial, 0.5)
+      await rest(trial, 1)
       await moveTenant(trial, cluster.calls, TENANTS.moving, target)
       await rest(trial, 0.5)
     })

@@ -81,7 +81,9 @@ export async function openCluster(trial: Trial): Promise<Cluster> {
   for (const { admin } of regions) open.use(admin)
   const [[near, far], [first]] = [regions, world.regions]
   if (!near || !far || !first) throw new Error('assertion: a cluster without two regions')
-  const pool = open.use(new ChannelPool({ hosts: first.hosts, proxy: first.proxy ?? undefined, tls }))
+  const pool = open.use(
+    new ChannelPool({ hosts: first.hosts, ...(first.proxy !== null && { proxy: first.proxy }), tls }),
+  )
   const calls = new RegionCalls(
     pool,
     () => first.servers,

@@ -12,6 +12,8 @@ export async function openSession({ user, port, database, passwordFile }: Pgbenc
     passwordFile,
   }
   const settings = { search_path: 'public' }
-  const db = await connect(address, { plain: true, applicationName: 'bench', connectTimeoutMs: 60_000, settings })
+  // A session with any other name counts as an application, and global writes would wait for its region.
+  const applicationName = user === 'app' ? 'bench' : 'meridian bench'
+  const db = await connect(address, { plain: true, applicationName, connectTimeoutMs: 60_000, settings })
   return Object.assign(db, { [Symbol.dispose]: () => void db.end().catch(() => {}) })
 }
