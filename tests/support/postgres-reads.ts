@@ -46,6 +46,7 @@ export async function proxyOf(
   site: Name,
   database: string,
   Proxy = PostgresProxy,
+  wayTo?: (address: string) => Promise<{ via?: string }>,
 ) {
   const region = regionId(site)
   const { router } = stack.use(
@@ -59,6 +60,7 @@ export async function proxyOf(
       users: () => users,
       limits: { holdMs: 60_000, drainMs: 0 },
       log: silentLogger,
+      wayTo,
     }),
   )
   await once(server.listen(0, '127.0.0.1'), 'listening')

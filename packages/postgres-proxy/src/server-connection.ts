@@ -79,7 +79,7 @@ export class ServerConnection {
   readonly #way: Way
   #cancelKey: Buffer | undefined
   /** Pending until the response to the last `sendInBackground` is read. It never rejects. */
-  #backgroundRequest: Promise<void> | undefined
+  #backgroundRequest: Promise<unknown> | undefined
   /** Pending until the database has got all cancel requests. It never rejects. */
   #canceling: Promise<unknown> | undefined
 
@@ -153,15 +153,32 @@ export class ServerConnection {
    */
   sendInBackground(messages: readonly Buffer[]): void {
     this.peer.socket.write(Buffer.concat([...messages, SYNC]))
-    const read = async (before: Promise<void> | undefined): Promise<void> => {
+    void this.readInBackground(false)
+  }
+
+  /**
+   * Reads the response to a batch of the proxy that was sent already. No response to the client may come before it.
+   *
+   * @param mayFail whether the connection stays open after an error
+   * @returns the rows, or undefined after any failure
+   */
+  readInBackground(mayFail = true): Promise<Row[] | undefined> {
+    const read = async (before: Promise<unknown> | undefined): Promise<Row[] | undefined> => {
       await before
-      if (this.peer.socket.destroyed) return
+      if (this.peer.socket.destroyed) return undefined
       const answer = await this.#answer(new AbortController().signal).catch(() => undefined)
-      if (!Array.isArray(answer)) return void this.peer.socket.destroy()
+      if (answer === undefined || (answer instanceof SqlError && !mayFail)) return void this.peer.socket.destroy()
       if (this.#backgroundRequest === backgroundRequest) this.#backgroundRequest = undefined
       this.peer.listener?.onInput()
+      return answer instanceof SqlError ? undefined : answer
     }
     const backgroundRequest = (this.#backgroundRequest = read(this.#backgroundRequest))
+    return backgroundRequest
+  }
+
+  /** Waits for all responses that are read in the background. @throws Error if the connection is lost */
+  awaitBackground(signal: AbortSignal): Promise<void> {
+    return this.#asking(Buffer.of(), signal, () => Promise.resolve())
   }
 
   /** Whether the next messages of the database answer a `sendInBackground`. It stays true after a failure. */

@@ -98,7 +98,7 @@ it('counts a pipeline as one round trip', async () => {
   expect(counts).toEqual({ '1 east': { transactions: 3, roundTrips: 1, commits: 2 } })
 })
 
-it('gives each tenant of a pool its own round trips, and those for coming and leaving', async () => {
+it('gives each tenant of a pool its own round trips, and those that first carry the state of the session', async () => {
   const client = await session('shop')
   const as = (tenant: number) => run(client, 'begin', `set local meridian.key = ${tenant}`, 'select 1', 'commit')
   await as(2)
@@ -106,7 +106,7 @@ it('gives each tenant of a pool its own round trips, and those for coming and le
   for (const tenant of [1, 100, 100, 3]) await as(tenant)
   expect(counts).toEqual({
     '1 east': { transactions: 1, roundTrips: 4, switchRoundTrips: 1, tenantChanges: 1 },
-    '100 west': { transactions: 2, roundTrips: 8, switchRoundTrips: 2, tenantChanges: 1 },
+    '100 west': { transactions: 2, roundTrips: 7, switchRoundTrips: 1, tenantChanges: 1 },
     '3 east': { transactions: 1, roundTrips: 3, tenantChanges: 1 },
   })
 })

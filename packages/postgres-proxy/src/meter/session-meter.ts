@@ -52,6 +52,14 @@ export interface Login {
   readonly ms: number
 }
 
+/** The round trips for which a session has waited when it changed its database. */
+export interface MoveWaits {
+  /** Its state was read from the old database. */
+  readonly hasRead: boolean
+  /** Its state was restored in the new database. */
+  readonly hasRestored: boolean
+}
+
 /** Splits the time that one client waits by its cause. It reads the clock only when a wait begins or ends. */
 export class SessionMeter {
   readonly #meter: ProxyMeter
@@ -127,26 +135,26 @@ export class SessionMeter {
   }
 
   /**
-   * Notes that the session goes on in another database. That took a round trip to read its state, and one more if the other
-   * had a different one. If its tenant has moved, they are part of a hold. Otherwise each is the tax of the tenant that is
+   * Notes that the session goes on in another database. That may have taken a round trip to read its state, and another to
+   * restore it. If its tenant has moved, they are part of a hold. Otherwise each is the tax of the tenant that is
    * there.
    */
-  moved(to: Link, tenant: Key | undefined): void {
+  moved(to: Link, tenant: Key | undefined, { hasRead, hasRestored }: MoveWaits): void {
     const from = this.#link
     const isReturn = this.#wasReroutedHome && tenant === this.#lastTenant
     const isSwitch = tenant !== this.#lastTenant || this.#replay !== undefined
     this.#link = to
     if (this.#waiting !== 'proxy' || this.#globalAt !== undefined || !(isSwitch || isReturn)) return
     const ms = this.#lap()
-    const leavingMs = Math.min(ms, from.distanceMs)
-    const comingMs = ms - leavingMs >= to.distanceMs ? to.distanceMs : 0
+    const leavingMs = hasRead ? Math.min(ms, from.distanceMs) : 0
+    const comingMs = hasRestored && ms - leavingMs >= to.distanceMs ? to.distanceMs : 0
     // Leaving is charged to the previous transaction, and arriving to the next. The remaining time counts as a hold.
     const before = new Waits()
     if (this.#wasReroutedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
-    else addSwitch(before, leavingMs)
+    else if (hasRead) addSwitch(before, leavingMs)
     // A tenant that was only named at the login has not brought the session there.
     const leaver = this.#lastOwner === undefined ? undefined : this.#lastTenant
-    this.#meter.count(leaver, this.#lastOwner ?? from.region, before)
+    if (hasRead || before.waitedMs > 0) this.#meter.count(leaver, this.#lastOwner ?? from.region, before)
     if (!isReturn && comingMs > 0) addSwitch(this.#waits, comingMs)
     this.#hold(ms - comingMs - leavingMs)
     this.#wasReroutedHome = false

@@ -18,6 +18,7 @@ import { remember } from './find-owner.ts'
 import { firstStatement } from './first-statement.ts'
 import { boundOf, namesOnly } from './owners.ts'
 import { currentPortal, notePortals, recheckPortals } from './portal-check.ts'
+import type { RemoteWrite } from './remote-write.ts'
 import { judgeRows } from './row-check.ts'
 import { areChecksOn, noteSnapshot } from './situation.ts'
 import { SqlPrepared } from './sql-prepared.ts'
@@ -141,6 +142,11 @@ export class ReadCheck {
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#state.transaction.writing
     if (lookUp !== undefined && others.length === 0) remember(this.#state, lookUp, tenant)
+  }
+
+  /** What the transaction has written outside the reading database. */
+  get write(): RemoteWrite {
+    return this.#state.write
   }
 
   /** Whether the response to the transaction's commit may have to wait for the reading database. */

@@ -70,6 +70,14 @@ export class RemoteWrite {
     return destinations.copyAt(server.address)?.view?.isOn !== false
   }
 
+  /** Whether a commit now would probably wait for a receipt. Right after a move, the copy is about to become complete. */
+  needsReceipt(session: CheckedSession): boolean {
+    if (!this.#mayHaveWritten || !this.mayWait(session)) return false
+    const { destinations, server } = session
+    const view = destinations.copyAt(destinations.reading.address ?? server.address)?.view
+    return view?.isOn === true && view.state !== 'absent'
+  }
+
   /** Whether the transaction may write global rows together with a tenant, so that its commit may wait for the home. */
   get mayBeMixed(): boolean {
     return this.#mayHaveWritten && this.#writesGlobal
@@ -120,7 +128,7 @@ async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<b
     }
     const leftMs = endMs - systemClock.nowMs()
     if (leftMs <= 0) return false
-    // A copy that is not complete needs no receipt, which costs a round trip.
+    // A copy that is not complete needs no receipt, which may cost a round trip.
     if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await session.askReceipt()
     else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)
     session.ended.signal.throwIfAborted()

@@ -57,6 +57,7 @@ export function answerAborted(session: SessionContext, aborted: AbortedTransacti
   // that state, and must reach the database, because prepared statements outlive the transaction.
   if (aborted.isListening && close !== undefined) {
     reader.pass(undefined)
+    session.upstream.known = undefined
     toClient.add(message(SERVER.closeComplete))
     void session.aside(async () => void (await session.step((signal) => session.server.ask([close], signal))))
     return true

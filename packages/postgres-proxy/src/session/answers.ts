@@ -20,6 +20,7 @@ import { countRefusal } from './count-refusal.ts'
 import { detailOf } from './exchange.ts'
 import { fenceRefusal } from './fence-messages.ts'
 import type { Refusal } from './fence-messages.ts'
+import { checkResponse } from './known-state.ts'
 import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
 import { submit } from './mixed-commit.ts'
@@ -44,6 +45,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   const detail = detailOf(reader)
   if (detail === undefined) return false
   const isError = type === SERVER.error
+  checkResponse(session)
   // After a move, type OIDs are rewritten to those that the client knows. `own` is the response to a Describe of the proxy.
   const translated = session.translation?.answer(reader, session.exchange.oldest)
   if (translated === 'incomplete') return false
@@ -105,6 +107,7 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   if (isGlobalWrite || refusal?.isGlobal === true) meter?.writesGlobalRows()
   if (isForClient && !isHeldBack) meter?.noteResponse(type, detail)
   session.exchange.received(type, detail)
+  session.receipt.noteResponse(type)
   if (type === SERVER.ready && session.exchange.isAnswered) session.refusals.answered()
   // `recorder.isKept` means that the recording of the transaction is complete, so that it can still be replayed.
   session.watch.noteResponse(type, detail, session.exchange.isAnswered, session.recorder.isKept)

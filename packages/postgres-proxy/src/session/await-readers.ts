@@ -130,7 +130,10 @@ export async function isHomeCurrent(session: SessionContext, key: Key, interrupt
 export async function askReceipt(session: SessionContext): Promise<Row> {
   const { server, tenancy } = session
   // Reading the session's state now saves a round trip when the session returns to its own database.
-  const more = tenancy.isVisiting ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
+  const more =
+    tenancy.isVisiting && !session.upstream.knowsState
+      ? stateQuestion(session.watch, session.destinations.typeLists, server)
+      : []
   const messages = [...beginOwn(server), RECEIPT, COMMIT, ...more]
   try {
     const [receipt = [], ...state] = await session.step((signal) =>

@@ -91,7 +91,10 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
   if (requests.length > 0) return
   const { server } = session
   // Reading the session's state now saves a round trip when the session returns to its own database.
-  const more = session.recorder.reroutes > 0 ? stateQuestion(session.watch, session.destinations.typeLists, server) : []
+  const more =
+    session.recorder.reroutes > 0 && !session.upstream.knowsState
+      ? stateQuestion(session.watch, session.destinations.typeLists, server)
+      : []
   const rows = await awaitEverywhere(session, more)
   if (rows === undefined) warn(session, NOT_EVERYWHERE)
   else if (more.length > 0) session.upstream.noteState(rows)

@@ -12,9 +12,11 @@ import { CLIENT, FAILED, FLUSH, message, SERVER } from '../wire/messages.ts'
 import { Outbox } from '../wire/outbox.ts'
 import type { Peer } from '../wire/peer.ts'
 import type { SqlError } from '../wire/sql-error.ts'
-import { askReceipt, isHomeCurrent } from './await-readers.ts'
+import { isHomeCurrent } from './await-readers.ts'
 import type { PendingCancel } from './cancel.ts'
+import { EarlyReceipt } from './early-receipt.ts'
 import { Exchange } from './exchange.ts'
+import { checkRequest } from './known-state.ts'
 import { LongTexts } from './long-texts.ts'
 import { forgetMissing } from './missing-statements.ts'
 import type { PermitEvents } from './permit.ts'
@@ -60,6 +62,7 @@ export class SessionContext implements CheckedSession {
   readonly reads: ReadCheck = new ReadCheck(this)
   readonly locks: SessionLocks = new SessionLocks(this)
   readonly longTexts: LongTexts = new LongTexts(this)
+  readonly receipt: EarlyReceipt = new EarlyReceipt(this)
   readonly toServer = new Outbox()
   readonly toClient = new Outbox()
   readonly ended = new AbortController()
@@ -239,7 +242,7 @@ export class SessionContext implements CheckedSession {
   }
 
   askReceipt(): Promise<Row> {
-    return askReceipt(this)
+    return this.receipt.take()
   }
 
   get server(): ServerConnection {
@@ -299,6 +302,8 @@ export class SessionContext implements CheckedSession {
     const { reader } = this.client
     this.recorder.sending(reader)
     if (this.#phase.name === 'replaying') this.#phase.replay.sent(reader.type)
+    if (this.upstream.known !== undefined) checkRequest(this, reader.start())
+    this.receipt.noteRequest()
     this.exchange.sent(reader.type)
     this.#transaction.noteSent()
     this.upstream.forgetState()
@@ -307,6 +312,8 @@ export class SessionContext implements CheckedSession {
 
   sendPrelude(): void {
     for (const whole of this.prelude.take()) {
+      checkRequest(this, whole)
+      this.receipt.notePreparation(whole)
       this.exchange.sent(whole.readUInt8())
       this.recorder.sent(whole)
       forgetMissing(this, whole)
@@ -334,6 +341,7 @@ export class SessionContext implements CheckedSession {
       this.ended.signal,
       ahead,
       this.#holding?.signal,
+      this.prelude.describesUnnamed,
     )
   }
 

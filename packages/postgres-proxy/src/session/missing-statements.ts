@@ -7,7 +7,8 @@ import type { SessionContext } from './context.ts'
 
 // When a session moves to another database, the proxy prepares its named statements there again. One that could not be
 // prepared is "missing", and is prepared when the client uses it. PostgreSQL does the same with a statement that has become
-// invalid: it may work again, as under another search path, and otherwise only its use fails.
+// invalid: it may work again, as under another search path, and otherwise only its use fails. The unnamed statement is
+// left missing on purpose, which saves a round trip.
 
 /** Sends the Parse of a missing statement that the client's current message uses. Returns false if the message has to wait. */
 export function prepareMissing(session: SessionContext): boolean {
@@ -20,7 +21,9 @@ export function prepareMissing(session: SessionContext): boolean {
   const dropped =
     statement && (deallocatedBy(statement)?.find((name) => missing.has(name)) ?? statement.shape.deallocates)
   if (session.exchange.isSkipping) return true
-  if (dropped === true) missing.clear()
+  // DEALLOCATE ALL leaves the unnamed statement alone, but a Query or another Parse replaces it.
+  if (dropped === true) for (const name of missing.keys()) if (name !== '') missing.delete(name)
+  if (missing.get('') !== session.watch.unnamed) missing.delete('')
   if (type === CLIENT.close || type === CLIENT.parse) forgetMissing(session, start)
   if (type !== CLIENT.bind && type !== CLIENT.describe && typeof dropped !== 'string') return true
   if (start === undefined) return false
@@ -29,16 +32,18 @@ export function prepareMissing(session: SessionContext): boolean {
       ? boundStatementName(start).slice(0, NAME_BYTES)
       : type === CLIENT.describe
         ? targetOf(start)
-        : ''
-  const name = missing.has(used) || typeof dropped !== 'string' ? used : dropped
-  const parse = missing.get(name)
-  if (parse === undefined) return true
+        : undefined
+  const [name, next] = [used, dropped].filter((each) => typeof each === 'string').filter((each) => missing.has(each))
+  const parse = name === undefined ? undefined : missing.get(name)
+  if (name === undefined || parse === undefined) return true
   if (!session.isAnswered()) return session.block()
   session.beginPreparing(name)
+  session.receipt.notePreparation(parse)
   session.exchange.sent(CLIENT.parse)
   // DEALLOCATE needs only the name.
   session.toServer.add(name === used ? (session.translation?.parse(parse) ?? parse) : parseStatement(name, ''))
-  return true
+  // A missing statement may deallocate another, which is prepared once this Parse is answered.
+  return next === undefined || session.isAnswered() || session.block()
 }
 
 /**
@@ -47,7 +52,8 @@ export function prepareMissing(session: SessionContext): boolean {
  * @param start the beginning of any message of the client
  */
 export function forgetMissing({ upstream: { missing } }: SessionContext, start: Buffer | undefined): void {
-  if (start?.[0] === CLIENT.close) missing.delete(targetOf(start))
+  const closed = start?.[0] === CLIENT.close ? targetOf(start) : undefined
+  if (closed !== undefined) missing.delete(closed)
   else if (start?.[0] === CLIENT.parse) missing.delete(new Fields(start).string().slice(0, NAME_BYTES))
 }
 
@@ -60,8 +66,8 @@ export function isPrepared(session: SessionContext, type: number): boolean {
   return true
 }
 
-/** The statement that a Close or a Describe names; empty for a portal. */
-function targetOf(start: Buffer): string {
+/** The statement that a Close or a Describe names; undefined for a portal. */
+function targetOf(start: Buffer): string | undefined {
   const target = new Fields(start).string()
-  return target.startsWith('S') ? target.slice(1, 1 + NAME_BYTES) : ''
+  return target.startsWith('S') ? target.slice(1, 1 + NAME_BYTES) : undefined
 }

@@ -10,6 +10,7 @@ const ATTEMPTS_MAX = 8
 export const BEGIN = statement('begin isolation level read committed, read write', [])
 export const COMMIT = statement('commit', [])
 export const ROLLBACK = statement('rollback', [])
+export const DISCARD_SEQUENCES = statement('discard sequences', [])
 export const OWN_SEARCH_PATH = statement('set local search_path = pg_catalog, pg_temp', [])
 
 export const TIMEOUTS = ['statement_timeout', 'lock_timeout', 'transaction_timeout'] as const

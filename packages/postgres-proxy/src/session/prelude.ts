@@ -1,4 +1,6 @@
 import type { MessageReader } from '../wire/message-reader.ts'
+import { CLIENT } from '../wire/messages.ts'
+import { needsUnnamed } from './replay/recording.ts'
 
 const BYTES_MAX = 64 * 1024
 
@@ -16,6 +18,11 @@ export class Prelude {
 
   get hasRoom(): boolean {
     return this.#bytes < BYTES_MAX
+  }
+
+  /** Whether a buffered message may describe an unnamed statement that was prepared before. */
+  get describesUnnamed(): boolean {
+    return this.#messages.some(([type]) => type === CLIENT.describe) && needsUnnamed(this.#messages)
   }
 
   /** Moves the reader's current message into the buffer. Returns false until the whole message has arrived. */

@@ -53,6 +53,7 @@ export function takeRequest(session: SessionContext): boolean {
     return false
   }
   if (NEEDS_OWNER[type] === -1) throw violation(`a client may not send a message of type ${type}`)
+  if (session.receipt.isDue) return session.block()
   if (!session.longTexts.isMessageReady()) return false
   switch (phase.name) {
     case 'passing':
@@ -157,6 +158,7 @@ function whilePassing(session: SessionContext): boolean {
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
   if (isSent) session.locks.sent(refusal !== undefined)
+  if (isSent) session.receipt.sendAfterCommit()
   return isSent
 }
 

@@ -34,6 +34,8 @@ union all select 'prepared', name, statement, pg_catalog.array_to_string(paramet
   from pg_catalog.pg_prepared_statements where not from_sql and name <> '${OWN_STATEMENT}'
 union all ${OBSTACLES_SQL}`
 const READ_ONE = `select 'setting', ${hex('$1')}, ${hex('pg_catalog.current_setting($1, true)')}`
+const READ_SEARCH_PATH = statement(READ_ONE, ['search_path'])
+const SET_LOCAL = 'select from pg_catalog.set_config($1, $2, true)'
 const READ_TENANTS = `select ${hex('name')}, ${hex('pg_catalog.current_setting(name, true)')} from pg_catalog.unnest($1::pg_catalog.text[]) name`
 const SET_ONE = `select pg_catalog.set_config(${unhex('$1')}, ${unhex('$2')}, false)`
 /**
@@ -60,19 +62,46 @@ export interface SessionState {
 
 /** Builds the queries that read a session's state. Only the database knows what was rolled back, and what functions did. */
 export function stateQuestion(watch: StatementWatch, typeLists: TypeLists, server: ServerConnection): Buffer[] {
-  const names = [...watch.settings, ...IDENTITY].map((name) => [name])
   return [
     BEGIN,
-    // Each SHOW returns a row of one column.
-    ...timeoutsOf(server).map((name) => statement(`show ${name}`, [])),
+    ...showTimeouts(server),
     ...withoutTimeouts(server),
-    statement(READ_ONE, ['search_path']),
+    READ_SEARCH_PATH,
     OWN_SEARCH_PATH,
-    statement(READ, []),
-    statement(READ_ONE, ...names),
-    typeLists.question(server.address),
+    ...readRest(watch, typeLists, server),
     COMMIT,
   ]
+}
+
+/** Like {@link stateQuestion}, but for the implicit transaction of one batch, in which SET LOCAL would log a warning. */
+export function stateQuestionWithoutBlock(
+  watch: StatementWatch,
+  typeLists: TypeLists,
+  server: ServerConnection,
+): Buffer[] {
+  const own = [...timeoutsOf(server).map((name) => [name, '0']), ['search_path', 'pg_catalog, pg_temp']]
+  return [
+    ...showTimeouts(server),
+    READ_SEARCH_PATH,
+    statement(SET_LOCAL, ...own),
+    ...readRest(watch, typeLists, server),
+  ]
+}
+
+/** Each SHOW returns a row of one column. */
+const showTimeouts = (server: ServerConnection): Buffer[] =>
+  timeoutsOf(server).map((name) => statement(`show ${name}`, []))
+
+const readRest = (watch: StatementWatch, typeLists: TypeLists, server: ServerConnection): Buffer[] => [
+  statement(READ, []),
+  statement(READ_ONE, ...[...watch.settings, ...IDENTITY].map((name) => [name])),
+  typeLists.question(server.address),
+]
+
+/** Whether a custom setting is defined in a session with this state, if only as the empty string. */
+export function hasSetting({ settings }: SessionState, name: string): boolean {
+  const wanted = toHex(name)
+  return settings.some(([each]) => each === wanted)
 }
 
 /**
@@ -87,7 +116,7 @@ export function stateOf(
   missing: ReadonlyMap<string, Buffer>,
 ): SessionState {
   const settings: string[][] = []
-  const prepared = new Map(missing)
+  const prepared = new Map(missing.entries().filter(([name]) => name !== ''))
   for (const [kind, name = '', value, oids = ''] of rows) {
     if (value === undefined) continue
     if (kind === 'setting') settings.push([name, value])

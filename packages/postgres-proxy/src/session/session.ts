@@ -170,7 +170,7 @@ export class Session {
     left.peer.listener = left.onNotification = undefined
     if (context.hasEnded) return server.close()
     context.noteMove(left)
-    context.meter?.moved(destinations.link(server.address), context.tenancy.current)
+    context.meter?.moved(destinations.link(server.address), context.tenancy.current, context.upstream.lastMove)
     context.reportParameters(left.parameters)
     this.#events.onMove(left.address, server.address)
     this.#listen()

@@ -12,13 +12,17 @@ import type { Key, Token } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
 import { doubt, FENCE_EVERY_MS, isValid } from '../fence-watch.ts'
 import type { FenceWatch, ReadLease } from '../fence-watch.ts'
+import type { MoveWaits } from '../meter/session-meter.ts'
 import { awaitCatalog } from '../reads/catalog.ts'
+import { closeStatement } from '../server-connection.ts'
 import type { Row, ServerConnection } from '../server-connection.ts'
 import type { StatementWatch } from '../sql/statement-watch.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { hold, logIn, stepsOf } from './hold.ts'
 import type { NotYet, Step } from './hold.ts'
-import { askOwn, beginOwn, ROLLBACK } from './own-queries.ts'
+import { hasSameSchema } from './known-state.ts'
+import type { KnownState } from './known-state.ts'
+import { askOwn, beginOwn, DISCARD_SEQUENCES, ROLLBACK } from './own-queries.ts'
 import { Permit } from './permit.ts'
 import type { PermitEvents, PermitOptions } from './permit.ts'
 import { awaitedLease, fenceWait, fenceWarmUp } from './replay/send-ahead.ts'
@@ -45,9 +49,12 @@ interface SettleState {
   readonly signal: AbortSignal
   readonly ahead: Ahead | undefined
   readonly interruption: AbortSignal | undefined
+  readonly needsUnnamed: boolean
   /** The session moves because it has changed its tenant. Such a session often comes back, so the old connection is kept. */
   readonly mayReturn: boolean
   state?: SessionState | undefined
+  /** Set if `state` was known without asking the database. */
+  known?: KnownState | undefined
   /** The spare connections to the standbys have got the session's state. */
   isWarm?: boolean
   /** Why the fence could not be read. */
@@ -57,8 +64,11 @@ interface SettleState {
 /** Keeps a session in the database that owns its tenant. */
 export class Upstream {
   server: ServerConnection
-  /** The Parse of each statement of the client that `server` could not prepare. */
+  /** The Parse of each statement of the client that `server` has not prepared. The unnamed one has the empty name. */
   missing = new Map<string, Buffer>()
+  /** The state that the session has brought to `server`, until something may have changed it. */
+  known: KnownState | undefined
+  lastMove: MoveWaits = { hasRead: false, hasRestored: false }
   #stateRows: readonly Row[] | undefined
   readonly #options: UpstreamOptions
   #key: Key | undefined
@@ -208,6 +218,7 @@ export class Upstream {
    * @param onMove is called as soon as `server` is another one
    * @param ahead a batch that may be sent before the session is settled. Then this returns
    * @param interruption ends the wait between two attempts, and leaves the connection usable
+   * @param needsUnnamed the unnamed statement must exist on arrival, instead of being prepared at its next use
    * @throws SqlError that ends the session; the reason of `signal`
    */
   async settle(
@@ -216,6 +227,7 @@ export class Upstream {
     signal: AbortSignal,
     ahead?: Ahead,
     interruption?: AbortSignal,
+    needsUnnamed = false,
   ): Promise<void> {
     const settling: SettleState = {
       watch,
@@ -223,6 +235,7 @@ export class Upstream {
       signal,
       ahead,
       interruption,
+      needsUnnamed,
       mayReturn: this.#key !== this.#placedKey,
     }
     const { destinations, login } = this.#options
@@ -239,6 +252,11 @@ export class Upstream {
       return this.#waitForFence(settling, fence, key)
     }
     await hold(this.#options, this.#key, signal, attempt, interruption)
+  }
+
+  /** Whether the session can leave its database without asking for its state. */
+  get knowsState(): boolean {
+    return this.known !== undefined && hasSameSchema(this.known, this.server.address, this.#options)
   }
 
   /** Caches the result of `stateQuestion` for the next move, until `forgetState`. */
@@ -265,7 +283,7 @@ export class Upstream {
     const standbys = settling.isWarm === true ? [] : this.#standbys(destination)
     if (standbys.length > 0) {
       settling.isWarm = true
-      const reading = settling.state ?? this.#readState(settling.watch, step).catch(ignore)
+      const reading = settling.state ?? this.#readState(settling, step).catch(ignore)
       for (const address of standbys) this.#spares.keep(address, this.#warm(address, reading, settling.watch, step))
       settling.state = await reading
     }
@@ -286,15 +304,25 @@ export class Upstream {
       opening.then(({ server }) => server.close(), ignore)
       throw error
     }
-    const state = (settling.state ??= await this.#readState(watch, step).catch(giveUp))
+    const hasRows = this.#stateRows !== undefined
+    const state = (settling.state ??= await this.#readState(settling, step).catch(giveUp))
     const opened = await unlessAborted(opening, settling.interruption ?? settling.signal).catch(giveUp)
-    const { server, missing } = await this.#restore(opened, state, watch.unnamed, step)
+    // The unnamed statement is most often used up. If not, its Parse travels with its Bind.
+    const deferred = settling.mayReturn && !settling.needsUnnamed ? watch.unnamed : undefined
+    const restored = await this.#restore(opened, state, deferred ? undefined : watch.unnamed, step)
+    const { server, missing } = restored
+    this.lastMove = { hasRead: !hasRows && settling.known === undefined, hasRestored: restored !== opened }
+    this.missing.delete('')
+    if (deferred !== undefined) missing.set('', deferred)
     const left = { server: this.server, had: state, missing: this.missing }
     this.server = server
     this.missing = missing
+    // Only a session that changes its database often gains from the analysis of each statement.
+    const catalogJson = this.#options.destinations.catalog.json
+    this.known = settling.mayReturn ? { state, catalogJson, mayHaveIds: false } : undefined
     settling.onMove(left.server)
     if (settling.mayReturn && !settling.signal.aborted)
-      this.#spares.keep(left.server.address, this.#leave(left, state, step))
+      this.#spares.keep(left.server.address, this.#leave(left, state, settling.known, step))
     else left.server.close()
   }
 
@@ -302,10 +330,13 @@ export class Upstream {
    * Resets the connection that the session leaves. It must keep nothing that the state lacks, such as the last id, or a
    * setting whose name the proxy does not know. A session that returns at once does not wait for that: the database works in
    * order.
+   *
+   * @param known set if the connection has no other settings than those of `state`
    */
-  #leave(left: Spare, state: SessionState, step: Step): Promise<Spare> {
+  #leave(left: Spare, state: SessionState, known: KnownState | undefined, step: Step): Promise<Spare> {
     if (hasShortTimeout(state)) return this.#reset(left, state, undefined, step)
-    left.server.sendInBackground(resetTo(left.server, state))
+    if (known === undefined) left.server.sendInBackground(resetTo(left.server, state))
+    else left.server.sendInBackground([closeStatement(''), ...(known.mayHaveIds ? [DISCARD_SEQUENCES] : [])])
     left.server.keepAwake()
     return Promise.resolve(left)
   }
@@ -342,9 +373,14 @@ export class Upstream {
     return { why: settling.failure?.message ?? 'its owner has not opened the fence', pauseMs: FENCE_EVERY_MS }
   }
 
-  async #readState(watch: StatementWatch, step: Step): Promise<SessionState> {
+  async #readState(settling: SettleState, step: Step): Promise<SessionState> {
+    const { watch } = settling
     const [{ server }, stateRows, { typeLists }] = [this, this.#stateRows, this.#options.destinations]
     this.forgetState()
+    // A query waits for a cancel request that is on its way, which could otherwise hit the reset of the connection.
+    settling.known = this.knowsState && !server.isCanceling ? this.known : undefined
+    // Each call of `settle` needs an object of its own, by which `#restore` recognizes the connections that it has prepared.
+    if (settling.known !== undefined) return { ...settling.known.state }
     const ask = (limited: AbortSignal) =>
       askOwn(server, limited, () => server.ask(stateQuestion(watch, typeLists, server), limited))
     const rows =

@@ -96,6 +96,11 @@ export class MessageReader {
     throw new SqlError(SQLSTATE.limitExceeded, `${what} has ${this.size} bytes; the proxy takes at most ${sizeMax}`)
   }
 
+  /** As much of the current message as has arrived. */
+  start(): Buffer {
+    return this.#buffer.subarray(this.#at, Math.min(this.#at + this.size, this.#end))
+  }
+
   /** The first byte after the header, or undefined until it has arrived. */
   firstByte(): number | undefined {
     return this.unread > HEADER_BYTES ? this.#buffer[this.#at + HEADER_BYTES] : undefined

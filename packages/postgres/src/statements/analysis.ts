@@ -78,6 +78,11 @@ export interface StatementAnalysis extends Confinement {
   readonly localNames?: readonly string[]
   /** The statement may change a setting or the role of its session. */
   readonly changesSettings?: boolean
+  /**
+   * Once its transaction has ended, the statement and all code that it runs have left the session unchanged. The exceptions
+   * are the values of `currval()`, and custom settings that a SET LOCAL in its own text has defined.
+   */
+  readonly keepsSession?: boolean
   /** The statement may leave a cursor open. A `held` cursor is one WITH HOLD. */
   readonly opensCursor?: 'plain' | 'held' | undefined
   /** The statement may fetch from a cursor that an earlier one has opened. */
@@ -106,11 +111,22 @@ export const unreadable = (shape: string, why: string): StatementAnalysis => ({
 /**
  * Returns why any expression in this database may reach any tenant, if so: a cast may read a tenant table, for example.
  */
-export function doubtOf(catalog: Catalog): string | undefined {
+export const doubtOf = (catalog: Catalog): string | undefined => implicitEffectsOf(catalog).doubt
+
+const IMPLICIT_EFFECTS = new WeakMap<Catalog, Effects>()
+
+/** Returns the effects of the operators, casts and domains that any expression may run without naming them. */
+function implicitEffectsOf(catalog: Catalog): Effects {
+  const known = IMPLICIT_EFFECTS.get(catalog)
+  if (known !== undefined) return known
   const effects = new Effects(catalog)
   for (const hook of catalog.everywhere) if (hook.spelling === null) effects.follow(hook, `may run ${hook.name}`)
-  return effects.doubt
+  IMPLICIT_EFFECTS.set(catalog, effects)
+  return effects
 }
+
+const keepsSession = ({ changesSession, hasUnknownName, opensCursor }: Effects): boolean =>
+  !changesSession && !hasUnknownName && opensCursor !== 'held'
 
 const perDatabaseOf = ({ perDatabase, writes }: Effects): PerDatabase[] =>
   [...perDatabase].filter((use) => use !== 'ids' || writes.size === 0)
@@ -259,6 +275,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     // Probes run before the text, so they would miss what an earlier statement of it writes.
     probePlan: isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
+    keepsSession: keepsSession(effects) && found.unknownTables.size === 0 && keepsSession(implicitEffectsOf(catalog)),
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,
   }

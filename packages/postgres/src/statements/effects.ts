@@ -62,6 +62,18 @@ const command = (words: string): RegExp =>
   new RegExp(`(?:^| ;| begin| then| else| loop| (?:do|instead)(?: [(])?) (?:${words}) (?![:=])`)
 const [NOTIFIES, LOCKS_TABLE, SETS] = [command('notify|listen'), command('lock|refresh'), command('set|reset')]
 const [OPENS, FETCHES] = [command('open'), command('fetch|move')]
+/** The commands, other than SET, by which stored code can leave something behind in its session. */
+const DEFINES = command('create|alter|drop|prepare|deallocate|discard|listen|load|explain')
+/** The classes of built-in functions that leave nothing behind in a session, except for `set_config`. */
+const KEEP_SESSION: ReadonlySet<FunctionClass | undefined> = new Set([
+  'anywhere',
+  'server',
+  'transaction',
+  'notify',
+  'nextval',
+] as const)
+/** The functions of pg_trgm and isn that change a setting. */
+const EXTENSION_SETTERS = /^(?:set_limit|isn_weak)$/
 const DECLARES = / cursor (?:with hold |without hold )?for /
 /** Matches a custom setting, or one that changes the role. */
 const NAMES_IDENTITY = /^(?:role|session_authorization)$|\./
@@ -98,6 +110,8 @@ export class Effects {
   hasUnknownName = false
   callsOwns = false
   changesSettings = false
+  /** The statement may leave a setting, a prepared statement, a temporary table or the like behind after its transaction. */
+  changesSession = false
   /** The settings that have another value inside some function of the statement, because of its SET clause. */
   readonly overriddenSettings = new Set<string>()
   opensCursor: 'plain' | 'held' | undefined
@@ -124,6 +138,7 @@ export class Effects {
     const tables = meanings(this.#catalog.tables.get(name), schema, ({ stored }) => stored)
     const [table, other] = tables
     this.changesSettings ||= isWritten && name === 'pg_settings'
+    this.changesSession ||= isWritten && name === 'pg_settings'
     if (table === undefined) this.#expectBuiltIn(schema, name)
     else if (other !== undefined) {
       // The session's search path decides, so the statement has the effects of each replicated table of this name.
@@ -186,6 +201,7 @@ export class Effects {
     const tokens: string[] = shaped?.shape.match(TOKEN) ?? []
     spend(tokens.length)
     const isDynamic = shaped === undefined || / (?:execute|do '|do language) /.test(keywordsOf(tokens))
+    this.changesSession ||= isDynamic
     if (isDynamic && code.isVolatile !== false) this.runsUnknownCode(cause)
     else if (isDynamic) this.doubt ??= `${cause}, which may use any table`
     this.operators(tokens.join(''))
@@ -224,6 +240,7 @@ export class Effects {
   /** Notes code that cannot be analyzed, such as dynamic SQL. */
   runsUnknownCode(cause: string): void {
     this.doubt ??= `${cause}, which may use any table`
+    this.changesSession = true
     if (this.#origin !== 'called') return
     this.unproven ??= `${cause}, which may write or lock any table`
     this.changesSettings = this.readsCursor = true
@@ -243,6 +260,7 @@ export class Effects {
       this.regional ??= 'uses NOTIFY'
     }
     this.changesSettings ||= SETS.test(text) || (WRITES.test(text) && names.includes('pg_settings'))
+    this.changesSession ||= SETS.test(text) || DEFINES.test(text) || names.includes('pg_settings')
     this.readsCursor ||= FETCHES.test(text)
     if (text.includes(' cursor with hold ')) this.opensCursor = 'held'
     else if (OPENS.test(text) || DECLARES.test(text)) this.opensCursor ??= 'plain'
@@ -313,6 +331,7 @@ export class Effects {
     if ((schema ?? 'pg_catalog') === 'pg_catalog' && this.#catalog.mutableFunctions.has(name))
       this.#callBuiltIn(name, cause)
     for (const routine of meanings(this.#catalog.routines.get(name), schema, (each) => each)) {
+      this.changesSession ||= EXTENSION_SETTERS.test(name)
       for (const setting of routine.ownSettings ?? []) {
         this.overriddenSettings.add(setting)
         this.changesSettings ||= NAMES_IDENTITY.test(setting)
@@ -324,6 +343,7 @@ export class Effects {
 
   #callBuiltIn(name: string, cause: string): void {
     const kind = classOfFunction(name)
+    this.changesSession ||= name === 'set_config' || !KEEP_SESSION.has(kind)
     if (this.#origin === 'called') {
       if (kind === undefined) this.unproven ??= `calls ${name}(), which concerns only the database that runs it`
       if (kind === 'transaction') this.transactionCall ??= `calls ${name}()`

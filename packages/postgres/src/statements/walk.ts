@@ -66,6 +66,18 @@ const NO_LOCKS: Locking = () => false
 
 const assigned = (list: readonly Node[] | undefined): string[] => targetsOf(list).flatMap(({ name }) => name ?? [])
 
+/** Whether a statement that is not a data statement has no effect on its session after the end of the transaction. */
+function endsWithTransaction(node: Node): boolean {
+  if ('VariableSetStmt' in node)
+    return node.VariableSetStmt.is_local === true || node.VariableSetStmt.name === 'TRANSACTION'
+  return ['Transaction', 'VariableShow', 'ConstraintsSet', 'Fetch', 'ClosePortal', 'Notify'].some(
+    (type) => `${type}Stmt` in node,
+  )
+}
+
+const isTrue = (node: Node | undefined): boolean =>
+  node !== undefined && 'A_Const' in node && node.A_Const.boolval?.boolval === true
+
 /** Where the statements of a walk come from: from the client, or from a view, function or trigger. */
 interface Source extends Bindings {
   /** What the client's statement does to run this code, as in `calls take_account()`. */
@@ -106,6 +118,7 @@ export class Walk {
     const [effects, [type = '']] = [this.#effects, Object.keys(node)]
     const kind = STATEMENT_CLASSES.get(type)
     this.#found.hasExpressions ||= kind !== 'session'
+    effects.changesSession ||= kind !== 'data' && !endsWithTransaction(node)
     effects.readsCursor ||= 'FetchStmt' in node
     if ('DeclareCursorStmt' in node && effects.opensCursor !== 'held')
       effects.opensCursor = ((node.DeclareCursorStmt.options ?? 0) & CURSOR_OPT_HOLD) === 0 ? 'plain' : 'held'
@@ -201,7 +214,7 @@ export class Walk {
   #do(options: readonly Node[] = []): void {
     const effects = this.#effects
     effects.doubt ??= 'runs code that may use any table'
-    effects.hasHiddenTarget = effects.changesSettings = true
+    effects.hasHiddenTarget = effects.changesSettings = effects.changesSession = true
     const language = options.flatMap((node) =>
       'DefElem' in node && node.DefElem.defname === 'language' ? (node.DefElem.arg ?? []) : [],
     )
@@ -244,6 +257,13 @@ export class Walk {
     if (SYSTEM_COLUMNS.has(name) && !this.#catalog.routines.has(name)) this.#found.strayColumns.add(name)
     if (outer !== undefined && RUNS_QUERY.test(name))
       this.#effects.followStrings(outer.shaped, outerCause ?? `calls ${name}()`)
+    // The client's own `set_config(..., true)` is a SET LOCAL.
+    const isSetConfig =
+      name === 'set_config' && (schema ?? 'pg_catalog') === 'pg_catalog' && !this.#catalog.routines.has(name)
+    if (isSetConfig && outer === undefined && isTrue(args[2])) {
+      this.#effects.changesSettings = true
+      return
+    }
     // The third argument reports a function that the catalog lacks, but only in the client's own text, not in stored code.
     this.#effects.call(schema, name, outer === undefined, (routine, cause) => {
       const body = bodyOf(routine)
@@ -301,6 +321,7 @@ export class Walk {
   }
 
   #creates(): void {
+    this.#effects.changesSession = true
     this.#effects.regional ??= 'creates a table'
     this.#effects.touches.add('local')
     this.#effects.writes.add('local')

@@ -20,7 +20,7 @@ import { CANCELED, unlessCanceled } from '../cancel.ts'
 import type { SessionContext } from '../context.ts'
 import { countRefusal } from '../count-refusal.ts'
 import { holdForHome, mayAwaitHome } from '../moving-home.ts'
-import { askOwn, ROLLBACK } from '../own-queries.ts'
+import { askOwn, DISCARD_SEQUENCES, ROLLBACK } from '../own-queries.ts'
 import { PASSING } from '../phase.ts'
 import type { Reroute, Resumed } from '../phase.ts'
 import { readObstacles } from '../session-state.ts'
@@ -39,8 +39,6 @@ import { shouldStay } from './staying.ts'
  */
 export const REROUTES_MAX = 8
 
-/** `currval` must not return the ids of an attempt that was undone. */
-const FORGET_IDS = statement('discard sequences', [])
 /**
  * Returns a row if the transaction has written or locked rows. No command tag shows a row lock, or a write in a function or
  * in WITH. A write that is only prepared has its table lock too, but takes no transaction id.
@@ -212,6 +210,7 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
       return failWith(CANCELED)
     }
     // The replay uses and deallocates these statements once more.
+    if (watch.deallocated.length > 0) session.upstream.known = undefined
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
@@ -234,6 +233,7 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
 
 /** The named statements of a transaction that is not replayed after all are prepared again at their next use. */
 function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {
+  upstream.known = undefined
   for (const whole of sent) {
     const name = whole[0] === CLIENT.parse ? new Fields(whole).string().slice(0, NAME_BYTES) : ''
     if (name !== '') upstream.missing.set(name, Buffer.from(whole))
@@ -296,13 +296,15 @@ function withCommitCheck({ tenancy }: SessionContext, taken: Recording, visitor:
 
 /** Rolls the first attempt back. @param isSkipping the database is ignoring messages until the next Sync */
 async function undoAttempt(
-  { server, exchange }: SessionContext,
+  { server, exchange, upstream }: SessionContext,
   isSkipping: boolean,
   signal: AbortSignal,
 ): Promise<void> {
   // A Sync would commit an open batch, unless that has failed.
   if (isSkipping) await server.ask([], signal).catch(unlessRefused)
-  await askOwn(server, signal, () => server.ask([ROLLBACK, FORGET_IDS], signal))
+  // `currval` must not return the ids of an attempt that was undone.
+  await askOwn(server, signal, () => server.ask([ROLLBACK, DISCARD_SEQUENCES], signal))
+  if (upstream.known !== undefined) upstream.known.mayHaveIds = false
   exchange.restart(IDLE)
 }
 

@@ -10,7 +10,7 @@ import { leaseFor } from '../../fence-watch.ts'
 import type { ReadLease } from '../../fence-watch.ts'
 import { statement, SYNC } from '../../server-connection.ts'
 import type { ServerConnection } from '../../server-connection.ts'
-import { CLIENT, Fields, FLUSH, SERVER } from '../../wire/messages.ts'
+import { CLIENT, Fields, FLUSH, messagesOf, SERVER } from '../../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../../wire/sql-error.ts'
 import type { SessionContext } from '../context.ts'
 import { askOwn, beginOwn, COMMIT, ROLLBACK } from '../own-queries.ts'
@@ -78,14 +78,19 @@ export const aheadOf =
     // The batch is sent as it is, so it must need neither a statement prepared again nor its type OIDs translated.
     if (session.upstream.missing.size > 0 || session.translation?.changes(batch, session.watch.statement) === true)
       return false
+    // The read checks see a statement only at its Query or Bind, and this batch may begin with a Parse.
+    const first = messagesOf(batch).values().map(session.watch.statementOf).find(Boolean)
+    if (first !== undefined) session.reads.write.noteNamed(session, first)
+    const question = first?.shape.isAtomic === true ? session.receipt.question() : []
     const onFenceOpen = (): void => {
       session.ended.signal.throwIfAborted()
       session.transaction.admit(permit(session.events))
       session.begin()
       for (let left = batch.length; left > 0 && reader.advance(); left -= reader.size) session.pass(undefined)
+      session.receipt.expect(question)
       session.meter?.wait('database')
     }
-    const hasRun = session.step((signal) => sendAhead(session.server, wait, batch, onFenceOpen, signal))
+    const hasRun = session.step((signal) => sendAhead(session.server, wait, batch, question, onFenceOpen, signal))
     destinations.ahead++
     session.enter({ name: 'ahead', hasRun })
     try {
@@ -103,6 +108,7 @@ export const aheadOf =
  * Sends one batch of a client right behind `wait`, which saves a round trip to the new owner. No Sync stands between them. So if
  * the wait fails for any reason, the database skips the batch.
  *
+ * @param question the proxy's batches that follow the client's
  * @param onFenceOpen called before any answer to the batch is read
  * @returns false if the batch was skipped; the session is then as before
  * @throws if it is not known whether the batch has run
@@ -111,6 +117,7 @@ async function sendAhead(
   server: ServerConnection,
   wait: Buffer,
   batch: Buffer,
+  question: readonly Buffer[],
   onFenceOpen: () => void,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -120,7 +127,7 @@ async function sendAhead(
     while ((await next())[0] !== type);
   }
   server.isAsking = true
-  peer.socket.write(Buffer.concat([wait, FLUSH, batch]))
+  peer.socket.write(Buffer.concat([wait, FLUSH, batch, ...question]))
   // The responses to `wait` end with the CloseComplete after its COMMIT. All later ones belong to the client's batch.
   for (let hasCommitted = false, whole = await next(); whole[0] !== SERVER.error; whole = await next()) {
     hasCommitted ||= whole[0] === SERVER.commandComplete && new Fields(whole).string() === 'COMMIT'
@@ -131,7 +138,7 @@ async function sendAhead(
   }
   // Any other batch ends with its own Sync.
   if (batch[0] === CLIENT.query) peer.socket.write(SYNC)
-  await skipTo(SERVER.ready)
+  for (let left = 1 + question.length; left > 0; left--) await skipTo(SERVER.ready)
   await askOwn(server, signal, () => server.ask([ROLLBACK], signal))
   return false
 }

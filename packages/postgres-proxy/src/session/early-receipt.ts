@@ -1,0 +1,118 @@
+// After a write in another region, the response to the commit waits until this region's copy has the write. A receipt shows
+// that: an LSN that the owner returns, and also sends through its replication stream. Asking for it after the commit's
+// response would cost a second round trip. So the question goes right behind the batch that commits, and the rows, the receipt
+// and the response all travel back together.
+//
+// The question has neither BEGIN nor COMMIT, so it can neither end a transaction of the client nor leave one open. If it
+// fails, as under a very short `statement_timeout`, the session asks again after the commit.
+
+import { COPY_LEASE } from '@meridian/postgres'
+import { RECEIPT } from '../reads/receipts.ts'
+import { statement, SYNC } from '../server-connection.ts'
+import type { Row } from '../server-connection.ts'
+import { CLIENT, IN_TRANSACTION, SERVER } from '../wire/messages.ts'
+import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { askReceipt } from './await-readers.ts'
+import { BlockTracker } from './block-tracker.ts'
+import type { SessionContext } from './context.ts'
+import { timeoutsOf } from './own-queries.ts'
+import { stateQuestionWithoutBlock } from './session-state.ts'
+
+/** Unlike the other timeouts, `transaction_timeout` would end the session. */
+const RECEIPT_WITHOUT_TIMEOUT = statement(
+  `select receipt.* from pg_catalog.set_config('transaction_timeout', '0', true), (${COPY_LEASE.receiptSql}) receipt`,
+  [],
+)
+
+/** Sends a session's question for a receipt together with its commit. */
+export class EarlyReceipt {
+  readonly #session: SessionContext
+  readonly #blocks: BlockTracker
+  /** The last message ends a batch that commits unless it fails. */
+  #commits = false
+  /** How many batches of the proxy follow the client's unanswered messages. */
+  #batchesDue = 0
+  /** The results of those batches, until the client sends anything else. */
+  #results: Promise<Row[] | undefined>[] | undefined
+
+  constructor(session: SessionContext) {
+    this.#session = session
+    this.#blocks = new BlockTracker(session.exchange)
+  }
+
+  /** Whether the question follows a batch that is not answered yet. The client's next message has to wait meanwhile. */
+  get isDue(): boolean {
+    return this.#batchesDue > 0
+  }
+
+  /** Notes the client's current message, which is about to be sent. */
+  noteRequest(): void {
+    const { client, server, destinations, watch, phase } = this.#session
+    const { reader } = client
+    this.#results = undefined
+    // The statements of a batch that was sent ahead have not been read one by one.
+    if (reader.type !== CLIENT.parse && (server.address === destinations.reading.address || phase.name === 'ahead')) {
+      this.#blocks.skip()
+      this.#commits = false
+    } else this.#commits = this.#blocks.sent(reader.start(), watch.statement) && reader.unread >= reader.size
+  }
+
+  /** Notes a Parse, Describe or Close that is about to be sent, and is not the client's current message. */
+  notePreparation(whole: Buffer): void {
+    this.#blocks.sent(whole, undefined)
+  }
+
+  /** Returns the batches of the question, each with its Sync. There are none if the commit will need no receipt. */
+  question(): Buffer[] {
+    const session = this.#session
+    const { server, tenancy, upstream, watch, destinations } = session
+    if (!session.reads.write.needsReceipt(session)) return []
+    if (server.parameters.get('default_transaction_read_only') === 'on') return []
+    const batches = [[timeoutsOf(server).includes('transaction_timeout') ? RECEIPT_WITHOUT_TIMEOUT : RECEIPT]]
+    // Reading the session's state now saves a round trip when the session returns to its own database.
+    if (tenancy.isVisiting && !upstream.knowsState)
+      batches.push(stateQuestionWithoutBlock(watch, destinations.typeLists, server))
+    return batches.map((messages) => Buffer.concat([...messages, SYNC]))
+  }
+
+  /** Sends the question if the last message ends a batch that commits. The read checks must have noted its statement. */
+  sendAfterCommit(): void {
+    if (!this.#commits) return
+    const batches = this.question()
+    for (const batch of batches) this.#session.toServer.add(batch)
+    this.expect(batches)
+  }
+
+  /** Notes that the batches of {@link question} were sent behind the client's messages. */
+  expect(batches: readonly Buffer[]): void {
+    this.#batchesDue = batches.length
+  }
+
+  /** Notes a response of the database, after the `Exchange` has. @throws Error that ends the session */
+  noteResponse(type: number): void {
+    const { exchange, server } = this.#session
+    this.#blocks.noteResponse(type)
+    if (!this.isDue || type !== SERVER.ready || !exchange.isAnswered) return
+    if (exchange.status === IN_TRANSACTION) throw new Error('a transaction has outlived its commit')
+    this.#results = Array.from({ length: this.#batchesDue }, () => server.readInBackground())
+    this.#batchesDue = 0
+  }
+
+  /** Returns the receipt for the last commit, and asks for it if necessary. A failure gives an empty row; the commit stands. */
+  async take(): Promise<Row> {
+    const [session, results] = [this.#session, this.#results]
+    const { server } = session
+    this.#results = undefined
+    if (results === undefined) return askReceipt(session)
+    try {
+      await session.step((signal) => server.awaitBackground(signal))
+    } catch {
+      const lost = `the connection to the database at ${server.address} was lost`
+      session.stopAfterTransaction(session.stopReason ?? new SqlError(SQLSTATE.connectionFailure, lost))
+      return []
+    }
+    const [[receipt] = [], state] = await Promise.all(results)
+    if (state !== undefined) session.upstream.noteState(state)
+    return receipt ?? askReceipt(session)
+  }
+}
