@@ -121,6 +121,7 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
         send: (server, report) =>
           clientOf(UsageServiceDefinition, calls.pool.channel(server)).reportUsage(report, {
             timeoutMs: REPORT_MS_MAX,
+            isPeriodic: true,
           }),
         onRows,
         statements: () => statements,
