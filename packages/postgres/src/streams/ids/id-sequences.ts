@@ -96,17 +96,21 @@ export async function skipValues(
     ) drawn where id > ${floor - step} limit 1`)
 }
 
-/** As {@link skipValues}, in one statement for many sequences that cache no values. */
-export async function skipValuesOfAll(db: Database, floors: ReadonlyMap<IdSequence, bigint>): Promise<void> {
+/** As {@link skipValues}, in one round trip for many sequences that cache no values. */
+export async function skipValuesOfAll(
+  db: Database,
+  floors: ReadonlyMap<IdSequence, bigint>,
+  lockTimeout: string,
+): Promise<void> {
   const due = [...floors].map(([sequence, floor]) => ({
     sequence: sequence.name,
     steps: String(stepsTo(sequence, floor)),
     above: String(floor - sequence.step),
   }))
   await db.query(
-    `select count(id) from json_to_recordset($1) due (sequence regclass, steps bigint, above numeric), lateral (
+    `set local lock_timeout = ${quoteText(lockTimeout)};
+     select count(id) from json_to_recordset(${quoteText(JSON.stringify(due))}) due (sequence regclass, steps bigint, above numeric), lateral (
        select id from (select nextval(sequence) as id from (select generate_series(1, steps)) each) drawn where id > above limit 1) last`,
-    [JSON.stringify(due)],
   )
 }
 

@@ -52,7 +52,7 @@ export async function passIds(context: Context, bases: readonly Position[]): Pro
     else if (steps > STEPS.few || sequence.cache > 1n) await advanceSequence(context, sequence, floor)
     else if (steps > 0n) smallGaps.set(sequence, floor)
   }
-  if (smallGaps.size > 0) await transaction(db, () => skipValuesOfAll(db, smallGaps), { lock_timeout: LAST_WAIT })
+  if (smallGaps.size > 0) await skipValuesOfAll(db, smallGaps, LAST_WAIT)
 }
 
 /** Advances one sequence that is far behind or caches values: by `setval` if it can be locked, and else by `nextval`. */

@@ -24,13 +24,19 @@ export async function storeCopies(
   seen: Pick<DatabaseState, 'version'>,
   copies: readonly (Copy | KeyRange)[],
 ): Promise<void> {
-  await db.query('select meridian.put_copies($1, $2, $3, $4)', [
-    copies.map(({ start }) => keyBytes(start)),
-    copies.map(({ end }) => keyBytes(end)),
-    copies.map(({ start: _start, end: _end, ...document }) => ('state' in document ? JSON.stringify(document) : null)),
-    seen.version,
-  ])
+  await db.query('select meridian.put_copies($1, $2, $3, $4)', putCopiesArguments(seen, copies))
 }
+
+/** The four arguments of `meridian.put_copies`, of which the last is the version that the caller has seen. */
+export const putCopiesArguments = (
+  seen: Pick<DatabaseState, 'version'>,
+  copies: readonly (Copy | KeyRange)[],
+): unknown[] => [
+  copies.map(({ start }) => keyBytes(start)),
+  copies.map(({ end }) => keyBytes(end)),
+  copies.map(({ start: _start, end: _end, ...document }) => ('state' in document ? JSON.stringify(document) : null)),
+  seen.version,
+]
 
 /** As {@link storeCopies}, for a change that is decided by the present state. It needs a transaction. */
 export async function changeCopies(db: Database, change: (state: DatabaseState) => readonly Copy[]): Promise<void> {

@@ -35,10 +35,15 @@ export async function nextMark(db: Database, changes: MarkChanges = {}): Promise
 
 const hexOf = (key: Key): string => Buffer.from(keyBytes(key)).toString('hex')
 
+/** The argument of `meridian.send_mark`. */
+export const encodeNews = (news: News): object => ({
+  ...news,
+  items: news.items.map((item) => ({ ...item, start: hexOf(item.start), end: hexOf(item.end) })),
+})
+
 /** Sends the mark that {@link nextMark} has begun. */
-export async function sendMark(db: Database, news?: News): Promise<void> {
-  const items = news?.items.map((item) => ({ ...item, start: hexOf(item.start), end: hexOf(item.end) }))
-  await db.query('select meridian.send_mark($1)', [news && { ...news, items }])
+export async function sendMark(db: Database, news: News): Promise<void> {
+  await db.query('select meridian.send_mark($1)', [encodeNews(news)])
 }
 
 /** Sends a mark without news, in one statement. */

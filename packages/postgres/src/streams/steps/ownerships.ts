@@ -1,5 +1,6 @@
 import { token } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
+import { transaction } from '../../db/connection.ts'
 import { holds, keysOf, overlapping } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
 import { freezeShards, openShards, readFenceRows, removeShards } from '../../stored/fence/fence.ts'
@@ -18,8 +19,8 @@ import type { Moment, OwnershipChange } from '../news.ts'
 import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from './context.ts'
-import { storeCopies } from './copies.ts'
-import { sendHeartbeat, nextMark, sendMark } from './marks.ts'
+import { putCopiesArguments } from './copies.ts'
+import { encodeNews, nextMark, sendHeartbeat } from './marks.ts'
 import type { MarkChanges } from './marks.ts'
 
 // The steps by which a database begins, pauses and ends taking the writes of key ranges. Their order ensures that no
@@ -31,29 +32,33 @@ import type { MarkChanges } from './marks.ts'
 // blocks new writes, waits for the writers, and announces a barrier. When eu-west has applied the barrier it runs `lead`,
 // and us-east runs `retire`.
 
+/**
+ * This is one statement, because writes wait for it. Each part reads the row of the part before it, which fixes their order.
+ *
+ * - The announcement is addressed by the publications' row filters, so it fails if one has lost keys since the plan.
+ * - With a barrier, the sequence values follow the mark: an apply worker may wait at the mark, and must have written nothing by then.
+ */
+const ANNOUNCE = `with stored as materialized (select meridian.put_copies($1, $2, $3, $4)),
+  checked as materialized (select meridian.assert_filters($4) from stored),
+  sent as materialized (select meridian.send_mark($5) from checked)
+select case when $6 then meridian.tell_ids() end, meridian.durable() from sent`
+
 /** Changes ownerships, and announces that to the standbys in the same commit. */
 function announce(
   { db, self, local }: StepContext,
   change: (at: Moment) => readonly OwnershipChange[],
   mark: MarkChanges = {},
 ): Promise<void> {
-  return durably(db, async () => {
-    const { tables, columns, version } = local
+  return transaction(db, async () => {
+    const { tables, columns } = local
     const changes = change({ ...(await nextMark(db, { tables, columns, ...mark })), node: self, id: newId() })
-    await storeCopies(
-      db,
-      local,
-      changes.map(({ ownership }) => ownership),
-    )
-    // The announcement is addressed by the publications' row filters, so fail if one has lost keys since the plan.
-    await db.query('select meridian.assert_filters($1)', [version])
-    await sendMark(db, {
-      kind: mark.handover ? 'handover' : 'terms',
-      items: changes.map((each) => itemOf(local, each)),
-    })
-    // Send the sequence values after the mark: an apply worker may wait at the mark, and must have written nothing by then.
-    if (changes.some(({ ownership }) => ownership.position.barrier !== undefined))
-      await db.query('select meridian.tell_ids()')
+    const ownerships = changes.map(({ ownership }) => ownership)
+    const items = changes.map((each) => itemOf(local, each))
+    await db.query(ANNOUNCE, [
+      ...putCopiesArguments(local, ownerships),
+      encodeNews({ kind: mark.handover ? 'handover' : 'terms', items }),
+      ownerships.some(({ position }) => position.barrier !== undefined),
+    ])
   })
 }
 

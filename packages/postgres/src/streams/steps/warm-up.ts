@@ -1,5 +1,5 @@
 import type { Database } from '../../db/connection.ts'
-import { readFenceRows } from '../../stored/fence/fence.ts'
+import { readFenceRows, unclaimedRanges } from '../../stored/fence/fence.ts'
 import { heldLocks } from '../../stored/fence/writers.ts'
 import type { DatabaseState } from '../../stored/state.ts'
 import { readIdSequences } from '../ids/id-sequences.ts'
@@ -16,9 +16,16 @@ export const PAUSING: ReadonlySet<Step['kind']> = new Set(['freeze-fence', 'begi
  */
 export async function warmUp(db: Database, local: DatabaseState): Promise<void> {
   await readFenceRows(db)
+  await unclaimedRanges(db)
   await heldLocks(db)
   await readIdSequences(db)
   await storeCopies(db, local, [])
   // No heartbeat may be sent until the check for a restore from a backup has passed (`resumed`).
-  if (local.standing === 'resumed') await sendHeartbeat(db)
+  if (local.standing !== 'resumed') return
+  await sendHeartbeat(db)
+  try {
+    await db.query('begin; select meridian.tell_ids(), meridian.durable(); select from meridian.drawn')
+  } finally {
+    await db.query('rollback')
+  }
 }
