@@ -1,7 +1,7 @@
 import { formatTimestamp } from '@meridian/hlc'
 import { MemoryCluster } from '@meridian/store/memory'
 import { evacuationKey, journalKey, operationId, operationKey, regionId, STAMP_KEY } from '@meridian/topology'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { encodeJournal, takeoverKey, takeoverOperation } from './journal.ts'
 import type { TakeoverPhase } from './journal.ts'
 import { JOURNAL_KEPT_MAX, JOURNAL_KEPT_MS, OPERATION_KEPT_MS, sweepOperations } from './operation-janitor.ts'
@@ -70,4 +70,17 @@ it('the record of an evacuation is deleted after a month; the transfers of a run
   await put(evacuationKey(running.region), encodeEvacuation({ ...running, phase: 'done', updatedWallMs: oldMs }))
   expect(await sweepOperations(store, signal)).toBe(2)
   expect(await store.get(evacuationKey(running.region))).toBeUndefined()
+})
+
+it('lets other work run while it decodes the outcomes of a large move', async () => {
+  const value = encodeOperation({ fingerprint: 'f'.repeat(500), wallMs: 1, ranges: [] })
+  const records = Array.from({ length: 2000 }, (_, at) => ({ key: `/op/${at}`, value }))
+  const store = {
+    list: async (prefix) => ({ records: prefix === '/op/' ? records : [] }),
+    get: async () => ({ value: Buffer.from(formatTimestamp({ wallMs: 1, counter: 0, origin: 'a' })) }),
+  }
+  const other = vi.fn<() => void>()
+  setImmediate(other)
+  await sweepOperations(store, new AbortController().signal)
+  expect(other).toHaveBeenCalled()
 })

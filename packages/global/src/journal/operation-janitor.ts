@@ -1,6 +1,8 @@
+import { setImmediate as turn } from 'node:timers/promises'
+import { WorkMeter } from '@meridian/loop'
 import type { Clock, DutyReport, Logger } from '@meridian/loop'
 import { TXN_OPERATIONS_MAX } from '@meridian/store'
-import type { Store } from '@meridian/store'
+import type { Store, StoreRecord } from '@meridian/store'
 import {
   decodeStamp,
   EVACUATION_PREFIX,
@@ -26,6 +28,19 @@ export const JOURNAL_KEPT_MAX = 2000
 /** Most ended jobs that are kept. They count apart, so that a large evacuation does not push them out. */
 export const JOBS_KEPT_MAX = 200
 const SWEEP_EVERY_MS = 5 * 60 * 1000
+/** A move of 5,000 tenants leaves 20,000 records. Decoding them in one turn of the event loop would delay renewals. */
+const BYTES_PER_TURN = 256 * 1024
+
+/** As `flatMap`, with pauses for other work. */
+async function inTurns<T>(records: readonly StoreRecord[], read: (record: StoreRecord) => T[]): Promise<T[]> {
+  const work = new WorkMeter(BYTES_PER_TURN)
+  const found: T[] = []
+  for (const record of records) {
+    if (work.isPauseDue(record.value.length)) await turn()
+    found.push(...read(record))
+  }
+  return found
+}
 
 /**
  * Deletes outcomes of mutations, and ended journal entries, evacuations and jobs that are old by the last stamp of G. Each
@@ -48,7 +63,7 @@ export async function sweepOperations(store: Store, signal: AbortSignal): Promis
   const running = new Set(
     regions.flatMap(({ evacuation: { phase, operation } }) => (phase === 'running' ? [operation] : [])),
   )
-  const ended = (journal?.records ?? []).flatMap((record) => {
+  const ended = await inTurns(journal?.records ?? [], (record) => {
     const entry = unreadable.read(record.key, record.value, decodeJournal)
     if (entry === undefined || !hasEnded(entry)) return []
     // The transfers of a running evacuation show its progress.
@@ -65,10 +80,10 @@ export async function sweepOperations(store: Store, signal: AbortSignal): Promis
       .filter(({ atMs }, place) => place >= keptMax || atMs < wallMs - JOURNAL_KEPT_MS)
       .map(({ record }) => record)
   const old = [
-    ...(operations?.records ?? []).filter((record) => {
+    ...(await inTurns(operations?.records ?? [], (record) => {
       const operation = unreadable.read(record.key, record.value, decodeOperation)
-      return operation !== undefined && operation.wallMs < wallMs - OPERATION_KEPT_MS
-    }),
+      return operation !== undefined && operation.wallMs < wallMs - OPERATION_KEPT_MS ? [record] : []
+    })),
     ...beyond(JOURNAL_KEPT_MAX, ended),
     ...beyond(JOBS_KEPT_MAX, endedJobs),
     ...regions
