@@ -65,6 +65,8 @@ export type { RestoredRange } from './restore/restore.ts'
 export { checkRangeCan } from './ownership/pool-checks.ts'
 /** @internal */
 export { copyText } from './transfer/transfer-lag.ts'
+/** @internal */
+export { MovePace, UNPACED_MAX } from './transfer/move-pace.ts'
 export { keepSpares } from './spares/spare-keeper.ts'
 export { openSettings } from './settings/settings-store.ts'
 export { regionLoss } from './takeover/region-loss.ts'

@@ -98,6 +98,18 @@ test('500 cuts give each key at most two new tokens, a repetition none, and a re
   expect(world.sim.failures).toEqual([])
 })
 
+test('many cuts wait for an owner that has not opened the ranges of the last commit', async () => {
+  const world = await new TenantWorld(6).open()
+  world.nodes[0].trouble = () => ({ role: 'none' })
+  const keys = Array.from({ length: 120 }, (_, at) => tenant(at + 1))
+  const cutting = world.cut(world.operation(), keys)
+  await world.pass(3000)
+  expect(world.ranges).toHaveLength(2)
+  world.nodes[0].trouble = () => ({})
+  await world.finish(cutting)
+  expect(world.ranges).toHaveLength(121)
+})
+
 test('ranges with the longest keys are cut, taken over and merged', async () => {
   const world = await new TenantWorld(5).open()
   const job = world.operation()

@@ -20,6 +20,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { CITIES, EAST, nextOperation, openGlobalServer, WEST } from '../../test/world.ts'
 import { registerRegion } from '../region-lease/region-registry.ts'
 import { FROZEN_MAX } from './freeze-pace.ts'
+import { BATCH } from './move-pace.ts'
 import { TransferDriver } from './transfer-driver.ts'
 import type { TransferPorts } from './transfer-driver.ts'
 import { Transfers } from './transfer-requests.ts'
@@ -42,7 +43,14 @@ async function tenantsWorld(count: number) {
     await store.txn({ guards: [], operations: [{ kind: 'put', key: rangeKey(CITIES, keys.start), value }] })
   }
   await ownership.catchUp(signal)
-  const stream = { appliedMs: (): number => clock.nowMs(), writingSinceMs: Infinity, questions: 0, drainMs: 0 }
+  const stream = {
+    appliedMs: (): number => clock.nowMs(),
+    writingSinceMs: Infinity,
+    questions: 0,
+    drainMs: 0,
+    answerMs: 50,
+    hasPages: true,
+  }
   const freezes = new Map<string, { fromMs: number; toMs?: number }>()
   let mostFrozen = 0
   view.subscribe(() => {
@@ -53,12 +61,13 @@ async function tenantsWorld(count: number) {
   })
   const answer = async <T>(shards: readonly ShardId[], late: AbortSignal, of: (id: ShardId) => T[]): Promise<T[]> => {
     stream.questions++
-    await clock.sleep(50, late)
+    await clock.sleep(stream.answerMs, late)
     return shards.flatMap(of)
   }
   const ports: TransferPorts = {
     subscribe: () => () => {},
     page: (id, region) => {
+      if (!stream.hasPages) return undefined
       const { owner, generation, freezeId } = view.range(id) as RangeDescriptor
       const leader = { nodeId: nodeId(region), address: '' }
       const shards = [{ shardId: shardId(id, 0), leader, replicas: [leader] }]
@@ -83,7 +92,8 @@ async function tenantsWorld(count: number) {
       }),
   }
   const means = { store, view, ownership, clock, log, wallMs: () => clock.nowMs() }
-  const driver = new TransferDriver({ ...means, ports, objection: () => undefined })
+  const newDriver = () => new TransferDriver({ ...means, ports, objection: () => undefined })
+  const driver = newDriver()
   const candidate = { role: 'driver', value: 'a', ttlMs: 5000, clock, log, random: () => 0.5 }
   stack
     .use(new LoopScope(log))
@@ -96,6 +106,7 @@ async function tenantsWorld(count: number) {
   }
   return {
     view,
+    newDriver,
     clock,
     stream,
     pass,
@@ -141,6 +152,44 @@ describe('many transfers', () => {
     expect(w.view.ranges.list().filter(({ owner }) => owner !== WEST)).toHaveLength(0)
     expect(w.pausesMs().filter((ms) => ms < 2000).length).toBeLessThanOrEqual(4)
   }, 60_000)
+
+  it('freeze in smaller batches when the nodes answer late, and still end', async () => {
+    await using w = await tenantsWorld(120)
+    w.stream.writingSinceMs = w.clock.nowMs() - 60_000
+    await Promise.all(Array.from({ length: 120 }, (_, at) => w.begin(at)))
+    await w.pass(1000)
+    w.stream.answerMs = 700
+    await w.pass(6000)
+    w.stream.writingSinceMs = Infinity
+    await w.end(60_000)
+    expect(w.view.ranges.list().filter(({ owner }) => owner !== WEST)).toEqual([])
+    expect(w.mostFrozen()).toBeLessThanOrEqual(60)
+  })
+
+  it('commit a limited number of steps at a time', async () => {
+    await using w = await tenantsWorld(150)
+    w.stream.hasPages = false
+    await Promise.all(Array.from({ length: 150 }, (_, at) => w.begin(at)))
+    vi.spyOn(w.view.mirror, 'waitFor').mockImplementation((_, signal) => w.clock.sleep(1000, signal))
+    w.stream.hasPages = true
+    await w.pass(500)
+    expect([...w.view.journal.values()].filter(({ phase }) => phase !== 'prepare')).toHaveLength(BATCH.most)
+  })
+
+  it('are left to the elected server by the others', async () => {
+    const counts = []
+    for (const isAssisted of [false, true]) {
+      await using w = await tenantsWorld(70)
+      await using scope = new LoopScope(log)
+      w.stream.writingSinceMs = w.clock.nowMs() - 60_000
+      await Promise.all(Array.from({ length: 70 }, (_, at) => w.begin(at)))
+      await w.pass(500)
+      if (isAssisted) scope.start('assistant', (signal) => w.newDriver().commitFrom(WEST, signal))
+      await w.pass(500)
+      counts.push(w.stream.questions)
+    }
+    expect(counts[1]).toBe(counts[0])
+  })
 
   it('are refused one by one', async () => {
     await using w = await tenantsWorld(20)

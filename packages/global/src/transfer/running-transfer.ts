@@ -14,6 +14,8 @@ export class RunningTransfer {
   hasNews = true
   /** Its freeze is being committed. */
   isFreezing = false
+  /** Its next step is due, and waits until fewer steps are being committed. */
+  isHeldBack = false
   /** Whether it shares its freeze and its questions with others. */
   readonly shares: boolean
   /** Undefined: this server asks for no comparison. */

@@ -1,6 +1,7 @@
 import { withTimeLimit } from '@meridian/loop'
 import { getOrInsert } from '@meridian/topology'
 import type { OperationId, ShardId } from '@meridian/topology'
+import type { MovePace } from './move-pace.ts'
 import type { RunningTransfer } from './running-transfer.ts'
 import { freezeOf } from './transfer-findings.ts'
 import type { TransferDriverOptions } from './transfer-ports.ts'
@@ -54,7 +55,7 @@ export class Questions {
   }
 
   /** Tells each transfer its answers. @param onEnd called after each question */
-  async ask(options: TransferDriverOptions, onEnd: () => void, signal: AbortSignal): Promise<void> {
+  async ask(options: TransferDriverOptions, pace: MovePace, onEnd: () => void, signal: AbortSignal): Promise<void> {
     const { clock, log } = options
     const askOne = async (question: Question): Promise<void> => {
       try {
@@ -63,6 +64,8 @@ export class Questions {
         // The driver goes on asking this node until a time limit of the transfer ends that.
         if (!signal.aborted) log.debug({ err: error, node: question.node }, 'a node did not answer')
       }
+      // During a freeze, a node holds its answer back on purpose.
+      if (question.freeze === undefined) pace.took(`node ${question.node.nodeId}`, clock.nowMs() - this.#nowMs)
       for (const transfer of question.askers.keys()) transfer.asked.set(question.name, question.beat)
       onEnd()
     }

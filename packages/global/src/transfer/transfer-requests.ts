@@ -71,8 +71,8 @@ export class Transfers {
     if (known !== undefined) return known.entry
     await this.#catchUps.add(signal)
     if (!view.regions.has(target)) throw new MeridianError('REGION_UNKNOWN', `no region ${target} is known`)
-    const suspect = suspicionOf(view.journal.values(), target, wallMs())
-    if (suspect !== undefined && request.evenSuspect !== true) throw new MeridianError('RANGE_BUSY', suspect)
+    const suspect = request.evenSuspect === true ? undefined : suspicionOf(view.journal.values(), target, wallMs())
+    if (suspect !== undefined) throw new MeridianError('RANGE_BUSY', suspect)
     const found = ownership.lookupLocal(keyspace, key)
     if (nodesOf !== undefined) {
       checkPoolIn(nodesOf, found, [target])

@@ -31,6 +31,7 @@ import type {
 import { askLogPositions } from '../nodes/node-positions.ts'
 import { currentPage } from '../region-sights.ts'
 import type { RegionSight } from '../region-sights.ts'
+import { awaitServed } from './await-served.ts'
 import { cutBatches, joinBatches } from './batches.ts'
 import type { Bound } from './batches.ts'
 import { joinObstacles } from './join-obstacles.ts'
@@ -44,6 +45,10 @@ const BOUNDS_ASKED_MAX = 2048
 const KEYSPACE_RANGES_MAX = 32_768
 /** Commits at a time. Each cuts other ranges. A region's lease is confirmed only after its server has applied them. */
 const CUTS_MAX = 3
+/** If the owners serve the ranges of one pass within this time, the next pass has one more commit. Otherwise it has one, after a rest. */
+const QUICK_MS = 1000
+/** A cut or a join at more keys waits for the owners after each pass. */
+const UNPACED_KEYS_MAX = 32
 const PAGES_WAIT = { everyMs: 50, limitMs: 10_000 }
 
 interface RangeBoundsOptions {
@@ -102,22 +107,29 @@ export class RangeBounds {
     await ownership.catchUp(signal)
     const sorted = [...new Set(keys)].toSorted()
     const holdersOf = (at: readonly Key[]) => at.flatMap((key) => globalView.ranges.find(keyspace, key) ?? [])
-    for (let isFirst = true; ; isFirst = false) {
+    for (let isFirst = true, commits = 1; ; isFirst = false) {
       this.checkCanCut(keyspace, sorted)
       const { wanted, obstacle } = this.#lacking(keyspace, sorted, job)
       if (wanted.size === 0 && obstacle !== undefined)
         throw new MeridianError('RANGE_BUSY', `${obstacle}; try again later`)
       if (wanted.size === 0) break
       // The first commit takes the range ids for all. Then the others do not refuse each other.
-      const cuts = cutBatches(wanted)
-        .slice(0, isFirst ? 1 : CUTS_MAX)
-        .map((at) => {
-          const later = isFirst ? [...wanted.values()].flat().length - at.length : 0
-          return this.#mutate({ kind: 'cut', keyspace, at, job, later, ended: this.#ended(holdersOf(at)) }, signal)
-        })
+      const batches = cutBatches(wanted).slice(0, commits)
+      const [points, lacking] = [batches.flat(), [...wanted.values()].flat().length]
+      const cuts = batches.map((at) => {
+        const later = isFirst ? lacking - at.length : 0
+        return this.#mutate({ kind: 'cut', keyspace, at, job, later, ended: this.#ended(holdersOf(at)) }, signal)
+      })
       // A failure must not leave others running.
       await Promise.allSettled(cuts)
       await Promise.all(cuts)
+      if (sorted.length <= UNPACED_KEYS_MAX) continue
+      const committedMs = clock.nowMs()
+      await awaitServed(this.#options, () => holdersOf(points), signal)
+      const lateMs = clock.nowMs() - committedMs - QUICK_MS
+      if (lateMs > 0) await clock.sleep(lateMs, signal)
+      // The first pass may have only a few points, and then says nothing about the owner's speed.
+      commits = !isFirst && lateMs <= 0 ? Math.min(CUTS_MAX, commits + 1) : 1
     }
     const hasPage = (range: RangeDescriptor) =>
       !rangeIsOpen(range) || currentPage(sightOf(range.owner), range) !== undefined
@@ -207,6 +219,8 @@ export class RangeBounds {
       try {
         await this.#mutate({ ...joinOf(keyspace, batch), ended: this.#ended(batch.map(({ right }) => right)) }, signal)
         joined += batch.length
+        const holders = () => batch.flatMap(({ key }) => this.#options.globalView.ranges.find(keyspace, key) ?? [])
+        if (batch.length > UNPACED_KEYS_MAX) await awaitServed(this.#options, holders, signal)
       } catch (error) {
         if (!isMeridianError(error) || signal.aborted) throw error
         this.#options.log.info({ err: error, keyspace }, 'ranges not merged yet')

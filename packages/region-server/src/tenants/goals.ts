@@ -16,6 +16,7 @@ import {
   text,
 } from '@meridian/topology'
 import type { Key, KeyRange, KeyType, OperationId } from '@meridian/topology'
+import { flatMapInTurns } from './in-turns.ts'
 import type { Placement } from './placement.ts'
 
 interface StoredGoal {
@@ -63,5 +64,5 @@ export async function readGoals(store: Store, job: OperationId, signal: AbortSig
   const record = (await read('local')) ?? (await read('linearizable'))
   if (record === undefined) return undefined
   const { type, goals } = codec.decode(inflateSync(record.value))
-  return goals.map((each) => goalOf(type, each))
+  return flatMapInTurns(goals, (each) => [goalOf(type, each)])
 }

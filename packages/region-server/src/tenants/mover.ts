@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { hasEnded } from '@meridian/global'
+import { hasEnded, MovePace, UNPACED_MAX } from '@meridian/global'
 import type { JobRecord, JournalEntry } from '@meridian/global'
 import {
   counted,
@@ -19,6 +19,7 @@ import type { ServerParts } from '../server-parts.ts'
 import { tenantBytes } from './tenant-bytes.ts'
 import { CopyWatch } from './copy-watch.ts'
 import type { Goal } from './goals.ts'
+import { flatMapInTurns } from './in-turns.ts'
 import { hasForeignRule, nextStep, withRuns } from './next-step.ts'
 import type { GoalInRun, Step } from './next-step.ts'
 import { Waves } from './waves.ts'
@@ -29,8 +30,6 @@ const FAILURES_MAX = 16
 const TRIES_MAX = 5
 /** Changes of rules at a time: each is a commit. */
 const RULES_MAX = 32
-/** Transfers that begin at a time. More would hold up the server's leases, and their stamps would be outdated when they are sent. */
-const BEGINS_MAX = 128
 /** A tenant is given up when its next step has failed for so long, ms. */
 const PATIENCE_MS = 60_000
 const PAUSE_MS = { least: 25, most: 250, afterError: 500 }
@@ -64,6 +63,7 @@ export class Mover {
   readonly #prefix: string
   readonly #troubles = new Map<Goal, { readonly sinceMs: number; readonly why: string }>()
   readonly #copies: CopyWatch
+  readonly #pace: MovePace
   #waves = new Waves([])
   #failures = 0
   #hasErred = false
@@ -74,15 +74,16 @@ export class Mover {
     this.#keyspace = keyspace
     this.#signal = signal
     this.#copies = new CopyWatch(server, signal)
+    this.#pace = new MovePace(server.globalView)
     this.#prefix = `${job.operation.slice(0, 30)}:${hash('sha256', `${job.operation} ${job.startedWallMs}`).slice(0, 8)}:`
   }
 
   /** Until each goal is reached or given up, or `isStopped`. @param tell gets a line of progress */
   async reach(goals: readonly Goal[], tell: (note: string) => void, isStopped = (): boolean => false): Promise<void> {
     // Those that an earlier server has placed would look like a fast wave.
-    const open = withRuns(goals).filter((goal) => {
+    const open = await flatMapInTurns(withRuns(goals), (goal) => {
       const range = this.#server.globalView.ranges.find(this.#keyspace, goal.key)
-      return range === undefined || this.#stepOf(range, goal).kind !== 'done'
+      return range === undefined || this.#stepOf(range, goal).kind !== 'done' ? [goal] : []
     })
     this.#waves = new Waves(open)
     this.#failures = 0
@@ -95,7 +96,7 @@ export class Mover {
       if (this.#waves.left === 0) return
       tell(this.#progress(goals.length, tasks))
       this.#hasErred = false
-      await this.#carryOut(tasks)
+      await this.#carryOut(this.#allowed(tasks))
       const pauseMs = Math.min(PAUSE_MS.most, PAUSE_MS.least + this.#waves.begun.size / 5)
       await this.#server.clock.sleep(this.#hasErred ? PAUSE_MS.afterError : pauseMs, this.#signal)
     }
@@ -143,16 +144,29 @@ export class Mover {
     })
   }
 
+  /** The tasks that the pace allows now. Transfers that the elected server has not taken up yet count against it. */
+  #allowed(tasks: readonly Task[]): readonly Task[] {
+    const { clock, globalView } = this.#server
+    if (this.#waves.left <= UNPACED_MAX) return tasks
+    const allowance = this.#pace.allowance(clock.nowMs())
+    const preparing = tasks.filter(({ range }) => globalView.journal.get(range.operation)?.phase === 'prepare')
+    let left = allowance - preparing.length
+    return tasks.filter(({ step: { kind } }) => {
+      if (kind === 'busy' || kind === 'copy') return true
+      // The ranges of a wave are cut together, at the pace of their owners.
+      return kind === 'cut' ? allowance > 0 : left-- > 0
+    })
+  }
+
   async #carryOut(tasks: readonly Task[]): Promise<void> {
     const keyspace = this.#keyspace
     const work: Promise<void>[] = []
     const assigned: (Task & { readonly standbys: readonly RegionId[] })[] = []
-    let [rules, begins] = [0, 0]
+    let rules = 0
     for (const task of tasks) {
       const { range, step } = task
       if (step.kind === 'busy') this.#note(task, undefined)
-      if (step.kind === 'transfer' && begins++ < BEGINS_MAX)
-        work.push(this.#attempt([task], () => this.#transfer(task)))
+      if (step.kind === 'transfer') work.push(this.#attempt([task], () => this.#transfer(task)))
       if (step.kind === 'standbys') assigned.push({ ...task, standbys: step.standbys })
       if (step.kind === 'copy') {
         const { trouble } = this.#server.copies.standbyFacts(range.rangeId, step.region)
@@ -231,6 +245,7 @@ export class Mover {
   }
 
   async #attempt(tasks: readonly Task[], work: () => Promise<void>): Promise<void> {
+    const begunMs = this.#server.clock.nowMs()
     let why: string | undefined
     try {
       await work()
@@ -239,6 +254,8 @@ export class Mover {
       this.#hasErred = true
       why = error.message
     }
+    const kind = tasks[0]?.step.kind ?? 'cut'
+    if (why === undefined && kind !== 'cut') this.#pace.took(kind, this.#server.clock.nowMs() - begunMs)
     for (const task of tasks) this.#note(task, why)
   }
 

@@ -29,6 +29,7 @@ import { askOwners } from './ask-owners.ts'
 import type { AskParts } from './ask-owners.ts'
 import { encodeGoals, readGoals } from './goals.ts'
 import type { Goal } from './goals.ts'
+import { flatMapInTurns, giveWay } from './in-turns.ts'
 import { tenantKeyspace } from './keyspace.ts'
 import type { TenantKeyspace } from './keyspace.ts'
 import { PLACE_TENANTS } from './place-job.ts'
@@ -125,14 +126,23 @@ async function check(
   const { bounds, globalView, ownership } = server
   bounds.checkCanCut(keyspace)
   const otherJobs = new Set(runningJobs(server, keyspace).map(({ operation }) => operation))
-  const goals = planGoals(server, { keyspace, type }, orders, await busyTenants(server, otherJobs, signal), isHome)
+  const goals = await planGoals(
+    server,
+    { keyspace, type },
+    orders,
+    await busyTenants(server, otherJobs, signal),
+    isHome,
+  )
   const changing = goals.filter(({ from, to }) => !samePlacement(from, to))
   const cuts = withRuns(changing).flatMap(({ run }) => [run.start, run.end])
   bounds.checkCanCut(keyspace, cuts)
+  await giveWay(goals)
   const rangeOf = (key: Key) => ownership.lookupLocal(keyspace, key)
   for (const permission of permissionsFor(changing, rangeOf)) checkPermission(globalView.access, caller, permission)
+  await giveWay(goals)
   const outcome = outcomeOf(globalView.ranges.list(keyspace), changing, rangeOf)
   await checkHomeCopies(server, rangeOf(EMPTY_KEY), outcome, signal)
+  await giveWay(goals)
   return { keyspace, type, goals, changing, outcome, input: encodeGoals(type, goals), otherJobs }
 }
 
@@ -146,7 +156,9 @@ async function preview(
   const { keyspace, goals, changing } = checked
   const rangeOf = ({ key }: Goal) => server.ownership.lookupLocal(keyspace, key)
   if (validateOnly) await server.copies.refresh?.([...new Set(changing.map(rangeOf))], signal)
+  await giveWay(goals)
   const obstacles = obstaclesTo(server, keyspace, changing)
+  await giveWay(goals)
   const breakage = breakageOf(server, checked, changing, signal)
   const [empty, { canCommitMixed: _, ...mixed }, statements] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
@@ -224,7 +236,9 @@ async function withoutRows(
   goals: readonly Goal[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  const spans = goals.map(({ key, start, end }) => ({ ...server.ownership.lookupLocal(of.keyspace, key), start, end }))
+  const spans = await flatMapInTurns(goals, ({ key, start, end }) => [
+    { ...server.ownership.lookupLocal(of.keyspace, key), start, end },
+  ])
   const { found } = await askOwners(server, of, spans, { limit: goals.length, namesOnly: true }, signal)
   const known = new Set(found.map(({ key }) => key))
   const empty = goals.filter(({ key }) => !known.has(key)).map(({ tenant }) => formatTenant(tenant))

@@ -2,8 +2,8 @@ import { checkPermission } from '@meridian/global'
 import { VALUE_BYTES_MAX } from '@meridian/store'
 import { EVERY_KEY, regionId, spanOfTenant } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
-import { expect, it } from 'vitest'
-import { encodeGoals, goalOf } from './goals.ts'
+import { expect, it, vi } from 'vitest'
+import { encodeGoals, goalOf, readGoals } from './goals.ts'
 import { withRuns } from './next-step.ts'
 import type { Placement } from './placement.ts'
 import { permissionsFor } from './plan.ts'
@@ -42,4 +42,13 @@ it('moves consecutive tenants with one goal as one range', () => {
 it('holds 10,000 UUIDs in one record', () => {
   const goals = Array.from({ length: 10_000 }, () => goalOf('uuid', { tenant: crypto.randomUUID(), from, to: swapped }))
   expect(encodeGoals('uuid', goals).length).toBeLessThan(VALUE_BYTES_MAX)
+})
+
+it('lets other work run while it reads the goals of a large job', async () => {
+  const goals = Array.from({ length: 600 }, (_, at) => goal(at))
+  const store = { get: () => Promise.resolve({ value: encodeGoals('bigint', goals) }) }
+  const other = vi.fn<() => void>()
+  setImmediate(other)
+  expect(await readGoals(store, 'job', new AbortController().signal)).toEqual(goals)
+  expect(other).toHaveBeenCalled()
 })

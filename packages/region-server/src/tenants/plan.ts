@@ -18,6 +18,7 @@ import type { InPool, Key, KeyRange, KeyspaceName, OperationId, RangeDescriptor,
 import type { ServerParts } from '../server-parts.ts'
 import { goalOf } from './goals.ts'
 import type { Goal } from './goals.ts'
+import { flatMapInTurns } from './in-turns.ts'
 import type { TenantKeyspace } from './keyspace.ts'
 import { isWithin, withRuns } from './next-step.ts'
 import { placementOf, placer, regionsOf, sameList, samePlacement, standbysUnder } from './placement.ts'
@@ -47,13 +48,13 @@ export function unfitness(server: GoalParts, of: InPool): (region: RegionId) => 
  * @param isHome the order is for the global rows, whose tenant may be the empty text
  * @throws MeridianError with the code of the first wrong order, and the lines of several
  */
-export function planGoals(
+export async function planGoals(
   server: GoalParts,
   { keyspace, type }: TenantKeyspace,
   orders: readonly TenantOrder[],
   busy: ReadonlyMap<Key, OperationId>,
   isHome = false,
-): Goal[] {
+): Promise<Goal[]> {
   const { globalView, ownership } = server
   const ranges = globalView.ranges.list(keyspace)
   const unfit = unfitness(server, ranges[0] ?? {})
@@ -77,7 +78,7 @@ export function planGoals(
     return samePlacement(goal.from, goal.to) && (wish.residency ?? []).length === 0 ? [] : [goal]
   }
   const refused: { error: MeridianError; text: string; at: number }[] = []
-  const goals = orders.flatMap((order, at) => {
+  const goals = await flatMapInTurns(orders, (order, at) => {
     const where = order.line > 0 ? `line ${order.line}` : `tenants[${at}]`
     try {
       return plan(order, where)

@@ -5,9 +5,8 @@ import { withRuns } from './next-step.ts'
 import { Waves } from './waves.ts'
 
 const from = { owner: regionId('us'), standbys: [] }
-const goals = withRuns(
-  Array.from({ length: 4000 }, (_, at) => goalOf('bigint', { tenant: `${2 * at}`, from, to: from })),
-)
+const to = { owner: regionId('eu'), standbys: [] }
+const goals = withRuns(Array.from({ length: 4000 }, (_, at) => goalOf('bigint', { tenant: `${2 * at}`, from, to })))
 
 it.each([
   ['small tenants on a fast cluster', 1e4, [0, 1, 2, 3], [1000, 1000, 1000, 1000]],
@@ -25,4 +24,10 @@ it.each([
     seen.push(waves.begun.size)
   }
   expect(seen).toEqual(sizes)
+})
+
+it('moves to a standby in small waves, because they share no copy', async () => {
+  const waves = new Waves(goals.map((goal) => ({ ...goal, from: { ...from, standbys: [to.owner] } })))
+  await waves.advance(0, (runs) => Promise.resolve(runs.map(() => 1)))
+  expect(waves.begun.size).toBe(256)
 })
