@@ -2547,13 +2547,14 @@ begin
           union all select xmin from pg_database
           union all select xmin from pg_event_trigger
           union all select xmin from meridian.installation
+          union all select xmin from meridian.local_table
           union all select xmin from meridian.filter
           union all select xmin from meridian.stream), 0),
         hash_array_extended(array(select t::text from (select oid, rolsuper, rolinherit, rolbypassrls from pg_roles) t), 0),
         hash_array_extended(array(select xmin from pg_auth_members
           union all select xmin from pg_db_role_setting), 0));
       when 'configuration' then answer := pg_conf_load_time();
-      when 'sequences' then answer := (select concat(sum(hash_record_extended(row(xmin, coalesce(pg_sequence_last_value(sequence), meridian.next_of(sequence) + 0.5)), 0)))
+      when 'sequences' then answer := (select concat(sum(hash_record_extended(row(xmin, coalesce(pg_sequence_last_value(sequence), ~meridian.stored_value(sequence))), 0)))
         from meridian.course);
       when 'reportedIds' then answer := concat_ws(' ',
         hash_array_extended(array(select t::text from (select freezes, jsonb_hash_extended(ids, 0) from meridian.drawn order by source) t), 0),
@@ -3150,6 +3151,16 @@ begin
   return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
       join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull
     where pid = pg_backend_pid() and mode in ('RowShareLock', 'RowExclusiveLock'));
+end $$;
+
+CREATE FUNCTION meridian.stored_value(sequence regclass) RETURNS bigint
+    LANGUAGE plpgsql
+    AS $$
+declare
+  result bigint;
+begin
+  execute format('select last_value from %s', sequence) into result;
+  return result;
 end $$;
 
 CREATE FUNCTION meridian.submit_mixed(id uuid, request text, refusal text) RETURNS void

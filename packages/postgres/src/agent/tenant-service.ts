@@ -13,6 +13,7 @@ import type { Service } from '@meridian/rpc'
 import { fullServerLines } from '../db/connection-slots.ts'
 import type { Database } from '../db/connection.ts'
 import { keysOfSpan } from '../db/keys.ts'
+import { cachedByCatalog } from '../pulse/cached.ts'
 import type { Watch } from '../pulse/watch.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
@@ -36,6 +37,7 @@ export function failed(error: unknown): never {
 /** Creates the service. Tenants are measured for one caller at a time, to use at most one core of the database. */
 export function tenantService(current: () => AgentRun): Service {
   let last: Promise<unknown> = Promise.resolve()
+  const readTables = cachedByCatalog(describeTables)
   return implement(TenantRowsServiceDefinition, {
     // Rows of these tenants that are no longer assigned here are deleted without the usual delay.
     expediteDeletion: async ({ keyspace, spans }) => {
@@ -55,7 +57,7 @@ export function tenantService(current: () => AgentRun): Service {
     },
     describeTables: async () => {
       const { session, breaches } = current()
-      const tables = await session.forSteps.use(describeTables).catch(failed)
+      const tables = await session.forSteps.use(readTables).catch(failed)
       const cascades = await session.forSteps.use(stuckLines).catch(failed)
       const { keyspace } = session.state
       const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)

@@ -3,11 +3,13 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { SCHEMA, TABLES } from '../../test/commands-by-hand.ts'
 import { value } from '../db/connection.ts'
 import { tablesFile } from '../db/tables-file.ts'
+import { cachedByCatalog } from '../pulse/cached.ts'
 import { Pulse, readInputs } from '../pulse/pulse.ts'
 import { install } from '../setup/install/install.ts'
 import { INPUTS } from '../stored/sql/pulse-sql.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
 import { Session } from '../streams/session.ts'
+import { describeTables } from '../tenants/describe-tables.ts'
 import { startPostgres } from '../testing/index.ts'
 import { FEATURES } from './features.ts'
 import { pulseWhileLate, writeMarks } from './heartbeat.ts'
@@ -81,6 +83,16 @@ it('the inputs of each watch read every relation that the watch reads', async ()
     if (others.length > 0) missing[name] = others.join(' ')
   }
   expect(missing).toEqual({})
+})
+
+it('describes the tables again only after a change of the catalog', async () => {
+  // The description does not use the tenant setting, which is read with the rest of the installation.
+  const covered = [...(await relationsOf(() => readInputs(db, ['catalog']))), 'meridian.tenant_setting']
+  expect(covered).toEqual(expect.arrayContaining(await relationsOf(() => describeTables(db))))
+  const describe = cachedByCatalog(describeTables)
+  expect(await describe(db)).toBe(await describe(db))
+  await admin.query('create table forgotten ()')
+  expect((await describe(db)).unlisted).toEqual(['forgotten'])
 })
 
 it('no input changes by writes, temporary tables, marks or the watches themselves', async () => {

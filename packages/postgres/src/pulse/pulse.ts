@@ -12,7 +12,7 @@ import type { InputName } from '../stored/sql/pulse-sql.ts'
 /** The average time between two heartbeats. */
 export const PULSE_EVERY_MS = 200
 /** An expensive input, as with thousands of tables, is read after this many times its duration, up to a limit. */
-const SLOW_INPUT = { factor: 100, everyMsMax: 2_000 }
+const SLOW_INPUT = { factor: 50, everyMsMax: 2_000 }
 /** The shortest of this many durations counts, because a longer one has only met a busy machine. */
 const DURATIONS_KEPT = 5
 

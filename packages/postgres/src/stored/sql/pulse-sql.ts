@@ -43,17 +43,17 @@ export const INPUTS = {
         `pg_proc where oid > 16383 and prorettype in ('trigger'::regtype, 'event_trigger'::regtype)`,
         `pg_depend where refclassid = 'pg_extension'::regclass and classid = 'pg_class'::regclass`,
         ...['attrdef', 'sequence', 'namespace', 'database', 'event_trigger'].map((name) => `pg_${name}`),
-        ...['installation', 'filter', 'stream'].map((name) => `meridian.${name}`),
+        ...['installation', 'local_table', 'filter', 'stream'].map((name) => `meridian.${name}`),
       ),
       ...ROLE_RIGHTS,
     ),
   },
   /** The time of the last reload. Each session has its own, so the heartbeats keep to one connection. */
   configuration: { everyMs: 0, sql: 'pg_conf_load_time()' },
-  /** The values and allocations of the interleaved sequences. A sequence has no last value before its first `nextval`. */
+  /** The values and allocations of the interleaved sequences. A value whose `is_called` is false is inverted. */
   sequences: {
     everyMs: 0,
-    sql: `(select concat(sum(hash_record_extended(row(xmin, coalesce(pg_sequence_last_value(sequence), meridian.next_of(sequence) + 0.5)), 0)))
+    sql: `(select concat(sum(hash_record_extended(row(xmin, coalesce(pg_sequence_last_value(sequence), ~meridian.stored_value(sequence))), 0)))
         from meridian.course)`,
   },
   /** What other databases have reported of their sequences. */
@@ -121,6 +121,15 @@ const branch = ([name, { sql, onlyIf }]: [string, Input]): string =>
   `when '${name}' then ${onlyIf === undefined ? `answer := ${sql};` : `if ${onlyIf} then answer := ${sql}; end if;`}`
 
 export const PULSE_SQL = `
+-- The column last_value of a sequence, which pg_sequence_last_value hides while is_called is false.
+create or replace function meridian.stored_value(sequence regclass) returns bigint language plpgsql as $$
+declare
+  result bigint;
+begin
+  execute format('select last_value from %s', sequence) into result;
+  return result;
+end $$;
+
 -- Returns the value of each wanted input of the agent's watches, and the milliseconds that it took. It runs in the
 -- transaction of a mark, so an input that fails, or would have to wait for a lock, is returned as NULL.
 create or replace function meridian.pulse(wanted text[]) returns jsonb language plpgsql
