@@ -55,24 +55,57 @@ it("waits for the writer's own region in the proxy, so that the home needs no co
   expect(found).toHaveLength(1)
 })
 
+it.each(['read committed', 'repeatable read'])(
+  'waits after a COMMIT for a region with sessions, under %s',
+  async (level) => {
+    const { ap, us, until } = regions
+    const [reader, writer] = [await regions.connect('shop/90'), await regions.connect('shop/1')]
+    await reader.query('select from people')
+    await writer.query(`set default_transaction_isolation = '${level}'`)
+    const admin = stack.adopt(await us.database.connect('postgres'), (db) => db.end())
+    const waiting = `select from pg_stat_activity where wait_event = 'PgSleep' and query like '%await_readers()%'`
+    let [id, hasWarning] = [level.length * 100, false]
+    writer.on('notice', () => (hasWarning = true))
+    const { rowCount } = await until('a commit has waited, and ended in time', async () => {
+      await using stream = new AsyncDisposableStack()
+      stream.use(await regions.holdStream(ap))
+      let hasEnded = (hasWarning = false)
+      await writer.query(`begin; insert into people values (${++id})`)
+      const commit = writer.query('commit').finally(() => (hasEnded = true))
+      await until('the home waits', async () => hasEnded || (await admin.query(waiting)).rowCount === 1)
+      await ap.sql('select')
+      const hasWaited = !hasEnded
+      await stream.disposeAsync()
+      await commit
+      return hasWaited && !hasWarning && (await reader.query(`select from people where id = ${id}`))
+    })
+    expect(rowCount).toBe(1)
+  },
+)
+
 it.each(['shop', 'shop/57'])('budget: a global write from afar takes 3 round trips in %s', async (name) => {
   const app = await regions.connect(name)
   let ids = 0
   using asked = vi.spyOn(ServerConnection.prototype, 'askEach')
-  /** The statement, each query of the proxy at the home, and each wait for the home to apply the commits of eu. */
-  const roundTrips = async (sql: string): Promise<number> => {
+  /** The statement, its COMMIT, each query of the proxy at the home, and each wait for the home to apply the commits of eu. */
+  const roundTrips = async (sql: string, isBlock: boolean): Promise<number> => {
     asked.mockClear()
+    if (isBlock) await app.query('begin')
     await app.query(sql, [name.length * 1000 + ++ids])
+    if (isBlock) await app.query('commit')
     await app.query('select from people')
     const { calls, contexts } = asked.mock
     const isFar = ([batches], at: number) =>
       contexts[at].address.endsWith(`:${servers[0].port}`) || Buffer.concat(batches).includes('await_readers')
-    return 1 + calls.filter(isFar).length
+    return (isBlock ? 2 : 1) + calls.filter(isFar).length
   }
   for (const sql of ['insert into people values ($1)', 'update people set id = id where id in (1, $1)']) {
     // The first write logs in at the home, and a cache of the proxy may expire during another.
-    const counts = await Array.fromAsync([1, 2, 3, 4], () => roundTrips(sql))
-    expect(Math.min(...counts)).toBe(3)
+    for (const isBlock of [false, true]) {
+      const counts: number[] = []
+      while (counts.length < 8 && !counts.includes(3)) counts.push(await roundTrips(sql, isBlock))
+      expect(counts, `${sql}, in a block: ${isBlock}`).toContain(3)
+    }
   }
 })
 

@@ -87,6 +87,8 @@ async function round(): Promise<Record<string, number>> {
 }
 
 it('reports and predicts within 10 % what pgbench and psycopg measure, with the owner in each region', async () => {
+  // The prediction assumes that every region has sessions, so that global writes wait for it.
+  await eu.sql(`set application_name = 'reports'`)
   const rounds = []
   for (const owner of [us, eu, ap]) {
     await move(TENANTS, owner)

@@ -17,8 +17,15 @@ import { stateQuestion } from './session-state.ts'
 
 const ASK = statement('select meridian.ask_readers()', [])
 const NEAR_RECEIPT = statement(`select 'near receipt', * from meridian.ask_receipt()`, [])
-const AWAIT_ALL = statement(`select 'awaited', meridian.await_readers()`, [])
-const IS_NEAR_BEHIND = statement(`select 'near is behind', current_setting('meridian.near_is_behind', true)`, [])
+/** Under an older snapshot, the heartbeats of a slow region would seem to have stopped. */
+const AWAIT_ALL = statement(
+  `select 'awaited', meridian.await_readers() where pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed'`,
+  [],
+)
+const IS_NEAR_BEHIND = statement(
+  `select 'near is behind', pg_catalog.current_setting('meridian.near_is_behind', true)`,
+  [],
+)
 /** How long a commit waits for the database of the proxy's region, as the home does for the others, ms. */
 const NEAR_WAIT_MS = 3_000
 
@@ -42,9 +49,9 @@ async function awaitReader(server: ServerConnection, signal: AbortSignal, node =
 }
 
 /** The queries that follow a commit of global rows at the home. */
-interface GlobalRowsQuestion {
-  /** They begin and commit transactions of their own. */
-  readonly messages: readonly Buffer[]
+export interface GlobalRowsQuestion {
+  /** Each list must commit before the next begins. */
+  readonly transactions: readonly (readonly Buffer[])[]
   /** Takes their rows, and resolves to whether every region that may read has the commit. */
   isEverywhere(rows: readonly Row[] | undefined): Promise<boolean>
 }
@@ -54,12 +61,14 @@ interface GlobalRowsQuestion {
  * the home's answer, whereas a confirmation would have to travel to the home and back. A home with the schema of 0.6.0
  * ignores the setting, and waits for all regions.
  */
-function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
-  const [begin, near] = [beginOwn(session.server), nearReader(session)]
-  const leaveOut = statement(`select 'near', set_config('meridian.near_reader', $1, true)`, [near?.node ?? ''])
+export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
+  const near = nearReader(session)
+  const leaveOut = statement(`select 'near', pg_catalog.set_config('meridian.near_reader', $1, true)`, [
+    near?.node ?? '',
+  ])
   const ask = near === undefined ? [ASK] : [ASK, NEAR_RECEIPT]
   return {
-    messages: [...begin, ...ask, COMMIT, ...begin, leaveOut, AWAIT_ALL, IS_NEAR_BEHIND, COMMIT],
+    transactions: [ask, [leaveOut, AWAIT_ALL, IS_NEAR_BEHIND]],
     async isEverywhere(rows = []) {
       const valuesOf = (kind: string): Row => rows.find(([first]) => first === kind)?.slice(1) ?? []
       if (valuesOf('awaited')[0] !== 't') return false
@@ -72,15 +81,19 @@ function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion {
 /**
  * Waits after a commit of global rows at the home, until every reachable region with sessions has them.
  *
- * @param more further queries for the same round trip
- * @returns the rows of all queries, or undefined if a region is too slow
+ * @param more the queries for the session's state, if it should be read in the same round trip
+ * @returns false if a region is too slow
  */
-export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<Row[] | undefined> {
+export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<boolean> {
+  const early = await session.receipt.takeGlobal()
+  if (early?.rows.some(([kind]) => kind === 'awaited') === true) return await early.question.isEverywhere(early.rows)
   const [{ server }, question] = [session, globalRowsQuestion(session)]
+  const messages = question.transactions.flatMap((queries) => [...beginOwn(server), ...queries, COMMIT])
   const rows = await session.step((signal) =>
-    askOwn(server, signal, () => server.ask([...question.messages, ...more], signal)).catch(unlessRefused),
+    askOwn(server, signal, () => server.ask([...messages, ...more], signal)).catch(unlessRefused),
   )
-  return (await question.isEverywhere(rows)) ? rows : undefined
+  if (rows !== undefined && more.length > 0) session.upstream.noteState(rows)
+  return await question.isEverywhere(rows)
 }
 
 /** Returns the database of the proxy's region, if it is not the home, and both answer the polls that report receipts. */

@@ -95,9 +95,7 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
     session.recorder.reroutes > 0 && !session.upstream.knowsState
       ? stateQuestion(session.watch, session.destinations.typeLists, server)
       : []
-  const rows = await awaitEverywhere(session, more)
-  if (rows === undefined) warn(session, NOT_EVERYWHERE)
-  else if (more.length > 0) session.upstream.noteState(rows)
+  if (!(await awaitEverywhere(session, more))) warn(session, NOT_EVERYWHERE)
 }
 
 /** Inserts a warning before the final ReadyForQuery. A driver would show a later warning with the next statement, or never. */

@@ -1,7 +1,7 @@
 // After a write in another region, the response to the commit waits until this region's copy has the write. A receipt shows
 // that: an LSN that the owner returns, and also sends through its replication stream. Asking for it after the commit's
 // response would cost a second round trip. So the question goes right behind the batch that commits, and the rows, the receipt
-// and the response all travel back together.
+// and the response all travel back together. After a write of global rows, the wait for the other regions is sent likewise.
 //
 // The question has neither BEGIN nor COMMIT, so it can neither end a transaction of the client nor leave one open. If it
 // fails, as under a very short `statement_timeout`, the session asks again after the commit.
@@ -12,7 +12,8 @@ import { statement, SYNC } from '../server-connection.ts'
 import type { Row } from '../server-connection.ts'
 import { CLIENT, IN_TRANSACTION, SERVER } from '../wire/messages.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
-import { askReceipt } from './await-readers.ts'
+import { askReceipt, globalRowsQuestion } from './await-readers.ts'
+import type { GlobalRowsQuestion } from './await-readers.ts'
 import { BlockTracker } from './block-tracker.ts'
 import type { SessionContext } from './context.ts'
 import { timeoutsOf } from './own-queries.ts'
@@ -23,6 +24,7 @@ const RECEIPT_WITHOUT_TIMEOUT = statement(
   `select receipt.* from pg_catalog.set_config('transaction_timeout', '0', true), (${COPY_LEASE.receiptSql}) receipt`,
   [],
 )
+const LIFT_TIMEOUT = `select 'lifted', pg_catalog.set_config($1, '0', true)`
 
 /** Sends a session's question for a receipt together with its commit. */
 export class EarlyReceipt {
@@ -34,6 +36,8 @@ export class EarlyReceipt {
   #batchesDue = 0
   /** The results of those batches, until the client sends anything else. */
   #results: Promise<Row[] | undefined>[] | undefined
+  /** The question about global rows, if those batches begin with one. */
+  #global: GlobalRowsQuestion | undefined
 
   constructor(session: SessionContext) {
     this.#session = session
@@ -47,11 +51,12 @@ export class EarlyReceipt {
 
   /** Notes the client's current message, which is about to be sent. */
   noteRequest(): void {
-    const { client, server, destinations, watch, phase } = this.#session
+    const { client, server, destinations, watch, phase, transaction } = this.#session
     const { reader } = client
-    this.#results = undefined
+    this.#results = this.#global = undefined
+    const needsNothing = server.address === destinations.reading.address && transaction.globalWrite.table === undefined
     // The statements of a batch that was sent ahead have not been read one by one.
-    if (reader.type !== CLIENT.parse && (server.address === destinations.reading.address || phase.name === 'ahead')) {
+    if (reader.type !== CLIENT.parse && (needsNothing || phase.name === 'ahead')) {
       this.#blocks.skip()
       this.#commits = false
     } else this.#commits = this.#blocks.sent(reader.start(), watch.statement) && reader.unread >= reader.size
@@ -78,9 +83,36 @@ export class EarlyReceipt {
   /** Sends the question if the last message ends a batch that commits. The read checks must have noted its statement. */
   sendAfterCommit(): void {
     if (!this.#commits) return
-    const batches = this.question()
+    const batches = [...this.#globalQuestion(), ...this.question()]
     for (const batch of batches) this.#session.toServer.add(batch)
     this.expect(batches)
+  }
+
+  /** Returns the batches that wait for the other regions, if the home has reported a global write of this transaction. */
+  #globalQuestion(): Buffer[] {
+    const session = this.#session
+    const { server, destinations, transaction } = session
+    if (transaction.globalWrite.table === undefined) return []
+    const home = destinations.find(destinations.homeKey)
+    if (typeof home === 'string' || home.clientAddress !== server.address) return []
+    if (server.parameters.get('default_transaction_read_only') === 'on') return []
+    const lift = statement(LIFT_TIMEOUT, ...timeoutsOf(server).map((name) => [name]))
+    this.#global = globalRowsQuestion(session)
+    return this.#global.transactions.map((queries) => Buffer.concat([lift, ...queries, SYNC]))
+  }
+
+  /**
+   * Returns the question about global rows that has followed the last commit, with its rows. Undefined if there was none, or
+   * a part of it has failed.
+   *
+   * @throws Error if the connection is lost
+   */
+  async takeGlobal(): Promise<{ question: GlobalRowsQuestion; rows: Row[] } | undefined> {
+    const [session, question, results] = [this.#session, this.#global, this.#results]
+    if (question === undefined || results === undefined) return undefined
+    await session.step((signal) => session.server.awaitBackground(signal))
+    const answers = await Promise.all(results.slice(0, question.transactions.length))
+    return answers.every((rows) => rows !== undefined) ? { question, rows: answers.flat() } : undefined
   }
 
   /** Notes that the batches of {@link question} were sent behind the client's messages. */
@@ -100,7 +132,7 @@ export class EarlyReceipt {
 
   /** Returns the receipt for the last commit, and asks for it if necessary. A failure gives an empty row; the commit stands. */
   async take(): Promise<Row> {
-    const [session, results] = [this.#session, this.#results]
+    const [session, results] = [this.#session, this.#results?.slice(this.#global?.transactions.length)]
     const { server } = session
     this.#results = undefined
     if (results === undefined) return askReceipt(session)

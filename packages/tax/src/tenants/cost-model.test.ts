@@ -37,9 +37,10 @@ it.each<[string, Flow[], string, number | undefined]>([
   ['an unknown standby', [flow('eu', 'us', { roundTrips: 4, commits: 2 })], 'ap', undefined],
   ['an unknown distance', [flow('sa', 'us', { roundTrips: 1 })], 'us', undefined],
   ['a hold', [flow('us', 'us', { roundTrips: 1, holdMs: 900 })], 'us', 0],
-  ['a global write at the home', [flow('eu', 'eu', SIGNUP)], 'us', 4 * 70 + 200],
-  ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 3 * 70 + 200 + 70],
-  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 6 * 150 + 3 * 200 + 200 + 70],
+  ['a global write at the home', [flow('eu', 'eu', SIGNUP)], 'us', 3 * 70 + 200],
+  ['a global write of one statement', [flow('eu', 'eu', { globalWrites: 1, globalRoundTrips: 1 })], 'us', 2 * 70 + 200],
+  ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 2 * 70 + 200 + 70],
+  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 6 * 150 + 2 * 200 + 70 + 70],
 ])('prices %s', (_, flows, owner, totalMs) => {
   expect(costModel(WORLD)(flows, owner)?.totalMs).toBe(totalMs)
 })

@@ -45,14 +45,22 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
   // NaN stands for what is not known. It spreads to the total, unless nothing pays it.
   const rtt = (from: string, to: string): number => (from === to ? 0 : (rtts.get(`${from} ${to}`) ?? NaN))
   const standby = (region: string): number => byRegion.get(region)?.standbyMs ?? NaN
-  const readers = (region: string): number => byRegion.get(region)?.readersMs ?? NaN
+  /** The home does not wait for the client's own region, which gets the rows together with the answer. */
+  const readers = (client: string): number => {
+    const farthestMs = byRegion.get(home)?.readersMs ?? NaN
+    if (!byRegion.has(client)) return farthestMs
+    const others = databases.filter(({ region }) => region !== client).map(({ region }) => rtt(home, region))
+    return Math.min(farthestMs, Math.max(0, ...others.filter((ms) => !Number.isNaN(ms))))
+  }
   const pools = Map.groupBy(traffic, ({ clientRegion }) => clientRegion)
 
   function globalMsOf(usage: Usage, client: string, owner: string): number {
     const { globalWrites, globalRoundTrips, globalEarlyRoundTrips: early } = usage
     if (globalWrites === 0) return 0
     const [toOwner, toHome] = [rtt(client, owner), rtt(client, home)]
-    const commitsMs = globalWrites * (standby(home) + toHome + readers(home))
+    // The wait for the other regions travels with a COMMIT. A write of a single round trip needs another for it.
+    const singles = Math.max(0, 2 * globalWrites - globalRoundTrips)
+    const commitsMs = globalWrites * (standby(home) + readers(client)) + singles * toHome
     if (owner === home) return commitsMs + globalRoundTrips * toHome
     const detoursMs = globalWrites * (DETOUR.toOwner * toOwner + rtt(owner, home) + DETOUR.toHome * toHome)
     return commitsMs + detoursMs + early * toOwner + (globalRoundTrips - early) * toHome
