@@ -40,6 +40,7 @@ export interface PriceOptions {
 }
 
 const run = promisify(execFile)
+const ALONE = { fence: measureFence, commit: measureCommit }
 const IN_CLUSTER = {
   idle: measureIdle,
   cpu: measureCpu,
@@ -47,12 +48,14 @@ const IN_CLUSTER = {
   distant: measureDistant,
   pause: measurePause,
   global: measureGlobal,
-  commit: measureCommit,
 }
 
 const partOf = (name: PartName): Part<Cluster> => ({
   name,
-  measure: name === 'fence' ? measureFence : async (trial, cluster) => IN_CLUSTER[name](trial, await cluster()),
+  measure:
+    name === 'fence' || name === 'commit'
+      ? ALONE[name]
+      : async (trial, cluster) => IN_CLUSTER[name](trial, await cluster()),
 })
 
 /** `meridian bench price`. @returns the exit code, which is 1 if a part has failed */

@@ -1,47 +1,39 @@
-import { Control } from '@meridian/client'
+import { untilKnown } from '@meridian/drill/wait-until'
 import { globalLeader } from '@meridian/lab'
 import { systemClock } from '@meridian/loop'
-import { keyOfText, keyspaceName } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
+import { RegionClient } from '../../commands/region-client.ts'
 import { openLoop } from '../../latency-tax/open-loop.ts'
 import type { Slot } from '../../latency-tax/open-loop.ts'
 import { RawCommit } from '../../raw-commit.ts'
 import { median } from '../amounts.ts'
 import type { Measured } from '../price-lines.ts'
-import { newOperation } from '../rig/cluster.ts'
-import type { Cluster } from '../rig/cluster.ts'
+import { openControlPlane } from '../rig/control-plane.ts'
 import { cpuDuring, extraUs } from '../rig/process-cpu.ts'
 import { grpcTraffic } from '../rig/request-log.ts'
-import { rest } from '../trial.ts'
+import { rest, until } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
-/** A keyspace that no node serves, so that an assignment is one commit and moves no data. */
-const VACANT = keyspaceName('bench')
 const RANGES = 32
 const PERIOD_MS = 125
-const startOf = (index: number): Key => keyOfText(`r${String(index).padStart(2, '0')}`)
 
 /** Measures Meridian's share of a global commit: the median of an assignment through the API, less that of a put in etcd. */
-export async function measureCommit(trial: Trial, cluster: Cluster): Promise<Measured> {
-  const [{ commits, signal }, { near, far }] = [trial, cluster]
-  const control = new Control(cluster.calls)
-  await control.createKeyspace(newOperation(), VACANT, near.id, [], { signal })
-  await control.split(
-    newOperation(),
-    VACANT,
-    Array.from({ length: RANGES }, (_, at) => startOf(at)),
-    [],
-    { signal },
-  )
+export async function measureCommit(trial: Trial): Promise<Measured> {
+  const { commits, signal } = trial
+  await using open = new AsyncDisposableStack()
+  trial.progress('starting three regions without databases')
+  const world = await openControlPlane(trial, open)
+  const [near] = world.regions
+  if (near?.globalEtcd === undefined) throw new Error('assertion: the first region has no voter')
+  await using client = new RegionClient(near, world.regions)
+  await client.prepare(signal)
+  await untilKnown(systemClock, signal, () => client.pinLeader(near.id, signal))
+  const leads = async (): Promise<boolean> => (await globalLeader(world).catch(() => undefined)) === near.id
+  await until(trial, 'the global leader', leads, 500)
+  await rest(trial, 2)
   await using raw = await RawCommit.open(near.globalEtcd, 'price', systemClock)
+  const roots = world.processes().flatMap(({ pid }) => pid ?? [])
   let assigned = 0
-  const assign = async (): Promise<void> => {
-    const turn = assigned++
-    const owner = Math.floor(turn / RANGES) % 2 === 0 ? far.id : near.id
-    await control.assign(newOperation(), VACANT, [{ start: startOf(turn % RANGES), owner, standbys: [] }], [], {
-      signal,
-    })
-  }
+  const assign = (): Promise<void> => client.reassign(assigned++ % RANGES, signal)
   const slots: Slot[] = [
     { name: 'meridianMs', send: assign },
     { name: 'etcdMs', send: () => raw.commit(signal) },
@@ -63,10 +55,10 @@ export async function measureCommit(trial: Trial, cluster: Cluster): Promise<Mea
   }
   await run(Math.ceil(commits / 10))
   await rest(trial, 1)
-  const idle = await cpuDuring(cluster.roots, () => rest(trial, trial.loadSeconds))
+  const idle = await cpuDuring(roots, () => rest(trial, trial.loadSeconds))
   trial.progress(`${commits} commits through the API, and as many directly in etcd`)
-  const used = await cpuDuring(cluster.roots, () => run(commits))
-  if ((await globalLeader(cluster)) !== near.id) throw new Error(`the global leader has left ${near.id}`)
+  const used = await cpuDuring(roots, () => run(commits))
+  if (!(await leads())) throw new Error(`the global leader has left ${near.id}`)
   const { requests } = await grpcTraffic(trial, [used], 1 / commits)
   return {
     figures: { ...figures, shareMs: Number(figures['meridianMs']) - Number(figures['etcdMs']) },
