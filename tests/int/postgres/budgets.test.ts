@@ -15,8 +15,8 @@ const BUDGETS = {
   /** Of one agent. It reads another database too. */
   idleMinute: { statements: 1250, commits: 700 },
   /** The statements of the steps for which writes wait, and the global commits that change a range. */
-  move: { 'freeze-fence': 22, 'begin-ownership': 15, 'open-fence': 14, commits: 4 },
-  takeover: { 'seal-copy': 15, 'begin-ownership': 20, 'open-fence': 14, commits: 1 },
+  move: { 'freeze-fence': 18, 'begin-ownership': 12, 'open-fence': 11, commits: 4 },
+  takeover: { 'seal-copy': 15, 'begin-ownership': 17, 'open-fence': 11, commits: 1 },
 }
 
 const servers = sharedServers(2, { settings: { log_line_prefix: '%a ', autovacuum: 'off' } })

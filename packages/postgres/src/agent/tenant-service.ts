@@ -108,6 +108,7 @@ export function mixedWriteCounter(run: AgentRun, clock: Clock, log: Logger): Wat
     name: 'the mixed writes',
     inputs: ['mixedWrites'],
     memory: () => isHome(run),
+    startsLater: true,
     pauseMs: () => FOLD_EVERY_MS,
     poll: async (signal) => {
       try {

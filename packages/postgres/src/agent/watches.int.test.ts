@@ -5,6 +5,7 @@ import { value } from '../db/connection.ts'
 import { tablesFile } from '../db/tables-file.ts'
 import { cachedByCatalog } from '../pulse/cached.ts'
 import { Pulse, readInputs } from '../pulse/pulse.ts'
+import { ROLE_FUNCTIONS_SQL } from '../roles/functions.ts'
 import { install } from '../setup/install/install.ts'
 import { INPUTS } from '../stored/sql/pulse-sql.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
@@ -44,6 +45,7 @@ beforeAll(async () => {
   admin = await database.session('postgres')
   await admin.query('create temp table first (n int)')
   await install(db, tablesFile.parse(TABLES), { keyType: 'bigint', adopt: true })
+  await admin.query(ROLE_FUNCTIONS_SQL)
   const address = database.address()
   session = await Session.open(address, 'us', stop.signal)
   const pool = { use: (work) => work(db) }
@@ -140,6 +142,7 @@ it.each([
   ['sequences', `select setval('orders_id_seq', 51, false)`],
   ['sequences', 'update meridian.course set reached = reached + 1'],
   ['reportedIds', `insert into meridian.drawn values ('eu', 1, 0, '{"public.orders_id_seq": 2}')`],
+  ['passwords', `alter role app password 'another'`],
   ['roles', 'alter role app nologin'],
   ['uncopyableRows', 'alter table orders add check (n > 0) not valid'],
   ['materializedViews', 'create materialized view totals as select 1'],

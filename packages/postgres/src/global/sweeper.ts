@@ -93,6 +93,7 @@ export class Sweeper {
     return {
       name,
       inputs: ['tombstones'],
+      startsLater: true,
       pauseMs: (tookMs) => Math.min(Math.max(POLL_EVERY_MS, REST_PER_WORK * tookMs), REST_MS_MAX),
       poll: async (signal) => {
         try {

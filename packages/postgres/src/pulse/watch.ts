@@ -24,6 +24,8 @@ export interface Watch {
   readonly subscribe?: (wake: () => void) => void
   /** The shortest pause after a poll of this duration. */
   readonly pauseMs: (tookMs: number) => number
+  /** The first poll waits for one pause, so that a starting agent needs fewer connections at once. */
+  readonly startsLater?: true
   /** After this time, the watch runs although nothing has changed. The default is a minute. */
   readonly recheckMs?: number
   /** A rejection ends the agent's session with its database. */
@@ -68,7 +70,8 @@ export class WatchLoop {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { poll, pauseMs, recheckMs = RECHECK_MS } = this.#watch
+    const { poll, pauseMs, startsLater, recheckMs = RECHECK_MS } = this.#watch
+    if (startsLater) await this.#sleep.wait(pauseMs(0), signal)
     for (let settled: string | undefined; ;) {
       // The version is taken first, so that a change during the poll causes another poll.
       const [version, begunMs] = [this.#version, this.#clock.nowMs()]

@@ -41,6 +41,7 @@ export class IdFollower {
     return {
       name: 'the ids of other regions',
       inputs: ['catalog', 'sequences', 'reportedIds', 'migration'],
+      startsLater: true,
       pauseMs: () => POLL_EVERY_MS,
       recheckMs: REPORT_AGAIN_MS,
       poll: async (signal) => {
