@@ -342,7 +342,6 @@ export class Membership {
             const forgoesLease = leasesOnDemand && !this.#readLease.isWanted(sentMs)
             // Each shard that it gives up causes a renewal.
             const isExtra = sentMs - askedAllMs < MEMBERSHIP_LIMITS.renewEveryMs / 2
-            if (!isExtra) askedAllMs = sentMs
             const question = this.#question(isExtra)
             const request = {
               nodeId,
@@ -356,7 +355,7 @@ export class Membership {
               timeoutMs: MEMBERSHIP_LIMITS.renewalCallMs,
               signal: unneeded,
             })
-            return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease }
+            return { sentMs, leaseMs, question, confirmation, jumps, forgoesLease, isExtra }
           }),
         )
         signal.throwIfAborted()
@@ -365,6 +364,8 @@ export class Membership {
         // The request is from before a clock jump. Its answer grants nothing, because the clock was wrong.
         if (answered.jumps !== guard.jumps) continue
         nodeLease.granted(answered.sentMs, answered.leaseMs)
+        // A renewal that was refused or cut short has confirmed no range, so the next one asks for all again.
+        if (!answered.isExtra) askedAllMs = answered.sentMs
         if (!answered.forgoesLease) this.#readLease.granted(answered.sentMs, answered.leaseMs)
         if (answered.confirmation !== undefined) {
           this.#takeConfirmation(answered.sentMs, answered.question, answered.confirmation)
