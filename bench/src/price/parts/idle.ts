@@ -16,6 +16,8 @@ export async function measureIdle(trial: Trial, cluster: Cluster): Promise<Measu
   using app = await openSession(cluster.app)
   await app.query('select balance from accounts where tenant_id = 1 and id = 1')
   progress('letting the cluster settle')
+  // Otherwise autovacuum would clean up after the installation during the measurement.
+  for (const { admin } of cluster.regions) await admin.query('vacuum analyze')
   await rest(trial, idleSeconds / 3)
   progress(`counting CPU time and requests for ${idleSeconds} s`)
   const used = await cpuDuring(cluster.roots, () => rest(trial, idleSeconds))
