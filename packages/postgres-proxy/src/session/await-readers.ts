@@ -53,7 +53,7 @@ export interface GlobalRowsQuestion {
   /** Each list must commit before the next begins. */
   readonly transactions: readonly (readonly Buffer[])[]
   /** Takes their rows, and resolves to whether every region that may read has the commit. */
-  isEverywhere(rows: readonly Row[] | undefined): Promise<boolean>
+  isEverywhere(rows: readonly Row[]): Promise<boolean>
 }
 
 /**
@@ -69,7 +69,7 @@ export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion 
   const ask = near === undefined ? [ASK] : [ASK, NEAR_RECEIPT]
   return {
     transactions: [ask, [leaveOut, AWAIT_ALL, IS_NEAR_BEHIND]],
-    async isEverywhere(rows = []) {
+    async isEverywhere(rows) {
       const valuesOf = (kind: string): Row => rows.find(([first]) => first === kind)?.slice(1) ?? []
       if (valuesOf('awaited')[0] !== 't') return false
       if (near === undefined || valuesOf('near is behind')[0] !== 'true') return true
@@ -93,7 +93,7 @@ export async function awaitEverywhere(session: SessionContext, more: readonly Bu
     askOwn(server, signal, () => server.ask([...messages, ...more], signal)).catch(unlessRefused),
   )
   if (rows !== undefined && more.length > 0) session.upstream.noteState(rows)
-  return await question.isEverywhere(rows)
+  return await question.isEverywhere(rows ?? [])
 }
 
 /** Returns the database of the proxy's region, if it is not the home, and both answer the polls that report receipts. */
