@@ -1,8 +1,11 @@
+import pg from 'pg'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { ServerConnection } from '../../../packages/postgres-proxy/src/server-connection.ts'
 import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { startWithUnreadRegion } from '../../support/postgres-first-session.ts'
+import { proxyOf } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
+import { WireCounter } from '../../support/wire-counter.ts'
 
 const servers = sharedServers(3)
 const stack = new AsyncDisposableStack()
@@ -84,27 +87,32 @@ it.each(['read committed', 'repeatable read'])(
 )
 
 it.each(['shop', 'shop/57'])('budget: a global write from afar takes 3 round trips in %s', async (name) => {
-  const app = await regions.connect(name)
+  await using own = new AsyncDisposableStack()
+  const home = own.use(new WireCounter())
+  const via = await home.listen(servers[0].port, 'counted')
+  const wayTo = async (address: string) => (address.endsWith(`:${servers[0].port}`) ? { via } : {})
+  const { login } = await proxyOf(own, regions, 'eu', regions.eu.database.name, undefined, wayTo)
+  const app = new pg.Client({ ...login, database: name, application_name: 'counted' })
+  await app.on('error', () => {}).connect()
   let ids = 0
   using asked = vi.spyOn(ServerConnection.prototype, 'askEach')
-  /** The statement, its COMMIT, each query of the proxy at the home, and each wait for the home to apply the commits of eu. */
+  /** Counts the session's round trips to the home, and its waits for the home to apply the commits of eu. */
   const roundTrips = async (sql: string, isBlock: boolean): Promise<number> => {
     asked.mockClear()
+    home.reset()
     if (isBlock) await app.query('begin')
     await app.query(sql, [name.length * 1000 + ++ids])
     if (isBlock) await app.query('commit')
     await app.query('select from people')
-    const { calls, contexts } = asked.mock
-    const isFar = ([batches], at: number) =>
-      contexts[at].address.endsWith(`:${servers[0].port}`) || Buffer.concat(batches).includes('await_readers')
-    return (isBlock ? 2 : 1) + calls.filter(isFar).length
+    const waits = asked.mock.calls.filter(([batches]) => Buffer.concat(batches).includes('await_readers($1)'))
+    return home.roundTrips + waits.length
   }
   for (const sql of ['insert into people values ($1)', 'update people set id = id where id in (1, $1)']) {
     // The first write logs in at the home, and a cache of the proxy may expire during another.
     for (const isBlock of [false, true]) {
       const counts: number[] = []
       while (counts.length < 8 && !counts.includes(3)) counts.push(await roundTrips(sql, isBlock))
-      expect(counts, `${sql}, in a block: ${isBlock}`).toContain(3)
+      expect.soft(counts, `${sql}, in a block: ${isBlock}`).toContain(3)
     }
   }
 })
