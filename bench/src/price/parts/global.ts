@@ -71,7 +71,8 @@ async function addGlobalTable(trial: Trial, { regions, near, calls }: Cluster): 
   await near.admin.query('insert into users select generate_series(1, 50)')
   const file = join(trial.folder, 'tables.yaml')
   await writeFile(file, JSON.stringify(TABLES))
-  await runMeridian(trial, ['postgres', 'install', SHOP, '--tables', file])
+  // With the name of the pool, the command would reach two databases over the emulated network, and take minutes.
+  await runMeridian(trial, ['postgres', 'install', ...regions.map(({ url }) => url), '--tables', file, '--no-streams'])
   // The standbys of the first range get the global rows.
   const standbys = regions.filter((region) => region !== near)
   const firstRange = { start: EMPTY_KEY, owner: near.id, standbys: standbys.map(({ id }) => id) }

@@ -39,6 +39,8 @@ export interface Region {
   readonly app: PgbenchTarget
   /** A superuser's session in the region's database. */
   readonly admin: Session
+  /** The URL of that database for the agent's role. */
+  readonly url: string
   /** The URL by which the region reaches each other database over the emulated network, by the id of its agent. */
   readonly peers: Readonly<Record<string, string>>
   readonly globalEtcd: WorldEtcd
@@ -122,7 +124,7 @@ async function openRegion(
     tls,
   }
   const admin = await openSession({ ...app, user: 'postgres', port: portOf(url) })
-  return { id, app, admin, peers, globalEtcd, logs: join(data, 'state', id, 'logs') }
+  return { id, app, admin, url, peers, globalEtcd, logs: join(data, 'state', id, 'logs') }
 }
 
 /** Runs a command of the measured release against its cluster. */
