@@ -54,6 +54,8 @@ export { install, installSteps } from './setup/install/install.ts'
 /** @internal */
 export { ddlGuardStep, hasDdlGuard } from './setup/install/ddl-guard.ts'
 /** @internal */
+export { UPDATE_OF_STEP } from './setup/install/update-of.ts'
+/** @internal */
 export { END_BLOCKER_SQL } from './stored/sql/blocker-sql.ts'
 export { findInstallation, readInstallation } from './stored/installation.ts'
 export type { Installation } from './stored/installation.ts'

@@ -4,7 +4,13 @@ import { startPostgres } from '@meridian/postgres/testing'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { outcome, write } from '../../../packages/postgres/src/testing/fenced-notes.ts'
-import { previousRelease, RELEASE_0_4, RELEASE_0_6, whyNoPreviousRelease } from '../../support/previous-release.ts'
+import {
+  previousRelease,
+  RELEASE_0_4,
+  RELEASE_0_5,
+  RELEASE_0_6,
+  whyNoPreviousRelease,
+} from '../../support/previous-release.ts'
 
 const SHARD = { id: parseShardId('1.0'), range: EVERY_KEY, token: token(1, 1) }
 const HOUR = (): number => 3_600_000
@@ -57,7 +63,7 @@ const INSTALLED = `select array(
   select concat(pg_get_functiondef(oid), proacl) from pg_proc where pronamespace = 'meridian'::regnamespace and prokind <> 'a'
   union all select concat_ws(' ', relname, relacl, attname, atttypid::regtype, attnotnull) from pg_class c join pg_attribute on attrelid = c.oid
     where relnamespace = 'meridian'::regnamespace and attnum > 0
-  union all select concat(pg_get_triggerdef(oid), tgenabled) from pg_trigger where not tgisinternal order by 1)`
+  union all select concat(regexp_replace(pg_get_triggerdef(oid), '''[0-9]+'', ''[0-9]+''', 'XIDS'), tgenabled) from pg_trigger where not tgisinternal order by 1)`
 
 it.skipIf(skipped)(
   `objects that 0.6.0 accepted stop no upgrade, whose result equals a new installation${skipped}`,
@@ -95,5 +101,34 @@ it.skipIf(skipped)(
     expect(await write(admin, 1)).toBe('ok')
     await previous.freezeShard(agent, SHARD.id)
     expect(await write(admin, 1)).toBe('RANGE_FROZEN')
+  },
+)
+
+it.skipIf(skipped).each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
+  `an upgrade from %s gives tables the cheap triggers of a new installation${skipped}`,
+  async (release) => {
+    const previous = await packageOf(release)
+    await using server = await startPostgres()
+    const schema = 'create table notes (tenant int, id serial, primary key (tenant, id))'
+    const tables = present.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] })
+    const [database, fresh] = [
+      await server.createDatabase('shop', schema),
+      await server.createDatabase('fresh', schema),
+    ]
+    const [agent, app] = [await database.connect(), await database.session()]
+    await previous.install(agent, tables, { keyType: 'bigint' })
+    await previous.openShard(agent, SHARD, HOUR)
+
+    const triggers = []
+    for (const each of [database, fresh]) {
+      const admin = await each.connect('postgres')
+      await present.install(admin, tables, { keyType: 'bigint' })
+      triggers.push((await present.value(admin, INSTALLED)).filter((sql) => sql.includes(' ON public.notes ')))
+    }
+    expect(triggers[0]).toEqual(triggers[1])
+    expect(triggers[0].filter((sql) => /UPDATE OF tenant|admit_integer/.test(sql))).toHaveLength(4)
+    expect(await write(app, 1)).toBe('ok')
+    await previous.freezeShard(agent, SHARD.id)
+    expect(await write(app, 1)).toBe('RANGE_FROZEN')
   },
 )

@@ -18,10 +18,12 @@ import {
   quoteName,
   quoteTable,
   quoteText,
+  runSteps,
   serverCommand,
   serverFile,
   serverSettings,
   transaction,
+  UPDATE_OF_STEP,
   value,
   withDatabase,
 } from '@meridian/postgres'
@@ -140,6 +142,7 @@ async function grantRights(db: Database): Promise<void> {
   const parameters = await value<string[]>(db, `select array_agg(name) from pg_settings where context <> 'internal'`)
   await db.query(parameterGrants('meridian', parameters ?? []).join(';'))
   await db.query(END_BLOCKER_SQL)
+  await runSteps(db, [UPDATE_OF_STEP])
 }
 
 async function createDatabase({ tables, programs }: WorldPostgres, superuser: DatabaseAddress): Promise<void> {

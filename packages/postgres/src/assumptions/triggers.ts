@@ -1,4 +1,4 @@
-import { rows } from '../db/connection.ts'
+import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteName, quoteTable } from '../db/quoting.ts'
 import { copiedTables } from '../db/tables-file.ts'
@@ -8,6 +8,8 @@ import { withInstalledVia } from '../setup/children/find-children.ts'
 import { allTriggerSql } from '../setup/install/install.ts'
 import { agentSql } from '../stored/agent-sql.ts'
 import { IS_OUR_TRIGGER } from '../stored/assumptions.ts'
+import { tenantTriggerSql } from '../stored/fence/tenant-change-sql.ts'
+import { HAS_UNSAFE_UPDATE_OF } from '../stored/fence/update-of-sql.ts'
 import { findInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
 import { compileChildSql, ORIGINAL_NAME } from '../stored/sql/child-compile-sql.ts'
@@ -79,10 +81,13 @@ async function repairsOf(
     !wanted.some((each) => each.name === name) && missing.some((each) => each.action === action)
   const replaced = own.filter((trigger) => isRenamed(trigger) || missing.some(({ name }) => name === trigger.name))
   const modes = new Map([...wanted.map(({ name }) => [name, 'O'] as const), ...modesIn(statements.join('\n'))])
+  const isUnsafe = `select ${HAS_UNSAFE_UPDATE_OF} from pg_class c where oid = to_regclass($1)`
+  const missesChanges = mayCreate && (await value(db, isUnsafe, [quoteTable(table)])) === true
   return [
     ...modeRepairs(present, modes),
     ...replaced.map(({ name }) => `drop trigger ${quoteName(name)} on ${quoteTable(table)}`),
     ...missing.map(({ sql }) => sql),
+    ...(missesChanges ? Object.values(tenantTriggerSql(table, 'create or replace')) : []),
     ...(missing.some(({ name }) => name === CHILD_TRIGGERS[0]) ? [compileChildSql(table)] : []),
   ]
 }

@@ -113,7 +113,9 @@ export class AssumptionWatch {
     const due = [...Map.groupBy(parts, ({ root }) => root ?? '')]
       .map(([root, some]) => ({ root, some, triggers: some.map((part) => part.triggers).join() }))
       .filter(
-        ({ root, some, triggers }) => root && (this.#correctTriggers.get(root) !== triggers || has(some, 'identity')),
+        ({ root, some, triggers }) =>
+          root &&
+          (this.#correctTriggers.get(root) !== triggers || has(some, 'identity') || has(some, 'tenantTriggers')),
       )
     const [installation, tables] = (due.length > 0 && (await forSteps.use(fencedTables))) || []
     // The guard trigger, which skips replicated rows from a wrong source, is broken, and its repair may wait for a

@@ -1,5 +1,6 @@
 import { quoteText } from '../db/quoting.ts'
 import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
+import { HAS_UNSAFE_UPDATE_OF } from './fence/update-of-sql.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 
 // Everything that Meridian assumes of a database after `install`, as SQL conditions with a message for the operator. The
@@ -73,6 +74,11 @@ export const TABLE_ASSUMPTIONS = {
     isBroken: `${IS_ROOT} and exists (${TENANT} and not attnotnull) and exists (select from pg_trigger
       where tgrelid = c.oid and tgfoid = 'meridian.at_commit'::regproc)`,
     message: `has a tenant column that may be NULL now, and the fence refuses such rows. ${INSTALL}`,
+  },
+  tenantTriggers: {
+    isBroken: HAS_UNSAFE_UPDATE_OF,
+    message:
+      'has triggers that could miss a changed tenant, because an event trigger of Meridian was dropped or bypassed. The agent replaces them as soon as it can lock the table',
   },
   knownPartition: {
     isBroken: `not ${IS_ROOT} and not exists (select from pg_trigger where tgrelid = c.oid and tgname = '${TRUNCATE_TRIGGER}')`,

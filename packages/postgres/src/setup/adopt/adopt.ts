@@ -11,6 +11,7 @@ import { streamFindings } from '../check/stream-findings.ts'
 import { ddlGuardStep, hasDdlGuard } from '../install/ddl-guard.ts'
 import { install } from '../install/install.ts'
 import { runSteps } from '../install/steps.ts'
+import { UPDATE_OF_STEP } from '../install/update-of.ts'
 import { recordOriginalState } from '../leave/original-state.ts'
 import { needsRestart, runFix, sortFindings } from './fixes.ts'
 import { Connections, findMembers } from './members.ts'
@@ -168,6 +169,7 @@ async function installAll(
     })
     // Only a superuser can create the event triggers that refuse unsafe DDL, so the administrator tries it.
     if (!(await hasDdlGuard(db))) await runSteps(db, [ddlGuardStep(tables.keyspace)])
+    await runSteps(db, [UPDATE_OF_STEP], lockTimeoutMs === undefined ? {} : { timeoutMs: lockTimeoutMs })
     await db.query(ROLE_FUNCTIONS_SQL)
   }
 }

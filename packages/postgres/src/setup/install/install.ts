@@ -1,7 +1,7 @@
 import { MeridianError } from '@meridian/topology'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { homeTenant } from '../../db/keys.ts'
+import { homeTenant, NO_TENANT } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { formatTable, quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
@@ -28,6 +28,7 @@ import { ddlGuardStep } from './ddl-guard.ts'
 import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
 import { runSteps } from './steps.ts'
 import type { Step, StepOptions } from './steps.ts'
+import { UPDATE_OF_STEP, useUpdateOfSql } from './update-of.ts'
 
 // Plans and runs `meridian postgres install` in one database, while the application keeps running. It creates or upgrades:
 // - the schema `meridian`, with the state of the agent, the process that manages the database;
@@ -116,7 +117,7 @@ insert into meridian.tenant_setting select ${texts(file.setting === undefined ? 
 ${COMPILE_CHILDREN};
 update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${DUMP_RIGHTS_SQL}`,
   })
-  return steps
+  return [...steps, UPDATE_OF_STEP]
 }
 
 /**
@@ -132,6 +133,7 @@ export async function fenceSteps(
 ): Promise<Step[]> {
   const missing = await missingTriggerSql(db, keyType, table, await partsOf(db, table), planned)
   if (missing.length === 0) return []
+  if (table.column !== NO_TENANT) missing.push(useUpdateOfSql(quoteTable(table)))
   return [{ title: `fence ${formatTable(table)}`, sql: `${missing.join(';\n')};`, locks: quoteTable(table) }]
 }
 
@@ -146,21 +148,25 @@ async function missingTriggerSql(
   parts: Awaited<ReturnType<typeof partsOf>>,
   planned?: { readonly isNullable: boolean },
 ): Promise<string[]> {
-  const isNullable =
-    planned?.isNullable ??
-    (await value<boolean>(
-      db,
-      'select not attnotnull from pg_attribute where attrelid = to_regclass($1) and attname = $2',
-      [quoteTable(table), table.column],
-    ))
-  const triggers = { ...rowTriggerSql(keyType, table, isNullable), ...guardTriggerSql(table) }
+  const [column] = await rows<{ isNullable: boolean; isInteger: boolean }>(
+    db,
+    `select not attnotnull as "isNullable", atttypid = 'integer'::regtype as "isInteger"
+     from pg_attribute where attrelid = to_regclass($1) and attname = $2`,
+    [quoteTable(table), table.column],
+  )
+  const isNullable = planned?.isNullable ?? column?.isNullable
+  // The tenant column of a child table may not exist yet, so its triggers always have a cast.
+  const isInteger = keyType === 'bigint' && table.via === undefined && column?.isInteger === true
+  const triggers = { ...rowTriggerSql(keyType, table, isNullable, isInteger), ...guardTriggerSql(table) }
   const present = parts[0]?.triggers ?? []
   // The tenant column has become nullable since the triggers were created, so they must now admit global rows.
   const lacksGlobal = isNullable === true && !parts[0]?.admitsGlobal
   // The triggers of release 0.5.0 do not handle an update that changes a row's tenant.
   const isOld = TENANT_TRIGGERS.filter((name) => present.includes(name)).length === 1
+  // The triggers of release 0.6.0 cast an integer to bigint.
+  const hasNeedlessCast = isInteger && parts[0]?.callsAdmit === true
   const outdated = [...ROW_TRIGGERS, ...GUARD_TRIGGERS, SKIP_TRIGGER].filter(
-    (name) => (lacksGlobal || isOld) && present.includes(name),
+    (name) => (lacksGlobal || isOld || hasNeedlessCast) && present.includes(name),
   )
   const currentTriggers = present.filter((name) => !outdated.includes(name))
   return [
@@ -180,11 +186,13 @@ async function missingTriggerSql(
 function partsOf(
   db: Database,
   table: QualifiedName,
-): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean })[]> {
+): Promise<(QualifiedName & { triggers: string[]; admitsGlobal: boolean; callsAdmit: boolean })[]> {
   return rows(
     db,
     `select n.nspname as schema, c.relname as name, array(select tgname::text from pg_trigger where tgrelid = c.oid) as triggers,
-       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal"
+       exists (select from pg_trigger where tgrelid = c.oid and tgfoid = to_regproc('meridian.at_global_commit')) as "admitsGlobal",
+       exists (select from pg_trigger t join pg_depend on classid = 'pg_trigger'::regclass and objid = t.oid
+         where tgrelid = c.oid and refclassid = 'pg_proc'::regclass and refobjid = to_regproc('meridian.admit')) as "callsAdmit"
      from pg_class c join pg_namespace n on n.oid = c.relnamespace
      where c.oid = to_regclass($1) or c.oid in (select relid from pg_partition_tree(to_regclass($1)))
      order by c.oid <> to_regclass($1), 1, 2`,

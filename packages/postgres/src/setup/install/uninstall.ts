@@ -9,6 +9,7 @@ import { copiedTables } from '../../db/tables-file.ts'
 import { DROP_ROLE_FUNCTIONS } from '../../roles/functions.ts'
 import { agentSql } from '../../stored/agent-sql.ts'
 import { fenceSql, openFenceSql } from '../../stored/fence/fence-sql.ts'
+import { DROP_UPDATE_OF_EVENT } from '../../stored/fence/update-of-sql.ts'
 import { fencedShards, unclaimedRanges } from '../../stored/fence/fence.ts'
 import { PARAMETERS_SQL } from '../../stored/held-parameters.ts'
 import { countStreams, findInstallation } from '../../stored/installation.ts'
@@ -170,7 +171,14 @@ async function dropSchema(db: Database): Promise<Step> {
     ...drop('sequence'),
   ]
   const title = 'drop the schema meridian'
-  const sql = [DROP_DDL_GUARD, DROP_END_BLOCKER, DROP_ROLE_FUNCTIONS, ...drops, 'drop schema meridian;'].join('\n')
+  const sql = [
+    DROP_DDL_GUARD,
+    DROP_UPDATE_OF_EVENT,
+    DROP_END_BLOCKER,
+    DROP_ROLE_FUNCTIONS,
+    ...drops,
+    'drop schema meridian;',
+  ].join('\n')
   const login = await findAgentLogin(db)
   if (login === undefined || login.keptBecause !== undefined) return { title, sql }
   return { title: `${title} and the role ${login.name}`, sql: `${sql}\n${removeAgentLoginSql(login)}` }

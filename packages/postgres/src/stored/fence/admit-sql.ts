@@ -220,6 +220,20 @@ begin
   return null;
 end $$;`
 
+/**
+ * `meridian.admit` for a tenant column of the type `integer`. PostgreSQL would parse a cast to `bigint` in the trigger's
+ * condition again for each statement. `compile` gives both functions the same body, and this SQL undoes that.
+ */
+export const admitIntegerSql = (type: KeyType): string =>
+  type === 'bigint'
+    ? `
+create or replace function meridian.admit_integer(tenant integer) returns boolean language plpgsql stable as $$
+begin
+  return meridian.admit(tenant);
+end $$;
+grant execute on function meridian.admit_integer to public;`
+    : ''
+
 /** The entry points of the fence. Release 0.4.0 has functions with these names, which stay in place while its agent may run. */
 export const entrancesSql = (type: KeyType): string => `
 create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql stable as $$

@@ -62,9 +62,9 @@ begin
   end if;
   return meridian.look_up(tenant);
 end`
-    await db.query(
-      `create or replace function meridian.admit(tenant ${keyType}) returns boolean language plpgsql stable as ${quoteText(body)}`,
-    )
+    const signatures = [`admit(tenant ${keyType})`, ...(keyType === 'bigint' ? ['admit_integer(tenant integer)'] : [])]
+    const definition = `returns boolean language plpgsql stable as ${quoteText(body)}`
+    await db.query(signatures.map((each) => `create or replace function meridian.${each} ${definition}`).join(';\n'))
   })
 }
 
@@ -79,10 +79,13 @@ function searchSql(type: KeyType, version: number, spans: readonly Span[]): stri
   // A session may have `array_nulls` off.
   const its = (field: 'opening' | 'lease'): string =>
     `('{${spans.map((span) => span[field] ?? 0).join(',')}}'::integer[])[i]`
+  // Shards usually share one lease, which then needs no array.
+  const leases = [...new Set(spans.flatMap(({ lease }) => lease ?? []))]
+  const leaseAndVersion = leases.length === 1 ? `'/${leases[0]}/${version}'` : `'/', ${its('lease')}, '/${version}'`
   return `i := width_bucket(${tenant}, ${lows}::${type}[]);
     declare opening integer := ${its('opening')}; begin
       if opening > 0 and pg_try_advisory_xact_lock_shared(${tenantLockSql(type)}, opening) and ${CALM} >= calm then
-        return set_config('meridian.gates', concat(held, ' ', opening, '/', ${its('lease')}, '/${version}', tag), true) is not null and held = '';
+        return set_config('meridian.gates', concat(held, ' ', opening, ${leaseAndVersion}, tag), true) is not null and held = '';
       end if;
     end;`
 }

@@ -4,7 +4,7 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
-import { entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
+import { admitIntegerSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
 import { FORCED_SQL, hintSql } from './forced-sql.ts'
 import { globalSql } from './global-sql.ts'
@@ -14,6 +14,7 @@ import { IS_MIGRATING } from './migrating.ts'
 import { CHANGES_SQL } from './mirror.ts'
 import { WATCH_SQL } from './read-lease.ts'
 import { TENANT_TRIGGERS, tenantChangeSql, tenantTriggerSql } from './tenant-change-sql.ts'
+import { UPDATE_OF_SQL } from './update-of-sql.ts'
 
 // The tables and triggers of the fence, which `meridian postgres install` creates. The fence keeps two databases from
 // writing the same tenant. Example: a region is cut off, and another takes over its tenants. The first database's lease
@@ -116,7 +117,7 @@ begin
 end $$;
 ${lookUpSql(type)}
 ${globalSql(type)}
-${tenantChangeSql(type)}
+${tenantChangeSql(type)}${UPDATE_OF_SQL}
 ${CHANGES_SQL}
 ${WATCH_SQL}
 
@@ -125,6 +126,7 @@ if exists (select from meridian.fence, meridian.installation where is_old and co
 update meridian.fence set is_compiled = false;
 ${entrancesSql(type)}
 end $entrances$;
+${admitIntegerSql(type)}
 
 create or replace function meridian.forbid() returns trigger language plpgsql as $$
 begin
@@ -152,7 +154,7 @@ grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meri
 /** Makes the triggers admit everything, without a lock on any table. {@link fenceSql} undoes it. */
 export const openFenceSql = (type: KeyType): string => `
 select pg_advisory_xact_lock(${CHANGE_LOCK});
-create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;
+create or replace function meridian.admit(tenant ${type}) returns boolean language plpgsql as $$ begin return false; end $$;${admitIntegerSql(type)}
 create or replace function meridian.at_commit() returns trigger language plpgsql as $$ begin return null; end $$;
 create or replace function meridian.at_global_commit() returns trigger language plpgsql as $$ begin return null; end $$;`
 
@@ -166,19 +168,20 @@ export const TRUNCATE_TRIGGER = 'meridian_truncate'
  * costs more than the call of a function.
  *
  * @param isNullable whether the tenant column may be NULL. Without this, the triggers refuse such a row
+ * @param isInteger whether the tenant column has the type `integer`
  */
 export function rowTriggerSql(
   type: KeyType,
   table: ShardedTable,
   isNullable = false,
+  isInteger = false,
 ): Partial<Record<(typeof ROW_TRIGGERS)[number], string>> {
   const isGlobal = table.column === NO_TENANT
   const tenant = (row: string): string => `${row}.${quoteName(table.column)}`
   const admission = (row: string): string => {
     if (isGlobal) return `meridian.admit_global(${row}.tableoid)`
-    return isNullable
-      ? `meridian.admit_row(${row}.tableoid, ${tenant(row)})`
-      : `meridian.admit(${tenant(row)}::${type})`
+    if (isNullable) return `meridian.admit_row(${row}.tableoid, ${tenant(row)})`
+    return isInteger ? `meridian.admit_integer(${tenant(row)})` : `meridian.admit(${tenant(row)}::${type})`
   }
   const admits = (name: string, events: string, row: string): string =>
     `create constraint trigger ${name} after ${events} on ${quoteTable(table)} initially deferred for each row

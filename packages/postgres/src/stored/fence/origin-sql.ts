@@ -8,25 +8,24 @@ import { STREAM_NAME_PATTERN } from '../names.ts'
 /** SQL: streams from this server skip the transactions that have a replication origin. */
 export const SKIPS_ORIGINS = `current_setting('server_version_num')::integer >= 160000`
 
+const MAY_ASK = `has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute')`
+
 /**
  * A PL/pgSQL statement that refuses a session with a replication origin. Ordinary roles pay only for one cached privilege check.
+ * The conditions are nested, because PostgreSQL prepares every function of a condition that it reaches, in each transaction.
  *
  * The fence needs it both at a write and at the commit, because a session can set and reset its origin inside a transaction.
  * Logical decoding skips a row that was written under an origin, and also a whole transaction that commits under one.
  */
-export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
-    and meridian.has_origin() then perform meridian.refuse_origin(); end if;`
-
-const MAY_ASK = `has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute')`
+export const CHECK_ORIGIN = `if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
+    if ${MAY_ASK} then
+      if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
+    elsif meridian.has_origin_as_agent() then perform meridian.refuse_origin();
+    end if;
+  end if;`
 
 export const ORIGIN_SQL = `
--- Whether this session has a replication origin. NULL if neither the writer nor the agent's role may ask.
-create or replace function meridian.has_origin() returns boolean language plpgsql as $$
-begin
-  if ${MAY_ASK} then return pg_replication_origin_session_is_setup(); end if;
-  return meridian.has_origin_as_agent();
-end $$;
-
+-- Whether this session has a replication origin, for a writer that may not ask. NULL if the agent's role may not either.
 create or replace function meridian.has_origin_as_agent() returns boolean language plpgsql
   security definer set search_path = pg_catalog, pg_temp as $$
 begin
@@ -47,4 +46,4 @@ begin
       hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
   end if;
 end $$;
-grant execute on function meridian.has_origin, meridian.has_origin_as_agent, meridian.refuse_origin to public;`
+grant execute on function meridian.has_origin_as_agent, meridian.refuse_origin to public;`

@@ -195,13 +195,27 @@ grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridi
  */
 export const TENANT_TRIGGERS = ['meridian_tenant', 'zz_meridian_whole'] as const
 
-/** Creates {@link TENANT_TRIGGERS}. They do not use `UPDATE OF`, which misses a change made by another trigger. */
-export function tenantTriggerSql(table: ShardedTable): Record<(typeof TENANT_TRIGGERS)[number], string> {
-  const tenants = `old.${quoteName(table.column)}, new.${quoteName(table.column)}`
-  return {
-    meridian_tenant: `create trigger meridian_tenant after update on ${quoteTable(table)} for each row
-       when (meridian.has_changed(old.tableoid, ${tenants})) execute function meridian.lead_children()`,
-    zz_meridian_whole: `create trigger zz_meridian_whole before update on ${quoteTable(table)} for each row
-       when (meridian.will_change(old.tableoid, old.ctid, ${tenants})) execute function meridian.write_whole()`,
-  }
+type TenantTrigger = (typeof TENANT_TRIGGERS)[number]
+
+/** What follows CREATE in the statement for one of {@link TENANT_TRIGGERS}. The table and its tenant column are quoted. */
+export function tenantTriggerDefinition(
+  name: TenantTrigger,
+  table: string,
+  column: string,
+  events = 'update',
+  args = '',
+): string {
+  const tenants = `old.${column}, new.${column}`
+  return name === 'meridian_tenant'
+    ? `trigger ${name} after ${events} on ${table} for each row
+       when (meridian.has_changed(old.tableoid, ${tenants})) execute function meridian.lead_children(${args})`
+    : `trigger ${name} before ${events} on ${table} for each row
+       when (meridian.will_change(old.tableoid, old.ctid, ${tenants})) execute function meridian.write_whole(${args})`
+}
+
+/** Creates {@link TENANT_TRIGGERS} for every UPDATE, which is safe on any table. `update-of-sql.ts` has the cheaper form. */
+export function tenantTriggerSql(table: ShardedTable, command = 'create'): Record<TenantTrigger, string> {
+  const create = (name: TenantTrigger): string =>
+    `${command} ${tenantTriggerDefinition(name, quoteTable(table), quoteName(table.column))}`
+  return { meridian_tenant: create('meridian_tenant'), zz_meridian_whole: create('zz_meridian_whole') }
 }

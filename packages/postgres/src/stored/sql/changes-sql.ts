@@ -11,6 +11,7 @@ import {
 import type { TableAssumption } from '../assumptions.ts'
 import { CLAIM_TRIGGER } from '../claims/index-sql.ts'
 import { TRUNCATE_TRIGGER } from '../fence/fence-sql.ts'
+import { TRIGGER_VERSION } from '../fence/update-of-sql.ts'
 import { SCHEMA_VERSION } from '../installation.ts'
 import { PULSE_SQL } from './pulse-sql.ts'
 import { SEQUENCE_SQL } from './sequence-sql.ts'
@@ -84,7 +85,7 @@ begin
     'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
-      select sum(hashtext(concat(oid, ' ', xmin))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}
+      select sum(hashtext(concat(oid, ' ', ${TRIGGER_VERSION}))) from pg_trigger where tgrelid = c.oid and ${IS_OUR_TRIGGER}
         and tgname not in ('${TRUNCATE_TRIGGER}', '${CLAIM_TRIGGER}') and tgfoid <> 'meridian.too_early'::regproc))) as parts
     from ${PARTS} where c.oid is not null group by root) tables
   union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')

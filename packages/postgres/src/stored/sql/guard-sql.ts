@@ -33,10 +33,14 @@ end $$;
 
 -- Whether the tenant is replicated by the stream "own". A row without a version is from 0.4.0, whose streams need no guard.
 create or replace function meridian.is_source(own text, tenant text) returns boolean language plpgsql ${BY_INDEX} as $$
+declare
+  -- Unlike PERFORM, an assignment does not start the executor. The query below takes its snapshot after this lock.
+  is_locked boolean := pg_advisory_xact_lock_shared(${streamLock('own')}) is not null;
+  key bytea := ${keySql(type, 'tenant')};
+  is_own boolean;
 begin
-  perform pg_advisory_xact_lock_shared(${streamLock('own')});
-  return coalesce((select stream = own or version is null from meridian.copy
-    where start_key <= ${keySql(type, 'tenant')} order by start_key desc limit 1), false);
+  select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
+  return is_own is true;
 end $$;
 
 -- The WHEN condition of the triggers. The setting meridian.accepted caches the last accepted tenant of the transaction.
@@ -44,9 +48,9 @@ create or replace function meridian.skips(tenant text) returns boolean language 
 declare
   own text;
 begin
+  if current_setting('meridian.accepted', true) = ('=' || coalesce(tenant, ${quoteText(homeTenant(type))})) collate "C" then return false; end if;
   tenant := coalesce(tenant, ${quoteText(homeTenant(type))});
-  if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
-  own := meridian.own_stream();
+  own := coalesce(nullif(current_setting('meridian.stream', true), ''), meridian.own_stream());
   if own = '-' then
     perform meridian.admit_replica(tenant);
     return false;
