@@ -79,12 +79,13 @@ end $$;
 create or replace function meridian.tell_ids() returns void language plpgsql set lock_timeout = '${LOCK_TIMEOUT}' as $$
 declare
   news jsonb;
+  ids jsonb;
   sent tid;
 begin
-  if not exists (select from meridian.id_sequences()) then return; end if;
-  select jsonb_build_object('n', n, 'freezes', freezes) into strict news from meridian.mark where shard = '' and term = '' for update;
-  insert into meridian.signal select '{}', news || jsonb_build_object('ids', jsonb_object_agg(name, meridian.next_of(sequence) - step))
-    from meridian.id_sequences() returning ctid into sent;
+  select jsonb_build_object('n', n, 'freezes', freezes) into news from meridian.mark where shard = '' and term = '' for update;
+  select jsonb_object_agg(name, meridian.next_of(sequence) - step) into ids from meridian.id_sequences();
+  if news is null or ids is null then return; end if;
+  insert into meridian.signal select '{}', news || jsonb_build_object('ids', ids) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 exception when lock_not_available or undefined_table then null;
 end $$;
