@@ -86,6 +86,13 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.admit_integer(tenant integer) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return meridian.admit(tenant);
+end $$;
+
 CREATE FUNCTION meridian.admit_replica(tenant text) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -384,8 +391,12 @@ CREATE FUNCTION meridian.at_commit() RETURNS trigger
 declare
   held text := current_setting('meridian.gates');
 begin
-  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
-    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
+    if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then
+      if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
+    elsif meridian.has_origin_as_agent() then perform meridian.refuse_origin();
+    end if;
+  end if;
   if current_setting('meridian.relocated', true) <> '' then perform meridian.check_relocated(); end if;
   if pg_sequence_last_value('meridian.calm') + nullif(split_part(held, '/', 3), '')::bigint * 100000000 > date_part('epoch', clock_timestamp()) * 1000 and held not like '%:%' then return null; end if;
   if current_setting('meridian.migrating', true) = 'on' then
@@ -443,8 +454,12 @@ begin
     perform meridian.note_row(tg_relid, old.ctid, new.ctid, case tg_op when 'INSERT' then new else old end);
     return null;
   end if;
-  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
-    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
+    if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then
+      if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
+    elsif meridian.has_origin_as_agent() then perform meridian.refuse_origin();
+    end if;
+  end if;
   -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
   if current_setting('meridian.globals', true) <> '' and held like '%; %' and (current_setting('meridian.tentative', true) <> '') is not true then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
@@ -1673,14 +1688,6 @@ CREATE FUNCTION meridian.has_mark_after(stream text, ms bigint) RETURNS boolean
     AS $$
   select exists (select from meridian.mark where shard = '' and term = split_part(stream, '_', 2) and wall_ms > ms) $$;
 
-CREATE FUNCTION meridian.has_origin() RETURNS boolean
-    LANGUAGE plpgsql
-    AS $$
-begin
-  if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then return pg_replication_origin_session_is_setup(); end if;
-  return meridian.has_origin_as_agent();
-end $$;
-
 CREATE FUNCTION meridian.has_origin_as_agent() RETURNS boolean
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1817,10 +1824,14 @@ CREATE FUNCTION meridian.is_source(own text, tenant text) RETURNS boolean
     SET enable_bitmapscan TO 'off'
     SET jit TO 'off'
     AS $$
+declare
+  -- Unlike PERFORM, an assignment does not start the executor. The query below takes its snapshot after this lock.
+  is_locked boolean := pg_advisory_xact_lock_shared(1296388697, hashtext(own)) is not null;
+  key bytea := convert_to(lpad(tenant, 19, '0'), 'UTF8');
+  is_own boolean;
 begin
-  perform pg_advisory_xact_lock_shared(1296388697, hashtext(own));
-  return coalesce((select stream = own or version is null from meridian.copy
-    where start_key <= convert_to(lpad(tenant, 19, '0'), 'UTF8') order by start_key desc limit 1), false);
+  select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
+  return is_own is true;
 end $$;
 
 CREATE FUNCTION meridian.keep_barrier() RETURNS trigger
@@ -2085,8 +2096,12 @@ begin
   if strpos(held, tag) > 0 or current_setting('meridian.admitted', true) = tag or current_setting('meridian.migrating', true) = 'on' then
     return (current_setting('meridian.migrating', true) = 'on' and current_setting('meridian.noting', true) <> '') is true;
   end if;
-  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute')
-    and meridian.has_origin() then perform meridian.refuse_origin(); end if;
+  if has_function_privilege(session_user, 'pg_catalog.pg_replication_origin_session_setup'::regproc, 'execute') then
+    if has_function_privilege('pg_catalog.pg_replication_origin_session_is_setup'::regproc, 'execute') then
+      if pg_replication_origin_session_is_setup() then perform meridian.refuse_origin(); end if;
+    elsif meridian.has_origin_as_agent() then perform meridian.refuse_origin();
+    end if;
+  end if;
   -- Lock first, then read the row again if it may have changed. A freeze changes the row first, and then polls for locks.
   loop
     select *, (select version from meridian.fence) as seen into s
@@ -3059,9 +3074,9 @@ CREATE FUNCTION meridian.skips(tenant text) RETURNS boolean
 declare
   own text;
 begin
+  if current_setting('meridian.accepted', true) = ('=' || coalesce(tenant, '0')) collate "C" then return false; end if;
   tenant := coalesce(tenant, '0');
-  if current_setting('meridian.accepted', true) = ('=' || tenant) collate "C" then return false; end if;
-  own := meridian.own_stream();
+  own := coalesce(nullif(current_setting('meridian.stream', true), ''), meridian.own_stream());
   if own = '-' then
     perform meridian.admit_replica(tenant);
     return false;
@@ -3213,7 +3228,7 @@ begin
     'labels', (select coalesce(jsonb_object_agg(e.oid, enumlabel), '{}') from pg_enum e
                where enumtypid = any(array(select atttypid from pg_attribute where attrelid = root and atttypid > 16383))))
   from (select root, jsonb_object_agg(c.oid, jsonb_build_object('file', c.relfilenode, 'place', c.reltablespace, 'triggers', (
-      select sum(hashtext(concat(oid, ' ', xmin))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
+      select sum(hashtext(concat(oid, ' ', case when tgnargs = 2 and split_part(encode(tgargs, 'escape'), chr(92) || '000', 1) = xmin::text then split_part(encode(tgargs, 'escape'), chr(92) || '000', 2) else xmin::text end))) from pg_trigger where tgrelid = c.oid and tgfoid = any(array(select oid from pg_proc where pronamespace = 'meridian'::regnamespace))
         and tgname not in ('meridian_truncate', 'Meridian_claim') and tgfoid <> 'meridian.too_early'::regproc))) as parts
     from (
   with recursive part (root, oid) as (
@@ -3252,12 +3267,13 @@ CREATE FUNCTION meridian.tell_ids() RETURNS void
     AS $$
 declare
   news jsonb;
+  ids jsonb;
   sent tid;
 begin
-  if not exists (select from meridian.id_sequences()) then return; end if;
-  select jsonb_build_object('n', n, 'freezes', freezes) into strict news from meridian.mark where shard = '' and term = '' for update;
-  insert into meridian.signal select '{}', news || jsonb_build_object('ids', jsonb_object_agg(name, meridian.next_of(sequence) - step))
-    from meridian.id_sequences() returning ctid into sent;
+  select jsonb_build_object('n', n, 'freezes', freezes) into news from meridian.mark where shard = '' and term = '' for update;
+  select jsonb_object_agg(name, meridian.next_of(sequence) - step) into ids from meridian.id_sequences();
+  if news is null or ids is null then return; end if;
+  insert into meridian.signal select '{}', news || jsonb_build_object('ids', ids) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
 exception when lock_not_available or undefined_table then null;
 end $$;
@@ -3326,6 +3342,41 @@ begin
   set local session_replication_role = origin;
   return place;
 end $$;
+
+CREATE FUNCTION meridian.use_update_of(target regclass) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+declare
+  trigger_name name;
+  tenant text;
+begin
+  -- An older snapshot could hide a trigger of the application.
+  if current_setting('transaction_isolation') <> 'read committed' or not exists (select from pg_event_trigger where evtfoid = to_regproc('meridian.leave_update_of')
+  and evtenabled = 'A' and current_setting('event_triggers', true) is distinct from 'off') then return; end if;
+  execute format('lock table only %s in share row exclusive mode', target);
+  if not exists (select from pg_class c where oid = target and exists (select from pg_trigger where tgrelid = c.oid and tgname = any('{meridian_tenant,zz_meridian_whole}'::name[]) and not tgattr[0] is not null) and c.relkind = 'r' and not c.relispartition and exists (select from pg_event_trigger where evtfoid = to_regproc('meridian.leave_update_of')
+  and evtenabled = 'A' and current_setting('event_triggers', true) is distinct from 'off')
+  and not exists (select from pg_trigger where tgrelid = c.oid and tgtype & 19 = 19 and (tgfoid::regproc in
+  (to_regproc('meridian.skip'), to_regproc('meridian.drop_row'), to_regproc('meridian.write_whole'))) is not true)) then return; end if;
+  for trigger_name, tenant in select distinct tgname, quote_ident(attname) from pg_trigger t
+      join pg_depend on classid = 'pg_trigger'::regclass and objid = t.oid and refclassid = 'pg_class'::regclass
+      join pg_attribute on attrelid = refobjid and attnum = refobjsubid and attnum > 0
+      where tgrelid = target and tgname = any('{meridian_tenant,zz_meridian_whole}'::name[]) loop
+    declare
+      statement text := 'create or replace ' || case trigger_name when 'meridian_tenant' then 'trigger meridian_tenant after update of %2$s on %1$s for each row
+       when (meridian.has_changed(old.tableoid, old.%2$s, new.%2$s)) execute function meridian.lead_children(%3$s)'
+        when 'zz_meridian_whole' then 'trigger zz_meridian_whole before update of %2$s on %1$s for each row
+       when (meridian.will_change(old.tableoid, old.ctid, old.%2$s, new.%2$s)) execute function meridian.write_whole(%3$s)' end;
+      version text := (select case when tgnargs = 2 and split_part(encode(tgargs, 'escape'), chr(92) || '000', 1) = xmin::text then split_part(encode(tgargs, 'escape'), chr(92) || '000', 2) else xmin::text end from pg_trigger where tgrelid = target and tgname = trigger_name and tgenabled = 'O');
+    begin
+      execute format(statement, target, tenant, '');
+      if version is not null then
+        execute format(statement, target, tenant, (select format('%L, %L', xmin, version) from pg_trigger where tgrelid = target and tgname = trigger_name order by age(xmin) limit 1));
+      end if;
+    end;
+  end loop;
+end $_$;
 
 CREATE FUNCTION meridian.watch_copy(has_writer boolean, unchecked bigint) RETURNS jsonb
     LANGUAGE plpgsql SECURITY DEFINER
