@@ -89,14 +89,11 @@ it.each([0, RTT_MS])(
       ['west', near, far],
       ['east', far, near],
     ] as const)
-      for (const [at, { workload, tenant, waitedMs, flows: own }] of results.entries()) {
+      for (const [at, { workload, waitedMs, flows: own }] of results.entries()) {
         const baselineMs = baselinesMs[at]
         const usage = sumOfFlows(own)
         const [measured, reported] = [waitedMs - baselineMs, lostMsOf(usage) - (workload === 'signup' ? replaysMs : 0)]
-        const predict = costModel(
-          { home: 'east', databases, distances },
-          flows.filter((flow) => flow.tenant !== tenant),
-        )
+        const predict = costModel({ home: 'east', databases, distances })
         const predicted = predict(others[at].flows, owner)?.totalMs ?? NaN
         const what = `${workload} in the ${owner}: measured ${measured}, reported ${reported}, predicted ${predicted}`
         expect.soft(usage.transactions, what).toBe(TRANSACTIONS[workload])

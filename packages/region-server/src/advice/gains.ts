@@ -49,8 +49,8 @@ export function gapObjection(tax: ListTenantTaxResponse): string | undefined {
  * the tenant's transactions had gone on at their usual rate in the region of the gap, if that region is the worse for the move.
  */
 export function gainsIn(tax: ListTenantTaxResponse): (tenant: TenantTax) => Gain[] {
-  const { world = { home: '', databases: [], distances: [] }, traffic, window } = tax
-  const predict = costModel(world, traffic)
+  const { world = { home: '', databases: [], distances: [] }, window } = tax
+  const predict = costModel(world)
   const missing = missingShares(tax)
   const days = Math.max(WINDOW_MS_MIN, lengthOf(window)) / DAY_MS
   return ({ owner, flows, predictions, usage = sumOfFlows(flows) }) => {

@@ -5,11 +5,11 @@ import type {
   GetMoveSavingRequest,
   GetMoveSavingResponse,
 } from '@meridian/protocol'
-import { costModel, sumOfFlows } from '@meridian/tax'
+import { costModel } from '@meridian/tax'
 import { invalidField, parseByteSize, quoted, TENANT_ORDERS_MAX } from '@meridian/topology'
 import type { ServerParts } from '../server-parts.ts'
 import { taxWorld } from '../tenant-tax/tax-world.ts'
-import { getTenantTax, getTraffic, tenantTaxes } from '../tenant-tax/tenant-taxes.ts'
+import { getTenantTax, tenantTaxes } from '../tenant-tax/tenant-taxes.ts'
 import { tenantKeyspace } from '../tenants/keyspace.ts'
 import type { TenantKeyspace } from '../tenants/keyspace.ts'
 import { advise } from './advise.ts'
@@ -100,11 +100,6 @@ export async function getMoveSaving(
   const { tenant, points, unknown } = await getTenantTax(server, day, signal)
   const move = tenant && lastMoveIn(points, tenant.owner)
   if (move === undefined) return { move, unknown }
-  const [world, { traffic }] = await Promise.all([taxWorld(server, keyspace, signal), getTraffic(server, day, signal)])
-  // Its flows since the move would count as those of its neighbours in a pool.
-  const others = traffic.map(({ clientRegion, owner, usage }) => {
-    const own = sumOfFlows(move.after.filter((flow) => flow.clientRegion === clientRegion && flow.owner === owner))
-    return { clientRegion, owner, usage: usage && { ...usage, tenantChanges: usage.tenantChanges - own.tenantChanges } }
-  })
-  return { move: savingOf(move, costModel(world, others)), unknown }
+  const world = await taxWorld(server, keyspace, signal)
+  return { move: savingOf(move, costModel(world)), unknown }
 }

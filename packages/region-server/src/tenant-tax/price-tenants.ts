@@ -31,8 +31,8 @@ export function summedFlows(flows: readonly TaxFlow[]): TaxFlow[] {
 
 type Price = (tenant: string, place: TenantPlace, flows: TaxFlow[], estimated: boolean) => TenantTax
 
-export function pricing(world: TaxWorld, traffic: readonly TaxFlow[]): Price {
-  const predict = costModel(world, traffic)
+export function pricing(world: TaxWorld): Price {
+  const predict = costModel(world)
   const regions = world.databases.map(({ region }) => region)
   return (tenant, { owner, allowed, isHome }, flows, estimated) => {
     const mayOwn = (region: string): boolean => region === owner || (!isHome && allowed?.includes(region) !== false)
@@ -70,7 +70,7 @@ export function priceTenants(
       }
     }
   const traffic = summedFlows(all)
-  const price = pricing(world, traffic)
+  const price = pricing(world)
   const mayBeInRest = (flows: readonly TaxFlow[]): boolean =>
     rest.some(({ clientRegion }) => flows.every((flow) => flow.clientRegion !== clientRegion))
   const tenants = Array.from(named, ([tenant, { flows, estimated }]) =>

@@ -59,7 +59,7 @@ export async function getTenantTax(
   const rows = [...answers.values()].flatMap(({ slices }) => slices).flatMap((slice) => slice.rows)
   const estimated = rows.some((row) => row.isRest || row.estimated)
   const flows = summedFlows(points.flatMap((point) => point.flows))
-  const price = pricing(world, trafficOf(answers, world))
+  const price = pricing(world)
   return { window, tenant: price(tenant, placeOf(server, of, tenant), flows, estimated), points, unknown }
 }
 

@@ -40,15 +40,13 @@ it.each<[string, Flow[], string, number | undefined]>([
   ['a global write at the home', [flow('eu', 'eu', SIGNUP)], 'us', 3 * 70 + 200],
   ['a global write of one statement', [flow('eu', 'eu', { globalWrites: 1, globalRoundTrips: 1 })], 'us', 2 * 70 + 200],
   ['a global write that is led home', [flow('eu', 'us', SIGNUP)], 'eu', 2 * 70 + 200 + 70],
-  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 6 * 150 + 2 * 200 + 70 + 70],
+  ['a global write far from both', [flow('ap', 'us', SIGNUP)], 'eu', 4 * 150 + 2 * 200 + 70 + 70],
 ])('prices %s', (_, flows, owner, totalMs) => {
   expect(costModel(WORLD)(flows, owner)?.totalMs).toBe(totalMs)
 })
 
-it('adds a round trip for each change in a pool whose other tenants are elsewhere', () => {
+it('predicts no round trip for the changes of tenant in a pool', () => {
   const own = flow('eu', 'us', { roundTrips: 30, switchRoundTrips: 20, tenantChanges: 10 })
-  const others = [flow('eu', 'eu', { tenantChanges: 30 }), flow('eu', 'us', { tenantChanges: 10 })]
-  const predict = costModel(WORLD, [own, ...others, flow('ap', 'ap', { tenantChanges: 500 })])
-  expect(['us', 'eu', 'ap'].map((owner) => predict([own], owner)?.totalMs)).toEqual([17.5 * 70, 0, 20 * 150])
-  expect(costModel(WORLD, [own])([own], 'ap')?.totalMs).toBe(10 * 150)
+  const predict = costModel(WORLD)
+  expect(['us', 'eu', 'ap'].map((owner) => predict([own], owner)?.totalMs)).toEqual([10 * 70, 0, 10 * 150])
 })

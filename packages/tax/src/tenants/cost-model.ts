@@ -29,17 +29,14 @@ type Predict = (flows: readonly Flow[], owner: string) => TenantCost | undefined
 
 /** Round trips that a global write adds away from the home. */
 const DETOUR = {
-  /** The rollback, the wait for the home's copy, and the session's state: read, and repeated when it returns. */
-  toOwner: 4,
+  /** The rollback, and the wait for the home's copy. */
+  toOwner: 2,
   /** The replay. */
   toHome: 1,
 }
 
-/**
- * @param traffic of all tenants. It tells how often a session of a pool would have to change its database
- * @internal
- */
-export function costModel({ home, databases, distances }: CostWorld, traffic: readonly Flow[] = []): Predict {
+/** @internal */
+export function costModel({ home, databases, distances }: CostWorld): Predict {
   const rtts = new Map(distances.map(({ source, target, rttMs }) => [`${source} ${target}`, rttMs]))
   const byRegion = new Map(databases.map((database) => [database.region, database]))
   // NaN stands for what is not known. It spreads to the total, unless nothing pays it.
@@ -52,7 +49,6 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
     const others = databases.filter(({ region }) => region !== client).map(({ region }) => rtt(home, region))
     return Math.min(farthestMs, Math.max(0, ...others.filter((ms) => !Number.isNaN(ms))))
   }
-  const pools = Map.groupBy(traffic, ({ clientRegion }) => clientRegion)
 
   function globalMsOf(usage: Usage, client: string, owner: string): number {
     const { globalWrites, globalRoundTrips, globalEarlyRoundTrips: early } = usage
@@ -70,9 +66,8 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
     let [distanceMs, standbyMs, globalMs] = [0, 0, 0]
     for (const [client, own] of Map.groupBy(flows, ({ clientRegion }) => clientRegion)) {
       const usage = (own.length === 1 ? own[0]?.usage : undefined) ?? sumOfFlows(own)
-      // The session's state is read when it leaves. Mostly the other database has that state already.
-      const switches = usage.tenantChanges * shareElsewhere(pools.get(client) ?? [], own, owner)
-      distanceMs += times(usage.roundTrips - usage.switchRoundTrips + switches, rtt(client, owner))
+      // A session whose state is unchanged switches between databases without a round trip.
+      distanceMs += times(usage.roundTrips - usage.switchRoundTrips, rtt(client, owner))
       standbyMs += times(usage.commits, standby(owner))
       globalMs += globalMsOf(usage, client, owner)
     }
@@ -82,11 +77,3 @@ export function costModel({ home, databases, distances }: CostWorld, traffic: re
 }
 
 const times = (count: number, ms: number): number => (count > 0 ? count * ms : 0)
-
-/** Of the other tenants that share pools with this one: the share that `owner` does not own, 0 to 1. */
-function shareElsewhere(all: readonly Flow[], own: readonly Flow[], owner: string): number {
-  const changes = (flows: readonly Flow[], isElsewhere: boolean): number =>
-    flows.reduce((sum, flow) => sum + (isElsewhere && flow.owner === owner ? 0 : (flow.usage?.tenantChanges ?? 0)), 0)
-  const others = changes(all, false) - changes(own, false)
-  return others > 0 ? Math.min(1, Math.max(0, changes(all, true) - changes(own, true)) / others) : 0
-}
