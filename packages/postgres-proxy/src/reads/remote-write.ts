@@ -13,6 +13,9 @@ import type { CheckedSession } from './checked-session.ts'
 import { COPY_EVERY_MS, SAFE_SHARE } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 
+/** A commit's rows arrive with its response, and are applied a moment later. So its first polls have this interval, ms. */
+const FIRST_POLLS_EVERY_MS = 4
+
 /**
  * Whether a poll has found the commit of time `atMs` in the copy. The last argument is its receipt: the writer's node name
  * and LSN.
@@ -126,10 +129,14 @@ async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<b
       if (!view.isOn || hasCommit(view, atMs, receipt ?? [])) return true
       if (view.isUnread && !(allowsOld && view.state === 'complete')) return false
     }
-    const leftMs = endMs - systemClock.nowMs()
+    const nowMs = systemClock.nowMs()
+    const leftMs = endMs - nowMs
     if (leftMs <= 0) return false
+    const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
     // A copy that is not complete needs no receipt, which may cost a round trip.
     if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await session.askReceipt()
+    else if (hasJustMissed)
+      await copy.next('writer', nowMs - FIRST_POLLS_EVERY_MS, FIRST_POLLS_EVERY_MS, session.ended.signal)
     else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)
     session.ended.signal.throwIfAborted()
   }
