@@ -9,8 +9,7 @@ import { rest, within } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
 const LOADS = ['read', 'write'] as const
-/** The beginning of a run is not counted, because its sessions log in and fill their caches. */
-const LOGIN_SECONDS = 1
+const LOGIN_SECONDS_MAX = 8
 
 interface Turn {
   /** The CPU time of one transaction with eight clients, by kind of process. */
@@ -54,15 +53,20 @@ async function warmUp(trial: Trial, stack: Stack, seconds: number): Promise<CpuU
   return cpuDuring(stack.roots, () => rest(trial, 1.5 * seconds))
 }
 
-async function takeTurn(trial: Trial, stack: Stack, idle: CpuUse, script: string): Promise<Turn> {
+/** @param loginSeconds the beginning of the run that is not counted, because its sessions log in and fill their caches */
+async function takeTurn(trial: Trial, stack: Stack, idle: CpuUse, script: string, loginSeconds = 1): Promise<Turn> {
   const { loadSeconds } = trial
   const [transactions, used] = await Promise.all([
-    runScript(trial, stack.app, script, ['--client=8', `--time=${LOGIN_SECONDS + loadSeconds}`]),
-    rest(trial, LOGIN_SECONDS).then(() => cpuDuring(stack.roots, () => rest(trial, loadSeconds - 0.2))),
+    runScript(trial, stack.app, script, ['--client=8', `--time=${loginSeconds + loadSeconds}`]),
+    rest(trial, loginSeconds).then(() => cpuDuring(stack.roots, () => rest(trial, loadSeconds - 0.2))),
   ])
   const count = within(transactions, used).length
-  if (count === 0) throw new Error('no transaction has ended during a turn; run the benchmark on a quiet machine')
   await catchUpMs(trial, stack)
+  if (count === 0 || !transactions.some(({ atMs }) => atMs < used.fromMs)) {
+    if (loginSeconds >= LOGIN_SECONDS_MAX)
+      throw new Error('the sessions were too slow to log in; run the benchmark on a quiet machine')
+    return takeTurn(trial, stack, idle, script, 2 * loginSeconds)
+  }
   const alone = await runScript(trial, stack.app, script, [`--time=${Math.ceil(loadSeconds / 2)}`])
   return { cpuUs: extraUs(used, idle, count), latencyMs: median(alone.map(({ tookMs }) => tookMs)) }
 }

@@ -52,8 +52,8 @@ export async function runScript(
   if (!output.includes('failed transactions: 0 ')) throw new Error(`some transactions of pgbench failed:\n${output}`)
   const [file = ''] = await readdir(logs.path)
   return (await readFile(join(logs.path, file), 'utf8'))
-    .trim()
     .split('\n')
+    .filter(Boolean)
     .map((line) => {
       const [, , tookUs, , seconds, us] = line.split(' ')
       return { atMs: 1000 * Number(seconds) + Number(us) / 1000, tookMs: Number(tookUs) / 1000 }
