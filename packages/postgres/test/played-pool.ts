@@ -6,6 +6,7 @@ import { writeMarks } from '../src/agent/heartbeat.ts'
 import { keyOfTenant } from '../src/db/keys.ts'
 import type { KeyType } from '../src/db/keys.ts'
 import { tablesFile } from '../src/db/tables-file.ts'
+import { Pulse } from '../src/pulse/pulse.ts'
 import { install } from '../src/setup/install/install.ts'
 import { removeStreams } from '../src/stored/remove-streams.ts'
 import { isReadyToLead } from '../src/streams/plan/readiness.ts'
@@ -94,7 +95,11 @@ export async function startPool(
       random: Math.random,
     })
     session.onNews(() => reconciler.wake())
-    const loops = [session.watch(clock, signal), reconciler.run(signal), writeMarks(session, undefined, clock, signal)]
+    const loops = [
+      session.watch(clock, signal),
+      reconciler.run(signal),
+      writeMarks(session, new Pulse(clock), undefined, clock, signal),
+    ]
     for (const loop of [...loops, ...reconciler.peers.values().map((peer) => peer.run(signal))])
       loop.catch((error: unknown) => broken.push(messageOf(error)))
     const app = await database.session()

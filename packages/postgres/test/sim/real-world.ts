@@ -6,6 +6,7 @@ import { writeMarks } from '../../src/agent/heartbeat.ts'
 import { rows, value } from '../../src/db/connection.ts'
 import type { Database } from '../../src/db/connection.ts'
 import { tablesFile } from '../../src/db/tables-file.ts'
+import { Pulse } from '../../src/pulse/pulse.ts'
 import { install } from '../../src/setup/install/install.ts'
 import { tagOf } from '../../src/stored/names.ts'
 import { dropSlot, dropSubscription, stopSubscription } from '../../src/stored/remove-streams.ts'
@@ -230,7 +231,11 @@ export class RealWorld implements Disposable {
     this.#agents.set(self, { session, reconciler, life })
     const comparer = new Comparer({ session, peers: reconciler.peers, idleMs: 1_000, clock, log })
     const loops = [reconciler, comparer, ...reconciler.peers.values()].map((each) => each.run(signal))
-    for (const loop of [...loops, session.watch(clock, signal), writeMarks(session, undefined, clock, signal)])
+    for (const loop of [
+      ...loops,
+      session.watch(clock, signal),
+      writeMarks(session, new Pulse(clock), undefined, clock, signal),
+    ])
       void loop.catch((error: unknown) => signal.aborted || Promise.reject(error))
   }
 }
