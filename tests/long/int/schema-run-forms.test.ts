@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { check, findPostgres, withDatabase } from '@meridian/postgres'
+import { check, findPostgres, runSteps, UPDATE_OF_STEP, withDatabase } from '@meridian/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { at } from '../../support/postgres-bank.ts'
 import { startLoginRegions } from '../../support/postgres-login.ts'
@@ -24,6 +24,24 @@ describe('schema run', () => {
   let shop: Shop
   beforeAll(async () => void (shop = await startLoginRegions({ servers })), 400_000)
   afterAll(() => shop?.[Symbol.asyncDispose]())
+
+  it('keeps the triggers for a changed tenant column-specific until a migration adds a BEFORE trigger', async () => {
+    // Only one region has the event trigger, so this case and all later ones meet both forms.
+    const admin = await shop.regions.us.database.connect('postgres')
+    await shop.regions.until('the event trigger is enabled', async () => {
+      await runSteps(admin, [UPDATE_OF_STEP])
+      return (await admin.query(`select from pg_event_trigger where evtenabled = 'A'`)).rowCount !== 0
+    })
+    const specific = `select count(*) from pg_trigger where tgrelid = 'public.drafts'::regclass and tgattr[0] > 0`
+    await shop.migrate('create table drafts (tenant int not null, id int, primary key (tenant, id))')
+    expect(await shop.everywhere(specific)).toContain('2')
+    await shop.migrate('alter table drafts alter tenant type bigint')
+    await shop.migrate(`create function take() returns trigger language plpgsql as 'begin new.tenant := 1; return new; end';
+      create trigger take before update on drafts for each row execute function take()`)
+    expect(await shop.everywhere(specific)).toEqual(['0', '0'])
+    await shop.migrate('drop table drafts; drop function take')
+    await shop.sound()
+  })
 
   it('runs a backfill in code, with prepared statements, savepoints, a cursor and ids', async () => {
     const script = `
