@@ -76,7 +76,7 @@ describe.each(findPostgres())('writers that race freezes on PostgreSQL $major', 
         await openShard(agent, SHARD, () => 3_600_000)
         if (round % 2 === 1) {
           await renewLeases(agent, () => undefined, 0)
-          await dropLock('admit')
+          await dropLock('admit_integer')
         }
         await everyWriter(commits)
         // This writer commits as late as the freeze lets it.
