@@ -8,8 +8,6 @@ export interface Sizes {
   readonly loadSeconds: number
   /** How often Meridian and plain PostgreSQL take turns. */
   readonly turns: number
-  /** The transactions that a standby has to catch up with. */
-  readonly backlog: number
   /** The samples of a distant write, and of a global write. */
   readonly writes: number
   /** The moves in each direction. */
@@ -21,7 +19,6 @@ export const FULL: Sizes = {
   idleSeconds: 60,
   loadSeconds: 4,
   turns: 3,
-  backlog: 6000,
   writes: 21,
   moves: 7,
   commits: 120,
@@ -30,7 +27,6 @@ export const QUICK: Sizes = {
   idleSeconds: 10,
   loadSeconds: 2,
   turns: 1,
-  backlog: 400,
   writes: 5,
   moves: 1,
   commits: 10,
