@@ -130,7 +130,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     breaks: 'a transfer is committed when the target has some data, not when it has everything up to the barrier',
     killedBy: ['atomic-moves'],
     seeds: 60,
-    firstSeed: 34,
+    firstSeed: 21,
     profile: BUSY,
     bends: () => ({
       received: (client, method, response) => {
