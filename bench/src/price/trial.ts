@@ -17,11 +17,11 @@ export interface Sizes {
 
 export const FULL: Sizes = {
   idleSeconds: 60,
-  loadSeconds: 4,
+  loadSeconds: 3,
   turns: 3,
-  writes: 21,
-  moves: 7,
-  commits: 120,
+  writes: 15,
+  moves: 5,
+  commits: 100,
 }
 export const QUICK: Sizes = {
   idleSeconds: 10,

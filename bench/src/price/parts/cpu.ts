@@ -67,6 +67,6 @@ async function takeTurn(trial: Trial, stack: Stack, idle: CpuUse, script: string
       throw new Error('the sessions were too slow to log in; run the benchmark on a quiet machine')
     return takeTurn(trial, stack, idle, script, 2 * loginSeconds)
   }
-  const alone = await runScript(trial, stack.app, script, [`--time=${Math.ceil(loadSeconds / 2)}`])
+  const alone = await runScript(trial, stack.app, script, [`--time=${loginSeconds}`])
   return { cpuUs: extraUs(used, idle, count), latencyMs: median(alone.map(({ tookMs }) => tookMs)) }
 }
