@@ -48,7 +48,7 @@ it.each<[readonly AftermathStep[], string]>([
     })),
   )
   const faults = [...cutNodes(EAST, WEST, 200, 8000), ...unanswered, isolate('us-east', 5000, PROFILE.faultyMs)]
-  const run = await runSeed(2, { ...PROFILE, aftermaths: [steps] }, { faults })
+  const run = await runSeed(1, { ...PROFILE, aftermaths: [steps] }, { faults })
   expect(problemsOf(run)).toEqual([])
   expect(run.counts['aftermathSteps']).toBe(steps.length)
   expect(run.verdicts.find(({ name }) => name === 'quarantine')?.counts['missing']).toBeGreaterThan(0)

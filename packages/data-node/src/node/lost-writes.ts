@@ -49,7 +49,8 @@ type PastKeys = ShardKeys & { readonly generation: Generation }
 export class LostWrites {
   readonly #options: LostWritesOptions
   readonly #checks = new WeakMap<ShardHost, Check>()
-  readonly #triedMs = new WeakMap<ShardHost, number>()
+  /** When each kind of work was last tried. A log that needs no comparison is tried for ever, and must not delay its check. */
+  readonly #triedMs = { comparison: new WeakMap<ShardHost, number>(), check: new WeakMap<ShardHost, number>() }
 
   constructor(options: LostWritesOptions) {
     this.#options = options
@@ -65,21 +66,25 @@ export class LostWrites {
     const { clock, hosts } = this.#options
     for (;;) {
       await clock.sleep(NODE_LIMITS.lossesEveryMs, signal)
-      const unused = this.#due(hosts(), isUncompared)
+      const unused = this.#due(hosts(), this.#triedMs.comparison, isUncompared)
       for (const some of chunks(unused, NODE_LIMITS.releasesMax))
         await this.#attempt(() => this.#compareAll(some, signal), signal)
-      const unchecked = this.#due(hosts(), (host) => this.#needsCheck(host))
+      const unchecked = this.#due(hosts(), this.#triedMs.check, (host) => this.#needsCheck(host))
       await this.#each(unchecked, (host) => this.#check(host, signal), signal)
     }
   }
 
   /** The hosts that need work and were not tried just before. They count as tried from now on. */
-  #due(hosts: Iterable<ShardHost>, needsWork: (host: ShardHost) => boolean): ShardHost[] {
+  #due(
+    hosts: Iterable<ShardHost>,
+    triedMs: WeakMap<ShardHost, number>,
+    needsWork: (host: ShardHost) => boolean,
+  ): ShardHost[] {
     const nowMs = this.#options.clock.nowMs()
     const due = [...hosts].filter(
-      (host) => needsWork(host) && nowMs - (this.#triedMs.get(host) ?? -Infinity) >= NODE_LIMITS.lossesRetryMs,
+      (host) => needsWork(host) && nowMs - (triedMs.get(host) ?? -Infinity) >= NODE_LIMITS.lossesRetryMs,
     )
-    for (const host of due) this.#triedMs.set(host, nowMs)
+    for (const host of due) triedMs.set(host, nowMs)
     return due
   }
 
@@ -119,7 +124,7 @@ export class LostWrites {
       owed,
       async ({ host, last, successors }) => {
         await host.keepLeftBehind(last, await this.#compare(successors, host.writes, signal))
-        this.#triedMs.delete(host)
+        this.#triedMs.check.delete(host)
       },
       signal,
     )
