@@ -170,6 +170,12 @@ export class Destinations implements Disposable {
     })
   }
 
+  /** Whether one of the `owners` lacks some tenants. Each read asks this, so it looks up no address without a need. */
+  get hasPartialOwner(): boolean {
+    const owners = this.#routes.owners?.(this.keyspace.name) ?? []
+    return owners.some(({ holdsAll, key }) => !holdsAll && typeof this.find(key) !== 'string')
+  }
+
   isMoving(key: Key | undefined): boolean {
     return this.#routes.isMoving?.(this.keyspace.name, this.routedKey(key)) === true
   }

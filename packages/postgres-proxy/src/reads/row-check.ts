@@ -243,7 +243,7 @@ function mayLeaveOut(state: CheckState, analysis: StatementAnalysis, { statement
       isAtHome(state) ||
       (destinations.owners.length > 0 && destinations.owners.every(({ holdsAll }) => !holdsAll))
     )
-  return destinations.owners.some(({ holdsAll }) => !holdsAll)
+  return destinations.hasPartialOwner
 }
 
 /** Whether this database can serve the statement whichever tenant its settings name. */
