@@ -10,7 +10,7 @@ export function addPriceBench(bench: Command): void {
     .description(
       'Measures this checkout and the previous release in the same way, beside PostgreSQL behind PgBouncer with a native subscriber. ' +
         'Prints one table with the aims, and the breakdowns of each missed aim. A part that fails shows as not measured, and the exit code is then 1. ' +
-        'Takes about 15 minutes. Needs Linux, pgbench, PgBouncer, Valgrind and an otherwise idle machine.',
+        'Takes about 18 minutes. Needs Linux, pgbench, PgBouncer, Valgrind and an otherwise idle machine.',
     )
     .option('--only <part,...>', `run only some of ${PARTS.join(', ')}; the others keep their results`)
     .option('--release <name>', 'measure only one: checkout or previous')

@@ -10,6 +10,8 @@ import type { Trial } from '../trial.ts'
 
 const LOADS = ['read', 'write'] as const
 const LOGIN_SECONDS_MAX = 8
+/** V8 compiles the proxy's code during its first 20,000 statements or so, which takes about this many turns. */
+const WARM_UP_TURNS = 4
 
 interface Turn {
   /** The CPU time of one transaction with eight clients, by kind of process. */
@@ -24,8 +26,8 @@ export async function measureCpu(trial: Trial, cluster: Stack): Promise<Measured
   await using plain = await openPlainStack(trial)
   progress('warming up')
   const sides = [
-    { name: 'meridian', stack: cluster, idle: await warmUp(trial, cluster, loadSeconds) },
-    { name: 'plain', stack: plain, idle: await warmUp(trial, plain, 1) },
+    { name: 'meridian', stack: cluster, idle: await warmUp(trial, cluster, WARM_UP_TURNS * loadSeconds) },
+    { name: 'plain', stack: plain, idle: await warmUp(trial, plain, loadSeconds) },
   ]
   const figures: Record<string, number> = {}
   const breakdowns: Record<string, Amounts> = {}
@@ -50,7 +52,7 @@ export async function measureCpu(trial: Trial, cluster: Stack): Promise<Measured
 async function warmUp(trial: Trial, stack: Stack, seconds: number): Promise<CpuUse> {
   for (const load of LOADS) await runScript(trial, stack.app, SCRIPTS[load], ['--client=4', `--time=${seconds}`])
   await catchUpMs(trial, stack)
-  return cpuDuring(stack.roots, () => rest(trial, 1.5 * seconds))
+  return cpuDuring(stack.roots, () => rest(trial, 1.5 * trial.loadSeconds))
 }
 
 /** @param loginSeconds the beginning of the run that is not counted, because its sessions log in and fill their caches */
