@@ -38,7 +38,7 @@ export async function startServer(
   { folder }: PlainServer,
   wrapper: readonly string[] = [],
 ): Promise<AsyncDisposable & { readonly pid: number }> {
-  const [program = '', ...more] = [...wrapper, join(findPostgres()[0].bin, 'postgres')]
+  const [program, ...more] = [...wrapper, join(findPostgres()[0].bin, 'postgres')]
   const { command, args, cwd, account } = serverCommand(program, folder, 'data', more)
   const child = spawn(command, args, {
     ...account,

@@ -6,7 +6,7 @@ import { RecentRecords } from './recent-records.ts'
 
 /** The watch has delivered the records of the revisions 3, 5 and 8. */
 function watched() {
-  let listener = (_: MirrorEvent): void => {}
+  let listener: (event: MirrorEvent) => void = () => {}
   const recent = new RecentRecords({ subscribe: (each) => ((listener = each), () => {}) })
   const deliver = (at: bigint, value: Uint8Array | undefined, relisted = false): void =>
     listener({ revision: at as Revision, changes: [{ key: AUDIT_KEY, value, modRevision: at as Revision }], relisted })
