@@ -89,6 +89,22 @@ describe('a session without a tenant', () => {
     expect(await one(app, TOTAL)).toBe(1004)
   })
 
+  it('stays at the owner after a write in WITH, and may still leave if that has found no row', async () => {
+    const app = await connect()
+    const write = (condition) =>
+      `with changed as (update accounts set balance = balance where tenant = 57 and ${condition} returning 1) select count(*) from changed`
+    await app.query('begin')
+    await app.query(write('true'))
+    expect(await failure(app, `insert into jobs values ('mail')`)).toMatch(/^0A000 .* local table jobs/)
+    await app.query('rollback')
+
+    await app.query('begin')
+    await app.query(write('false'))
+    await app.query(`insert into jobs values ('mail')`)
+    expect(await one(app, `select ${WHERE}`)).toBe(us)
+    await app.query('rollback')
+  })
+
   it('locks rows, and reads as serializable, at their owner', async () => {
     const app = await connect()
     const locked = `select ${WHERE} from accounts where code = $1 for update`

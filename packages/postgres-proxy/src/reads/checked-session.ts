@@ -39,6 +39,7 @@ export interface CheckedSession {
   /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
   readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }> & {
     /** Notes that a replay need not repeat the read that was just sent. */
+    mayHideWrite: boolean
     mayLeaveOut(): void
   }
   readonly transaction: {

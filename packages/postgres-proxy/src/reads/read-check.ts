@@ -133,6 +133,9 @@ export class ReadCheck {
   noteResponse(type: number, detail: string): void {
     this.#state.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, this.#state.session.exchange.isAnswered)
+    const { mayHaveWritten, writing } = this.#state.transaction
+    if (type === SERVER.commandComplete && mayHaveWritten && writing.length > 0 && detail.startsWith('SELECT'))
+      this.#state.session.recorder.mayHideWrite = true
     if (type !== SERVER.ready || !this.#state.session.exchange.isAnswered) return
     this.#state.transaction.writing = []
     this.#state.session.transaction.permit?.reads(undefined)

@@ -25,6 +25,7 @@ import type { Scope } from './naming.ts'
 import type { Resumed } from './phase.ts'
 import { canStandIn } from './refusals.ts'
 import type { Recording } from './replay/recording.ts'
+import { asksForHiddenWrite } from './replay/hidden-write.ts'
 import { play, relocate } from './replay/relocation.ts'
 import { plainBegin, Replay } from './replay/replay.ts'
 import { aheadOf } from './replay/send-ahead.ts'
@@ -238,7 +239,7 @@ function judge(
     case 'refuse':
       return admission.error
     case 'route': {
-      if (asksForReplay(session)) return 'waits'
+      if (asksForReplay(session) || asksForHiddenWrite(session, admission.key)) return 'waits'
       const outcome = leadTo(session, admission.key, admission.reason)
       return outcome === 'stuck' ? admission.otherwise : outcome === 'waits' ? outcome : undefined
     }

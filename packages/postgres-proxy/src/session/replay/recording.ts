@@ -27,6 +27,8 @@ export class Recorder {
   unnamed: Buffer | undefined
   /** The database has answered a statement that has changed at least one row. */
   hasWritten = false
+  /** The database has answered a statement that may have changed tenant rows, and whose command tag does not tell. */
+  mayHideWrite = false
   /** How often a refusal of the fence has sent the transaction to another database. */
   reroutes = 0
   /** The transaction was replayed in the same database, to write global rows there. */
@@ -78,7 +80,7 @@ export class Recorder {
   restart(unnamed: Buffer | undefined, received: readonly Buffer[]): void {
     this.forget()
     this.unnamed = unnamed
-    this.hasWritten = this.isShared = this.#hasEnded = false
+    this.hasWritten = this.mayHideWrite = this.isShared = this.#hasEnded = false
     this.#room = RECORDING_BYTES_MAX
     this.#readyCount = 0
     this.#firstTag = undefined

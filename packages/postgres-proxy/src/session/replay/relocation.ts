@@ -26,6 +26,7 @@ import type { Reroute, Resumed } from '../phase.ts'
 import { readObstacles } from '../session-state.ts'
 import { namedTooLate } from '../tenancy.ts'
 import { usesLocal } from '../visit.ts'
+import { askHasWritten } from './hidden-write.ts'
 import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
 import { failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
@@ -38,14 +39,6 @@ import { shouldStay } from './staying.ts'
  * again.
  */
 export const REROUTES_MAX = 8
-
-/**
- * Returns a row if the transaction has written or locked rows. No command tag shows a row lock, or a write in a function or
- * in WITH. A write that is only prepared has its table lock too, but takes no transaction id.
- */
-const HAS_WRITTEN = `select from pg_catalog.pg_locks join pg_catalog.pg_class c on c.oid operator(pg_catalog.=) relation
-  where pid operator(pg_catalog.=) pg_catalog.pg_backend_pid() and mode operator(pg_catalog.=) any ('{RowExclusiveLock,RowShareLock}')
-    and relkind operator(pg_catalog.=) 'r' and pg_catalog.pg_current_xact_id_if_assigned() is not null`
 
 const TENANT_IS_MOVING = new SqlError(
   SQLSTATE.tryAgain,
@@ -187,8 +180,7 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
   }
   /** Rolls back, checks that the session may leave, moves it, and starts the replay. The client waits meanwhile. */
   const work = async (): Promise<Resumed> => {
-    const hasWritten =
-      mayHaveWritten && (await session.step((signal) => server.peek(HAS_WRITTEN, [], signal))).length > 0
+    const hasWritten = mayHaveWritten && (await askHasWritten(session))
     await session.step((signal) => undoAttempt(session, isSkipping, signal))
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
