@@ -171,11 +171,10 @@ it('predicts only for the regions that residency allows, and tells one tenant ov
 })
 
 it('shows a silent or restarted proxy and a restarted server as unknown', async () => {
-  const gaps = (reason: string) =>
-    cluster.until(reason, async () => {
-      const answer = await taxes([6])
-      return answer.unknown.some((gap) => gap.reason === reason) && answer
-    })
+  const gaps = async (reason: string) => {
+    await cluster.until(reason, async () => (await taxes()).unknown.some((gap) => gap.reason === reason))
+    return taxes([6])
+  }
   const proxy = ap.processes.proxy.split('/')[1]
   await cluster.kill(ap.processes.proxy)
   expect((await gaps('the proxy is silent')).unknown).toMatchObject([{ region: ap.id, proxy, ongoing: true }])
