@@ -38,8 +38,9 @@ export interface CheckedSession {
   }>
   /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
   readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }> & {
-    /** Notes that a replay need not repeat the read that was just sent. */
+    /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean
+    /** Notes that a replay need not repeat the read that was just sent. */
     mayLeaveOut(): void
   }
   readonly transaction: {
