@@ -12,6 +12,12 @@ const SCHEMA = `${BANK.schema}
   create table users (id serial primary key, mail text unique);
   create table jobs (id serial primary key, task text);`
 
+/**
+ * The option for tests that do not examine the limit of the pause. A migration that pauses for one second alone needs about
+ * the default of ten while another test starts a cluster. A later `--pause` overrides it.
+ */
+export const AMPLE_PAUSE = '--pause 60s'
+
 export interface Report {
   readonly exit: number
   readonly stderr: string
@@ -40,7 +46,7 @@ export async function startLoginRegions(options: RegionsOptions, standbys?: read
 
   const databases = sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   const command = async (line: string, flags = ''): Promise<Report> => {
-    const words = ['schema run shop --json', databases, flags, '--', line].filter(Boolean)
+    const words = ['schema run shop --json', AMPLE_PAUSE, databases, flags, '--', line].filter(Boolean)
     const { exit, stdout, stderr } = await run(regions.serverOf('ap'), words.join(' '))
     return { ...JSON.parse(stdout || '{}'), exit, stderr }
   }

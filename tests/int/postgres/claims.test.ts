@@ -4,6 +4,7 @@ import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -111,7 +112,7 @@ it('follows a migration that drops an index, and fills a new one', async () => {
   )
   await regions.settled(0)
   const psql = `${join(servers[0].programs.bin, 'psql')} -Xq -v ON_ERROR_STOP=1 -f ${file}`
-  await regions.command(`schema run shop --pause 60s ${urls.map((url) => `--database ${url}`).join(' ')} -- ${psql}`)
+  await regions.command(`schema run shop ${AMPLE_PAUSE} ${urls.map((url) => `--database ${url}`).join(' ')} -- ${psql}`)
   await claimed([])
   await claimed([1, 2, 57], 'one_code')
   expect(servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? [])).toEqual([])

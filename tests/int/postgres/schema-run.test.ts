@@ -5,6 +5,7 @@ import { errorIn, queryOf } from '../../../packages/postgres/src/schema/run/wire
 import { startLoginRegions } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import { RoundTrips } from '../../support/round-trips.ts'
+import { run as runCommand } from '../../support/run-command.ts'
 
 // One cluster goes through all cases, under writes.
 describe('schema run', () => {
@@ -23,7 +24,12 @@ describe('schema run', () => {
       await shop.psql(`begin; select count(*) from users; commit; select 'accounts', count(*) from accounts;
       create table if not exists users (id int); select 1 / 0;`)
     expect(report).toMatchObject({ exit: 3, version: null, pauses: [] })
-    expect(report.stderr).toMatch(/pauses all writes to shop for up to 10.0 s[^]*accounts\|4[^]*division by zero/)
+    expect(report.stderr).toMatch(/pauses all writes to shop for up to 60.0 s[^]*accounts\|4[^]*division by zero/)
+  })
+
+  it('limits a pause to ten seconds by default', async () => {
+    const { stderr } = await runCommand(shop.regions.serverOf('ap'), `schema run shop ${shop.databases} -- true`)
+    expect(stderr).toContain('pauses all writes to shop for up to 10.0 s')
   })
 
   it('backfills, gives new tables their kinds, and is a version', async () => {

@@ -9,6 +9,7 @@ import { expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { MIGRATION_TOOLS } from '../../support/applications/migration-tools.ts'
 import { startApplicationRegions, urlOf } from '../../support/applications/regions.ts'
+import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
 import { MAIN } from '../../support/program.ts'
@@ -91,7 +92,17 @@ it.for(CASES)('$name migrates all regions through `schema run` under writes, wit
   if (tool.hasRows) await write(Object.fromEntries(Object.entries(tool.remedy).slice(1)))
   const databases = sites.flatMap(({ database }) => ['--database', database.url()])
   if (tool.hasRows) databases.push('--rows')
-  const args = [MAIN, '--server', regions.serverOf('ap'), 'schema', 'run', 'shop', ...databases, '--']
+  const args = [
+    MAIN,
+    '--server',
+    regions.serverOf('ap'),
+    'schema',
+    'run',
+    'shop',
+    ...AMPLE_PAUSE.split(' '),
+    ...databases,
+    '--',
+  ]
   const migrate = (words = tool.line.split(' ')) =>
     promisify(execFile)(process.execPath, [...args, ...words], { cwd, env })
   if (tool.isRestricted) {

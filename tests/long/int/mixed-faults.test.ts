@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { FINISHING, startMixed, STEPS } from '../../support/postgres-mixed.ts'
 import type { Step } from '../../support/postgres-mixed.ts'
 import { nodeOf, sharedServers } from '../../support/postgres-regions.ts'
@@ -110,7 +111,10 @@ describe('without a takeover', () => {
       )
       const databases = shop.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
       const psql = `${join(servers[0].programs.bin, 'psql')} -X -v ON_ERROR_STOP=1 -f ${file}`
-      const { exit, stdout, stderr } = await run(shop.serverOf('ap'), `schema run shop ${databases} -- ${psql}`)
+      const { exit, stdout, stderr } = await run(
+        shop.serverOf('ap'),
+        `schema run shop ${AMPLE_PAUSE} ${databases} -- ${psql}`,
+      )
       expect(exit, stdout + stderr).toBe(0)
       await progress()
     } finally {

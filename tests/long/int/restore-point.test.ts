@@ -4,6 +4,7 @@ import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { archivingServer, setUpPgBackRest } from '../../support/pgbackrest.ts'
+import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { proxyOf } from '../../support/postgres-reads.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
@@ -118,7 +119,7 @@ it('undoes moves and a bad migration with the printed options of pgBackRest', as
   const file = join(folder.path, 'bad.sql')
   await writeFile(file, 'alter table seats drop column note')
   const psql = `${join(servers[0].programs.bin, 'psql')} -X -v ON_ERROR_STOP=1 -f ${file}`
-  await regions.command(`schema run shop ${urls('--database ')} -- ${psql}`)
+  await regions.command(`schema run shop ${AMPLE_PAUSE} ${urls('--database ')} -- ${psql}`)
   restored = await restoreAll((at, target) => pgbackrest[at]('restore', '--delta', ...target.pgbackrest))
 })
 

@@ -11,6 +11,7 @@ import { ledgerIds, lostIn, startBank } from '../../support/postgres-bank.ts'
 import type { Bank } from '../../support/postgres-bank.ts'
 import { KINDS, startPostgresCluster } from '../../support/postgres-cluster.ts'
 import type { ClusterSite, PostgresCluster } from '../../support/postgres-cluster.ts'
+import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
 import { MAIN } from '../../support/program.ts'
 
 const IS_WHOLE = inject('isLong')
@@ -172,7 +173,8 @@ it('a migration reaches every database, while applications write through the pro
   await using bank = await openBank()
   const psql = join(findPostgres()[0].bin, 'psql')
   const change = 'alter table accounts add note text'
-  const { code, err } = await meridian(cluster.world.dataDir, 'schema', 'run', 'shop', '--', psql, '-Xc', change)
+  const words = `schema run shop ${AMPLE_PAUSE}`.split(' ')
+  const { code, err } = await meridian(cluster.world.dataDir, ...words, '--', psql, '-Xc', change)
   expect(code, err).toBe(0)
   for (const site of cluster.sites) await site.sql('select note from accounts')
   for (const site of await cluster.settled()) await bank.wrote(site)
