@@ -10,6 +10,8 @@ import { sharedServers } from '../../support/postgres-regions.ts'
 // The first test moves tenant 57 to `eu`, and each builds on those before it.
 
 const WHERE = `current_setting('port')::int`
+const PAY = `create procedure pay(payee bigint) language plpgsql
+  as $$ begin update accounts set balance = balance where tenant = payee; end $$`
 const TOTAL = 'select sum(balance)::int from accounts'
 
 describe('a session without a tenant', () => {
@@ -17,7 +19,7 @@ describe('a session without a tenant', () => {
   const stack = new AsyncDisposableStack()
   let regions, connect, us, eu
   beforeAll(async () => {
-    ;({ regions, connect } = await startReading(stack, servers))
+    ;({ regions, connect } = await startReading(stack, servers, { schema: `${SCHEMA}; ${PAY}` }))
     ;[us, eu] = servers.map(({ port }) => port)
   }, 400_000)
   afterAll(() => stack.disposeAsync())
@@ -102,6 +104,28 @@ describe('a session without a tenant', () => {
     await app.query(write('false'))
     await app.query(`insert into jobs values ('mail')`)
     expect(await one(app, `select ${WHERE}`)).toBe(us)
+    await app.query('rollback')
+  })
+
+  it.each([
+    'call pay(1)',
+    'do $$ begin update accounts set balance = balance where tenant = 1; end $$',
+    'explain analyze update accounts set balance = balance where tenant = 1',
+  ])('is not asked to retry a write to a second owner after: %s', async (write) => {
+    const app = await connect()
+    await app.query('begin')
+    await app.query(write)
+    expect(await failure(app, 'update accounts set balance = balance where tenant = 57')).toMatch(
+      /^0A000 .* different owners/,
+    )
+    await app.query('rollback')
+  })
+
+  it('may still leave after a procedure that has found no row', async () => {
+    const app = await connect()
+    await app.query('begin')
+    await app.query('call pay(2)')
+    expect(await one(app, `update accounts set balance = balance where tenant = 57 returning ${WHERE}`)).toBe(eu)
     await app.query('rollback')
   })
 

@@ -24,6 +24,9 @@ import { areChecksOn, noteSnapshot } from './situation.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 import { judgeUses } from './use-check.ts'
 
+/** The tags of the commands that run other statements, and do not report what those have written. */
+const RUNS_STATEMENTS: ReadonlySet<string> = new Set(['CALL', 'DO', 'EXPLAIN'])
+
 /** Gathers what `decide` needs to know about the statements of one session, and lets its writes wait for the reading database. */
 export class ReadCheck {
   readonly #state: CheckState
@@ -134,8 +137,9 @@ export class ReadCheck {
     this.#state.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, this.#state.session.exchange.isAnswered)
     const { mayHaveWritten, writing } = this.#state.transaction
-    if (type === SERVER.commandComplete && mayHaveWritten && writing.length > 0 && detail.startsWith('SELECT'))
-      this.#state.session.recorder.mayHideWrite = true
+    if (type === SERVER.commandComplete && writing.length > 0)
+      this.#state.session.recorder.mayHideWrite ||=
+        RUNS_STATEMENTS.has(detail) || (mayHaveWritten && detail.startsWith('SELECT'))
     if (type !== SERVER.ready || !this.#state.session.exchange.isAnswered) return
     this.#state.transaction.writing = []
     this.#state.session.transaction.permit?.reads(undefined)

@@ -1,5 +1,5 @@
 // A transaction that has written a tenant must stay in its database, because the fence would refuse that write in a replay.
-// The command tag of `WITH changed AS (UPDATE ...) SELECT ...` does not show the write, so the proxy asks the database.
+// The command tags of `CALL`, `DO` and `WITH changed AS (UPDATE ...) SELECT` show no write, so the proxy asks the database.
 
 import type { Key } from '@meridian/topology'
 import type { SessionContext } from '../context.ts'
