@@ -27,6 +27,16 @@ const schema = `${SCHEMA};
   ${table('items', 'new.n := abs(new.n)')};
   ${table('setters', `perform set_config('app.last', new.n::text, false)`)};
   ${table('builders', `execute 'se' || 't work_mem = ' || new.n`)};
+  ${table('defaulted', 'null')};
+  alter table defaulted alter n set default length(set_config('work_mem', '333', false));
+  ${table('checked', 'null')};
+  alter table checked add check (set_config('work_mem', n::text, false) <> '');
+  ${table('watched', 'null')};
+  create trigger sets before insert on watched for each row when (set_config('work_mem', new.n::text, false) <> '')
+    execute function on_watched();
+  create function leave() returns trigger language plpgsql as $$ begin set work_mem = 444; return old; end $$;
+  create trigger leave before delete on members for each row execute function leave();
+  create function remember(text) returns text language sql as $$ select pg_catalog."set_config"('app.note', $1, false) $$;
   alter table items add unique (tenant, n) deferrable initially deferred;
   create function tune(kb int) returns int language sql return length(set_config('work_mem', kb::text, false))`
 const PAY = 'update accounts set balance = balance + 1 where tenant = 57'
@@ -41,7 +51,7 @@ const move = (to: string) =>
   regions.until('the move', () => regions.command(`tenant move shop/57 --to ${to}`), MOVE_ABORTED)
 
 beforeAll(async () => {
-  const tables = ['accounts', 'members', 'items', 'setters', 'builders']
+  const tables = ['accounts', 'members', 'items', 'setters', 'builders', 'defaulted', 'checked', 'watched']
   ;({ regions } = await startReading(stack, servers, { database: 'distant', schema, tables }))
   await move('eu')
   await regions.settled()
@@ -117,6 +127,12 @@ it('keeps no older id of a sequence in either database', async () => {
   for (const tenant of [57, 1, 57, 1, 57]) await app.query(`insert into items (tenant) values (${tenant})`)
   expect(await failure(app, 'select lastval()')).toMatch(/^55000 /)
   expect(await failure(app, `${PAY} returning lastval()`)).toMatch(/^55000 /)
+})
+
+it('carries a setting that a trigger has changed in the cascade of a global row', async () => {
+  const app = await connect()
+  for (const sql of [PAY, PAY, 'delete from people where id = 1']) await app.query(sql)
+  expect(await one(app, `${PAY} returning current_setting('work_mem')`)).toBe('444kB')
 })
 
 it('reports the error of a Parse that follows its statement to the distant database', async () => {
@@ -221,6 +237,10 @@ describe.each(['shop', 'shop/57'])('a session of %s gets the responses of one pl
     ],
     ['a function that sets', ['select tune(555)', `${PAY} returning ${STATE}`, `${PAY} returning tune(666)`]],
     ['a trigger that sets', ['insert into setters (tenant, n) values (57, 5)']],
+    ['a default that sets', ['insert into defaulted (tenant) values (57)']],
+    ['a constraint that sets', ['insert into checked (tenant, n) values (57, 334)']],
+    ['a condition of a trigger that sets', ['insert into watched (tenant, n) values (57, 335)']],
+    ['a quoted set_config', [`select remember('x')`, `${PAY} returning current_setting('app.note', true)`]],
     [
       'a trigger with dynamic SQL',
       [

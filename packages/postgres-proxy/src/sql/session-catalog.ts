@@ -5,7 +5,7 @@ import { SETTING_BYTES_MAX, SETTINGS_MAX } from './effects.ts'
 import type { KeyFunctions } from './effects.ts'
 
 /** Matches a SET or `set_config` in a function's source, and captures the setting's name if that is written out. */
-const SETS = String.raw`\mset_config\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`
+const SETS = String.raw`\mset_config"?\s*\(\s*(?:''+([^'']+)''+\s*[,:])?|\mset\s+(?:session\s+|local\s+)?(?:([\w$"]+\.[\w$".]+)\s*(?:=|to\M)|%|''\s*\|\|)`
 /** Lists each setting that a function may set, also through another function. */
 const FUNCTIONS = statement(
   `with recursive routine as materialized (

@@ -128,6 +128,14 @@ const callsOf = (catalog: string, id: string): string =>
         when 'pg_operator'::regclass then (select oprcode::oid from pg_operator used where used.oid = refobjid) end
       join pg_namespace s on s.oid = pronamespace
     where classid = '${catalog}'::regclass and objid = ${id} and nspname <> 'meridian')`
+/**
+ * {@link callsOf} for an object with a stored expression, including a call of `set_config()` in it. PostgreSQL records no
+ * dependency on a built-in function, so this searches the expression's `pg_node_tree`.
+ */
+const expressionCallsOf = (catalog: string, id: string, tree: string): string =>
+  `concat_ws(', ', nullif(${callsOf(catalog, id)}, ''),
+    case when strpos(${tree}::text, format(':funcid %s ', 'pg_catalog.set_config(text, text, bool)'::regprocedure::oid)) > 0
+      then 'pg_catalog.set_config()' end)`
 
 /** The operand types of the application's own = operators. */
 const OWN_EQUALITIES = `select array[oprleft, oprright] as operands from pg_operator o
@@ -158,7 +166,7 @@ const FOREIGN_KEYS = `
     case when confupdtype in ('c', 'n', 'd') then 'update' end as "onUpdate"
   from pg_constraint where conrelid = c.oid and contype = 'f'`
 const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule", starts_with(name, 'the trigger ') as "isTrigger" from (
-  select 'the trigger ' || tgname as name, ${callsOf('pg_trigger', 't.oid')} as source,
+  select 'the trigger ' || tgname as name, ${expressionCallsOf('pg_trigger', 't.oid', 'tgqual')} as source,
       array_remove(array[case when tgtype & 4 > 0 then 'insert' end, case when tgtype & 40 > 0 then 'delete' end,
                          case when tgtype & 16 > 0 then 'update' end], null) as on
     from pg_trigger t where tgrelid = c.oid and not tgisinternal and tgenabled <> 'D'
@@ -167,10 +175,10 @@ const HOOKS = `select *, starts_with(name, 'the rule ') as "isRule", starts_with
     from pg_policy where polrelid = c.oid and c.relrowsecurity
   union all select 'the rule ' || rulename, pg_get_ruledef(oid), case ev_type when '2' then '{update}' when '3' then '{insert}' else '{delete}'::text[] end
     from pg_rewrite where ev_class = c.oid and ev_type <> '1'
-  union all select 'a default', ${callsOf('pg_attrdef', 'd.oid')}, '{insert,update}' from pg_attrdef d where adrelid = c.oid
-  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, '{insert,update}'
+  union all select 'a default', ${expressionCallsOf('pg_attrdef', 'd.oid', 'adbin')}, '{insert,update}' from pg_attrdef d where adrelid = c.oid
+  union all select 'the domain ' || contypid::regtype, ${expressionCallsOf('pg_constraint', 'k.oid', 'conbin')}, '{insert,update}'
     from pg_attribute join pg_constraint k on contypid = atttypid where attrelid = c.oid and atttypid >= ${FIRST_OID}
-  union all select 'the constraint ' || conname, ${callsOf('pg_constraint', 'k.oid')}, '{insert,update}'
+  union all select 'the constraint ' || conname, ${expressionCallsOf('pg_constraint', 'k.oid', 'conbin')}, '{insert,update}'
     from pg_constraint k where conrelid = c.oid and contype = 'c') hooks where source is distinct from ''`
 const POLICIES = `
   select polname as name, pg_get_expr(polqual, polrelid) as condition
@@ -222,9 +230,10 @@ const EVERYWHERE = `
     from pg_operator o where oid >= ${FIRST_OID} and ${extensionOf('pg_operator', 'o.oid')} is null
   union all select 'a cast to ' || casttarget::regtype, ${callsOf('pg_cast', 'k.oid')}, null, ${typeName('casttarget')}
     from pg_cast k where oid >= ${FIRST_OID} and ${extensionOf('pg_cast', 'k.oid')} is null
-  union all select 'the domain ' || contypid::regtype, ${callsOf('pg_constraint', 'k.oid')}, null, ${typeName('contypid')}
+  union all select 'the domain ' || contypid::regtype, ${expressionCallsOf('pg_constraint', 'k.oid', 'conbin')}, null, ${typeName('contypid')}
     from pg_constraint k where contypid >= ${FIRST_OID}
-  union all select 'the domain ' || t.oid::regtype, ${callsOf('pg_type', 't.oid')}, null, null from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
+  union all select 'the domain ' || t.oid::regtype, ${expressionCallsOf('pg_type', 't.oid', 'typdefaultbin')}, null, null
+    from pg_type t where oid >= ${FIRST_OID} and typdefaultbin is not null`
 
 const catalogSql = (listed: string): string =>
   `with own_equality as materialized (${OWN_EQUALITIES})

@@ -182,11 +182,13 @@ export class Effects {
       this.#origin = origin
     }
     for (const { table: child, key } of table.cascades) {
-      // Each owner repeats the cascade of a global row for its own tenants.
-      if (table.kind === 'global' && child.kind === 'tenant') continue
       const changesKey = access === 'update' && (columns?.some((name) => key.targetColumns.includes(name)) ?? true)
       const action = access === 'delete' ? key.onDelete : changesKey ? key.onUpdate : null
-      if (action !== null) this.access(child, action, key.columns, cause, walk)
+      if (action === null) continue
+      // Each owner repeats the cascade of a global row for its own tenants, so it needs no analysis. But the home runs its
+      // part, with any triggers, in the client's session.
+      if (table.kind === 'global' && child.kind === 'tenant') this.changesSession = true
+      else this.access(child, action, key.columns, cause, walk)
     }
   }
 
