@@ -1,8 +1,8 @@
-import { clip, keysOf, overlapping } from '../../db/key-sets.ts'
-import { slotReaching, hasInItsPast, usableSlot } from '../../stored/state-queries.ts'
+import { clip, keysOf, overlapping, within } from '../../db/key-sets.ts'
+import { slotReaching, hasInItsPast, isOwnership, usableSlot } from '../../stored/state-queries.ts'
 import type { Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
-import { ownershipsIn, peerState, waitForPeers } from './step.ts'
+import { allAnswer, ownershipsIn, peerState, reachable, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
 // Prevents a takeover from losing acknowledged transactions without a record.
@@ -36,7 +36,7 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     overlapping(facts.assignments, ownership).every(({ generation }) => generation <= ownership.position.generation)
   // Until an agent has recorded the start of its server, a database cannot say whether it was restored.
   const isRecorded = ({ position }: Ownership): boolean => peerState(facts, position.node)?.standing !== 'unrecorded'
-  const successors = ownershipsIn(facts, copy).filter(isNewest).filter(isRecorded)
+  const successors = [...ownershipsIn(facts, copy).filter(isNewest), ...endedSuccessors(facts, copy)].filter(isRecorded)
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
@@ -52,6 +52,27 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
     const voided = { ...keysOf(part), state: 'void', shard: successor.shard, was: taken } as const
     return { kind: 'note-unlisted', on: part, copy: voided, successor, why: RESTORED, keeps: false }
   })
+}
+
+/**
+ * The later ownerships that have ended too, and whose rows the present owner has yet to fetch. The list must not wait for
+ * that owner, because the apply worker waits for the list. A synchronous commit at the source of the fetch then waits for
+ * the worker, and PostgreSQL creates the slot of the fetch only after that commit.
+ */
+function endedSuccessors(facts: Facts, copy: Ownership): Ownership[] {
+  if (!allAnswer(facts)) return []
+  const copies = reachable(facts).flatMap((state) => within(state.copies, copy))
+  const isOnlySource = (ended: Ownership): boolean => {
+    const others = copies.filter((other) => overlapping([other], ended).length > 0)
+    return (
+      others.some(({ state }) => state === 'void' || state === 'fetching') &&
+      others.every((other) => other.state === 'void' || other.position.term === ended.position.term)
+    )
+  }
+  return copies
+    .filter(isOwnership)
+    .filter(({ state, position }) => state === 'retired' && position.generation > copy.position.generation)
+    .filter(isOnlySource)
 }
 
 /** Whether a position is in the owner's WAL at or after the start of this ownership. */
