@@ -75,7 +75,7 @@ function groupOf(step: Step): string {
 
 /** One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. */
 const sizeMax = (step: Step, failures: number): number =>
-  'peer' in step ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
+  'peer' in step && step.kind !== 'delete-rows' ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 
 /** The keys, names and kinds that running steps occupy. */
 class Claims {

@@ -177,7 +177,8 @@ function planLeftover(facts: Facts, copy: Copy): Planned[] {
     const { home, rest } = splitAtHome(facts.local, copy)
     const needless = home === undefined || needsGlobalRows(facts) ? rest : [home, ...rest]
     const successors = holders.map(({ position }) => position)
-    return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part, successors }))
+    const peer = copy.was && successors[0]?.node
+    return needless.map((part) => ({ kind: 'delete-rows', on: part, copy: part, successors, ...(peer && { peer }) }))
   }
   // A restore may have brought these rows back into a region that a residency rule excludes, so they go as soon as they can.
   if (isChosenCopy(copy)) {

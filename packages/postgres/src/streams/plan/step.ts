@@ -187,6 +187,8 @@ export type Action =
       readonly copy: Copy
       /** The last positions that the owners of the rows have announced. The step records them before it deletes. */
       readonly successors: readonly Position[]
+      /** An owner of the rows. The deletion stops when it no longer answers, because it may return from a backup. */
+      readonly peer?: NodeId
     }
   // Steps of a subscriber.
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
