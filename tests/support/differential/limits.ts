@@ -28,6 +28,11 @@ export const LIMITS = {
     page: 'global-tables.md',
     words: 'in the same query string',
   },
+  'hidden reason': {
+    error: /^0A000 .*the home has refused the global rows .* under READ COMMITTED/,
+    page: 'global-tables.md',
+    words: 'may only say that the home has refused the global rows',
+  },
   'unclear tenant': {
     error: /^0A000 .*cannot tell for which tenant/,
     page: 'proxy.md',

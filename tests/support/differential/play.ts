@@ -214,7 +214,7 @@ class Pair {
   async #compare(batch: Batch, got: readonly Answer[]): Promise<void> {
     const error = got.find(({ type }) => type === 'E')
     const done = got.filter(({ type }) => type === 'C').length
-    const isCanceled = error?.text === CANCELED && batch.statements[done]?.sql === SLEEP
+    const isCanceled = error?.text === CANCELED && mayBeCanceled(batch.statements.slice(done))
     const isRefused =
       error !== undefined &&
       (isCanceled || REFUSALS.includes(error.text) || this.#hint?.test(error.hint ?? '') === true)
@@ -254,4 +254,12 @@ class Pair {
     await this.#oracle.until('Z')
     this.#status = last.text
   }
+}
+
+/**
+ * Whether the test may have canceled the first of these statements of a batch. The COMMIT of a mixed transaction also calls
+ * `pg_sleep`, and in a query string that ends with `SLEEP`, `pg_stat_activity` does not tell the two apart.
+ */
+function mayBeCanceled([first, ...later]: readonly Statement[]): boolean {
+  return first?.sql === SLEEP || (/^commit$/i.test(first?.sql ?? '') && later.some(({ sql }) => sql === SLEEP))
 }
