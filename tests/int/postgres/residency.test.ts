@@ -49,6 +49,9 @@ describe('a residency rule', () => {
       return (await us.sql('select from ledger where id = any($1)', [newest])).length > 0
     })
     expect(await us.sql('select tenant from ledger union select tenant from accounts')).toEqual([{ tenant: '1' }])
+    await regions.until('the agent has refreshed the view', async () => {
+      return (await us.sql(`select from pg_matviews where matviewname = 'tenants' and ispopulated`)).length > 0
+    })
     expect(await us.sql('table tenants')).toEqual([{ tenant: '1' }])
   })
 })
