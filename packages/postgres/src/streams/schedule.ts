@@ -73,7 +73,10 @@ function groupOf(step: Step): string {
     : `${step.kind} ${'peer' in step ? step.peer : ''}`
 }
 
-/** One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. */
+/**
+ * One range can fail a whole batch. So batches shrink with each failure, unless another database is the likely cause. A
+ * deletion only watches its peer, and does all its work in this database.
+ */
 const sizeMax = (step: Step, failures: number): number =>
   'peer' in step && step.kind !== 'delete-rows' ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 

@@ -1,6 +1,7 @@
+import type { KeyRange } from '@meridian/topology'
 import { clip, keysOf, overlapping, within } from '../../db/key-sets.ts'
 import { slotReaching, hasInItsPast, isOwnership, usableSlot } from '../../stored/state-queries.ts'
-import type { Position, Ownership } from '../../stored/state.ts'
+import type { Copy, Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
 import { allAnswer, ownershipsIn, peerState, reachable, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
@@ -61,15 +62,15 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
  */
 function endedSuccessors(facts: Facts, copy: Ownership): Ownership[] {
   if (!allAnswer(facts)) return []
-  const copies = reachable(facts).flatMap((state) => within(state.copies, copy))
+  const copiesOf = (keys: KeyRange): Copy[] => reachable(facts).flatMap(({ copies }) => within(copies, keys))
   const isOnlySource = (ended: Ownership): boolean => {
-    const others = copies.filter((other) => overlapping([other], ended).length > 0)
+    const others = copiesOf(ended)
     return (
       others.some(({ state }) => state === 'void' || state === 'fetching') &&
       others.every((other) => other.state === 'void' || other.position.term === ended.position.term)
     )
   }
-  return copies
+  return copiesOf(copy)
     .filter(isOwnership)
     .filter(({ state, position }) => state === 'retired' && position.generation > copy.position.generation)
     .filter(isOnlySource)
