@@ -136,7 +136,7 @@ export async function startSchemaRegions(options: RegionsOptions) {
     /** Every stream runs, `verify` agrees, and each database ran the same statements, each once. */
     async sound(): Promise<void> {
       await regions.settled()
-      expect(await regions.differences()).toEqual([])
+      expect(await regions.differences(), regions.log.slice(-40).join('\n')).toEqual([])
       expect(
         options.servers.flatMap((server) => server.logs().match(/copies are in doubt, because (?!%).*/g) ?? []),
       ).toEqual([])
