@@ -18,6 +18,7 @@ import {
   nodeId,
   nodeKey,
   operationId,
+  rangeKey,
   regionId,
   zoneId,
 } from '@meridian/topology'
@@ -402,12 +403,11 @@ describe('one region', () => {
     const { control, router } = world.client
     const old = keyspaceName('old')
     await control.createKeyspace(next(), old, EAST, [])
-    for (const member of world.regionEtcd.members) member.pause()
-    const asked = control.open(next(), old, [{ start: key(''), shardBounds: [] }], { timeoutMs: 3000 })
-    await expect(asked).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    // Older versions stored no shard bounds.
-    await world.globalEtcd.etcdctl(['del', '--prefix', '/opening/'])
-    for (const member of world.regionEtcd.members) member.resume()
+    // Older versions changed the status, and stored no shard bounds.
+    const record = rangeKey(old, key(''))
+    const vacant = await world.globalEtcd.etcdctl(['get', record, '--print-value-only'])
+    expect(vacant).toContain('"status":"vacant"')
+    await world.globalEtcd.etcdctl(['put', record, vacant.trim().replace('"status":"vacant"', '"status":"active"')])
     await control.open(next(), old, [{ start: key(''), shardBounds: [key('m')] }])
     await waitFor('two shards', () => {
       const [low, high] = ['a', 'z'].map((text) => router.route(old, key(text)))
