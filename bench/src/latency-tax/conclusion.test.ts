@@ -17,9 +17,9 @@ function conclusion(rejectedLeaders) {
 
 it("gives the floor, the measured commit, Meridian's share and the best place for the leader", () => {
   expect(conclusion([]).slice(4)).toEqual([
-    "leader     floor  measured   Meridian's share",
-    'a          150.0     157.0                3.0',
-    'b          100.0     104.0                2.0',
+    "leader     floor  raw etcd  measured   Meridian's share",
+    'a          150.0     154.0     157.0                3.0',
+    'b          100.0     102.0     104.0                2.0',
     '',
     'The best place for the leader is b, with 104.0 ms,',
     'if all regions commit equally often.',
@@ -31,5 +31,5 @@ it.each([
   [['a', 'b'], 'The best place for the leader is unknown.'],
 ])('does not judge the leaders %j, which have a rejected cell', (rejected, sentence) => {
   expect(conclusion(rejected)).toContain(sentence)
-  expect(conclusion(rejected)).toContain('b        unknown   unknown            unknown')
+  expect(conclusion(rejected)).toContain('b        unknown   unknown   unknown            unknown')
 })

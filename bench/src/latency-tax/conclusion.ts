@@ -11,25 +11,28 @@ export function conclusionLines(run: RunHeader, lines: readonly CellLine[]): rea
   const matrix = taxMatrix(OPERATIONS.globalCommit, lines, run.regions)
   const rows = matrix.rows.map((row) => [
     row.leader.id,
-    ...[row.cost?.meanFloorMs, row.cost?.meanMs, meanShareMs(row)].map((value) =>
-      (value === undefined ? 'unknown' : ms(value)).padStart(9),
-    ),
+    ...[
+      row.cost?.meanFloorMs,
+      meanOf(row, (cell) => cell.rawP50Ms),
+      row.cost?.meanMs,
+      meanOf(row, (cell) => less(cell.oursP50Ms, cell.rawP50Ms)),
+    ].map((value) => (value === undefined ? 'unknown' : ms(value)).padStart(9)),
   ])
   return [
     'What distance costs a global commit, in ms, as the mean over the client regions.',
     "The floor is the least time that distance allows. Meridian's share is the time",
     'above that of raw etcd.',
     '',
-    ...textTable(1, [['leader', 'floor', 'measured', "  Meridian's share"], ...rows]),
+    ...textTable(1, [['leader', 'floor', 'raw etcd', 'measured', "  Meridian's share"], ...rows]),
     '',
     ...bestPlace(matrix),
   ]
 }
 
-/** Undefined unless Meridian and raw etcd were both measured from every client region. */
-function meanShareMs({ cells }: LeaderRow): number | undefined {
-  const shares = cells.filter(isUsable).flatMap((cell) => less(cell.oursP50Ms, cell.rawP50Ms) ?? [])
-  return shares.length === cells.length ? mean(shares) : undefined
+/** Undefined unless the figure was measured from every client region. */
+function meanOf({ cells }: LeaderRow, figureOf: (cell: CellLine) => number | null): number | undefined {
+  const figures = cells.filter(isUsable).flatMap((cell) => figureOf(cell) ?? [])
+  return figures.length === cells.length ? mean(figures) : undefined
 }
 
 function bestPlace(matrix: TaxMatrix): readonly string[] {
