@@ -109,7 +109,7 @@ it('tells who cannot write during a real outage, and afterwards who lost what', 
   ])
 
   await copy.lab('heal')
-  await copy.inTurn('outage show --limit 1')
+  await waitFor('the end of the outage', async () => (await outage('--limit', '1')).code === 0, PATIENT)
   const isWhole = async () => {
     const seen = await outage('--limit', '20000')
     return seen.code === 0 && seen
