@@ -38,10 +38,11 @@ export function interceptQueries(stack: AsyncDisposableStack): Faults {
   const faults: Faults = {}
   const query = Reflect.get(pg.Client.prototype, 'query')
   Reflect.set(pg.Client.prototype, 'query', function (this: Client, ...given: unknown[]) {
-    const [{ failing, held }, text] = [faults, String(Reflect.get(Object(given[0]), 'text') ?? given[0])]
+    const { failing, held } = faults
+    const { text, values } = typeof given[0] === 'string' ? { text: given[0], values: given[1] } : Object(given[0])
     if (failing?.test(text)) return Promise.reject(new Error('the link is down'))
     const answer = Reflect.apply(query, this, given)
-    if (!held?.query.test(text) || held.earlier.some((id) => `${text} ${String(given[1])}`.includes(id))) return answer
+    if (!held?.query.test(text) || held.earlier.some((id) => `${text} ${String(values)}`.includes(id))) return answer
     return answer.then(async (result: unknown) => {
       if (faults.held !== held) return result
       faults.held = undefined
