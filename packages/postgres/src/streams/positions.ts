@@ -77,7 +77,7 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
   const globalRows = globalRowsPosition(local)
   if (globalRows !== undefined) globalRows.following = followsHome(local, reported.obstacles)
   for (const assignment of assignmentsAmong(reported, asked)) {
-    const position = assignedPosition(reported, assignment)
+    const position = withHiddenDebt(local, assignment, assignedPosition(reported, assignment))
     positions.set(assignment.shard, {
       ...position,
       obstacle: position.obstacle ?? upgradeObstacle(reported, assignment),
@@ -95,6 +95,17 @@ export function positionsOf(reported: Reported, asked?: ReadonlySet<ShardId>): S
   }
   for (const shard of lost.keys()) if (isMissing(shard)) positions.set(shard, emptyPosition(reported, shard))
   return [...positions.values()]
+}
+
+/**
+ * Readers conclude from the generation of a position whether a takeover has left writes to list. But after a merge, the
+ * position may be that of a neighbour's copy, which is missing or in doubt. Then the report itself says that a list is owed.
+ */
+function withHiddenDebt(local: DatabaseState, assignment: Assignment, position: ShardPosition): ShardPosition {
+  const shownGeneration = Number(position.lastToken?.generation) || assignment.generation
+  const isHidden = (copy: Copy): boolean => isOwnership(copy) && copy.position.generation < shownGeneration
+  if (position.losses === undefined || !overlapping(local.copies, assignment).some(isHidden)) return position
+  return { ...position, losses: { ...position.losses, debt: 'has not compared its log with that of the new owner' } }
 }
 
 /** The fencing token. The generation rises with a range's owner or bounds, and the epoch with a shard's leader. */
