@@ -103,6 +103,8 @@ export class Regions {
     // The operator's webhook may not answer yet.
     await this.until(region, `kubectl apply --filename - <<'END'\n${String(database)}END`)
     await this.in(region, 'kubectl wait cluster/shop --for condition=Ready --timeout 10m')
+    // A Service forwards connections only some time after its pod is ready.
+    await this.until(region, 'pg_isready --host shop.$REGION.example.org --username postgres')
   }
 
   /** Until all pods of ours are ready, and the cluster is well. */
