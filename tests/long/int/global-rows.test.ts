@@ -228,15 +228,18 @@ describe('the home', () => {
     await until('a user', () => us.sql('insert into users values (2000)'))
     await arrived(regions, ap, 'users where id = 2000')
     await until('a member', () => ap.sql('insert into members values (61, 2000)'))
+    // The plan compares heartbeats, and the next one may be 200 ms away.
+    const [{ ms }] = await us.sql('select meridian.now_ms()::float8 as ms')
+    await until('ap has a later heartbeat', () => ap.positions().some(({ globalRows }) => globalRows?.wallMs > ms))
     regions.cutOff('us', true)
     regions.cutStreams('eu', false)
     // The tenants first, while there is no home.
     await until('a tenant is served', () => eu.sql('insert into members values (20, 1)'))
-    await until('the plan prefers the newer global rows', async () =>
-      /ap +chosen.*has the newest global rows.*eu +possible.*has older global rows than ap/.test(
-        await failoverPlan(regions, 'us'),
-      ),
-    )
+    await until('the plan prefers the newer global rows', async () => {
+      const plan = await failoverPlan(regions, 'us')
+      expect(plan).toMatch(/ap +chosen.*has the newest global rows.*eu +possible.*has older global rows than ap/)
+      return true
+    })
     await regions.failOver('us', 'eu')
     await until('the new home takes writes', () => eu.sql('insert into users values (2001)'))
     await arrived(regions, ap, 'users where id = 2001')
