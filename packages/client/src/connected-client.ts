@@ -67,6 +67,17 @@ export class ConnectedClient extends MeridianClient {
     )
   }
 
+  /**
+   * Keeps the map as it is, once the global one has arrived. For a caller that only waits from now on: without `nats`, the
+   * client would fetch the whole map every few seconds, which loads a server that has thousands of ranges.
+   */
+  stopFollowingMap(): void {
+    void this.router
+      .follower(GLOBAL_STREAM)
+      ?.synced.then(() => this.router[Symbol.asyncDispose]())
+      .catch(() => {})
+  }
+
   /** Closes all connections, so that the process can end. The same as the end of `await using`. */
   close(): Promise<void> {
     return (this.#closed ??= this.#close())

@@ -25,6 +25,7 @@ export function addOpsWait(group: Command): void {
     .action(async (operation: OperationId, _: unknown, self: Command) => {
       const context = contextOf(self)
       await using connection = await connect(context, { need: 'nothing' })
+      connection.client.stopFollowingMap()
       const done = await untilDone(context, connection.client.operations, operation)
       context.terminal.show(
         () => ({ operation: operationJson(done) }),

@@ -182,6 +182,7 @@ export async function runPlacement(context: CommandContext, options: PlaceOption
   const send = (id?: OperationId) => words.send(client, id)
   const { operation: begun, ...plan } = dryRun ? await send() : (await mutate(context, options, send)).result
   for (const warning of plan.warnings) terminal.note(printable(warning))
+  client.stopFollowingMap()
   const job = begun && wait ? await untilDone(context, client.operations, operationId(begun.operation)) : begun
   const tookMs = Math.round(clock.nowMs() - beganMs)
   const outcome = (): string => {
