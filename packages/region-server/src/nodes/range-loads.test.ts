@@ -124,6 +124,25 @@ describe('the load of a range', () => {
     expect(heard.load(rangeId(2))).toBeUndefined()
   })
 
+  it('is measured in turns, between which the server can renew its leases', async () => {
+    const ranges = Array.from({ length: 2000 }, (_, at) => rangeSample(at + 1))
+    let looked = 0
+    const { heard, round } = loads(ranges, (range) => (looked++, places(range)))
+    const work = () => looked + ranges.filter(({ rangeId: id }) => heard.load(id) !== undefined).length
+    const seen = [0]
+    let next
+    const look = () => {
+      seen.push(work())
+      next = setImmediate(look)
+    }
+    next = setImmediate(look)
+    await round({})
+    clearImmediate(next)
+    seen.push(work())
+    expect(seen.at(-1)).toBe(2 * ranges.length)
+    expect(Math.max(...seen.slice(1).map((each, at) => each - seen[at]))).toBeLessThanOrEqual(512)
+  })
+
   it('is unknown for a vacant range and for a range without a known page', async () => {
     const { heard, round, questions } = loads(
       [rangeSample(1, { status: 'vacant' }), rangeSample(2)],

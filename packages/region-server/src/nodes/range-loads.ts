@@ -1,3 +1,4 @@
+import { setImmediate as turn } from 'node:timers/promises'
 import type { RangeLoad } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
@@ -30,6 +31,10 @@ const ASK_MS_MAX = 2000
 const PART_MS = 200
 /** Older results are not reported, ms. */
 const LOAD_AGE_MS_MAX = 120_000
+/** A round over 10,000 ranges takes half a second of CPU time. Renewals of leases run after each so many. */
+const RANGES_PER_TURN = 256
+
+const isTurnOver = (done: number): boolean => done > 0 && done % RANGES_PER_TURN === 0
 
 /** Where the leaders and copies of a range are, as addresses that can be asked. */
 export interface RangePlaces {
@@ -146,7 +151,7 @@ export class RangeLoads {
   async refresh(ranges: readonly RangeDescriptor[], signal: AbortSignal): Promise<void> {
     const { places, wallMs } = this.#options
     const pooled = ranges.filter((range) => range.pool !== undefined && rangeIsOpen(range))
-    const chosen = placesWithin(pooled, places, POOLED_SHARDS_MAX)
+    const chosen = await placesWithin(pooled, places, POOLED_SHARDS_MAX)
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (!signal.aborted) for (const [range, at] of chosen) this.#notePooled(range, at, heard, askedWallMs)
@@ -170,13 +175,13 @@ export class RangeLoads {
     const all = ranges()
     const hasChanged = all !== this.#seen?.all
     const open = (hasChanged ? undefined : this.#seen?.open) ?? all.filter(rangeIsOpen)
-    const next = placesWithin(after(open, this.#cursor), places)
+    const next = await placesWithin(after(open, this.#cursor), places)
     this.#cursor = [...next.keys()].at(-1)?.rangeId ?? this.#cursor
     // A takeover may be waiting for these.
     const unfinished = after(open, this.#unfinishedCursor).filter(
       (range) => !next.has(range) && range.standbys.some((region) => this.isUnfinished(range.rangeId, region, range)),
     )
-    const urgent = placesWithin(unfinished, places)
+    const urgent = await placesWithin(unfinished, places)
     this.#unfinishedCursor = [...urgent.keys()].at(-1)?.rangeId
     // Otherwise the lag of a standby would count from a round long before the owner's last write, or not be known at all.
     const late = new Set(lateRegions?.())
@@ -185,13 +190,14 @@ export class RangeLoads {
       ({ rangeId, owner, generation }) => late.has(owner) || this.#freshness.get(rangeId)?.generation !== generation,
     )
     this.#unasked = new Set(rest.map(({ owner }) => owner)).difference(late)
-    const chosen = new Map([...next, ...urgent, ...placesWithin(due, places, POOLED_SHARDS_MAX)])
+    const chosen = new Map([...next, ...urgent, ...(await placesWithin(due, places, POOLED_SHARDS_MAX))])
     const askedWallMs = wallMs?.()
     const heard = await this.#hear([...chosen.values()], signal)
     if (signal.aborted) return
     if (hasChanged) this.#keepOnly(open)
     this.#seen = { all, open }
-    for (const [range, at] of chosen) {
+    for (const [done, [range, at]] of [...chosen].entries()) {
+      if (isTurnOver(done)) await turn()
       const before = this.#samples.get(range.rangeId)
       const finished = finishedCopies(at, heard, this.#finished.get(range.rangeId), before?.commits)
       // The owner keeps its data when it becomes a standby.
@@ -254,14 +260,15 @@ function after(ranges: readonly RangeDescriptor[], id: RangeId | undefined): Ran
 }
 
 /** The first of these ranges that fit into a round. */
-function placesWithin(
+async function placesWithin(
   ranges: readonly RangeDescriptor[],
   places: RangeLoadsOptions['places'],
   shardsMax = ROUND_SHARDS_MAX,
-): Map<RangeDescriptor, RangePlaces> {
+): Promise<Map<RangeDescriptor, RangePlaces>> {
   const chosen = new Map<RangeDescriptor, RangePlaces>()
   let shards = 0
-  for (const range of ranges) {
+  for (const [done, range] of ranges.entries()) {
+    if (isTurnOver(done)) await turn()
     const at = places(range)
     if (at === undefined) continue
     if (shards > 0 && shards + at.shards.length > shardsMax) break
