@@ -67,7 +67,7 @@ describe('databases in the topology', () => {
     const ours = wantedCertificates(topology).filter(({ region, work }) => region === 'eu' && work !== undefined)
     expect(ours.map(({ name, role }) => `${name} ${role}`)).toEqual(['eu-shop-agent node', 'eu-shop-proxy client'])
     expect(renderDeployment(topology, 'systemd').get('us/h3/meridian-us-shop-agent.service')).toContain(
-      'main.mjs postgres agent --config /etc/meridian/us/h3/meridian.yaml --id us-shop-agent --data ',
+      '--v8-pool-size=0 /usr/lib/meridian/program/dist/main.mjs postgres agent --config /etc/meridian/us/h3/meridian.yaml --id us-shop-agent --data ',
     )
     const { services } = parse(renderDeployment(topology, 'compose').get('eu/compose.yaml') ?? '')
     const mount = '/etc/meridian/postgres/shop:/etc/meridian/postgres/shop:ro'

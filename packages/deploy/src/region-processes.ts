@@ -35,6 +35,11 @@ export interface RegionProcessesOptions {
 const ETCD_STOP_TIMEOUT_MS = 8_000
 /** A server drains its requests, a node closes its storage. */
 const DRAIN_TIMEOUT_MS = 10_000
+/**
+ * Makes Node choose the number of V8's helper threads by the number of cores, instead of starting four. On two busy cores,
+ * four take most of a process's CPU time during a garbage collection, and the event loop then stands for seconds.
+ */
+const THREADS_AS_CORES = '--v8-pool-size=0'
 
 export const logFolder = (dataDir: string): string => join(dataDir, 'logs')
 
@@ -74,7 +79,9 @@ export function regionProcesses(options: RegionProcessesOptions): ProcessSpec[] 
   const ours =
     (kind: 'server' | 'node' | 'postgres agent' | 'postgres proxy', stageEnough: number) =>
     (place: { readonly id: string; readonly listen: string; readonly metrics?: string | undefined }) => {
+      const renewsLeases = kind === 'server' || kind === 'postgres agent'
       const args = [
+        ...(renewsLeases ? [THREADS_AS_CORES] : []),
         binaries.main,
         ...kind.split(' '),
         '--config',
@@ -94,7 +101,7 @@ export function regionProcesses(options: RegionProcessesOptions): ProcessSpec[] 
         // A proxy itself waits that long for transactions, and a server twice as long for thousands of nodes to leave.
         stopTimeoutMs: (kind === 'server' ? 3 : kind === 'postgres proxy' ? 2 : 1) * DRAIN_TIMEOUT_MS,
         finalExits: [CONFIG_ERROR_EXIT],
-        hasSpare: options.hasSpares === true && (kind === 'server' || kind === 'postgres agent'),
+        hasSpare: options.hasSpares === true && renewsLeases,
       })
     }
   return [
