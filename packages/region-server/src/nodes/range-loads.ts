@@ -1,4 +1,3 @@
-import { setImmediate as turn } from 'node:timers/promises'
 import type { RangeLoad } from '@meridian/global'
 import { withTimeLimit } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
@@ -6,6 +5,7 @@ import type { GlobalRowsPosition } from '@meridian/protocol'
 import { isMeridianError, rangeIsOpen } from '@meridian/topology'
 import type { Generation, InPool, RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
 import { finishedCopies } from '../finished-copies.ts'
+import { beginsTurn, giveWay } from '../in-turns.ts'
 import type { RegionSight } from '../region-sights.ts'
 import { conditionsOf, NOT_ASKED } from './copy-troubles.ts'
 import type { Condition, Trouble } from './copy-troubles.ts'
@@ -31,10 +31,6 @@ const ASK_MS_MAX = 2000
 const PART_MS = 200
 /** Older results are not reported, ms. */
 const LOAD_AGE_MS_MAX = 120_000
-/** A round over 10,000 ranges takes half a second of CPU time. Renewals of leases run after each so many. */
-const RANGES_PER_TURN = 256
-
-const isTurnOver = (done: number): boolean => done > 0 && done % RANGES_PER_TURN === 0
 
 /** Where the leaders and copies of a range are, as addresses that can be asked. */
 export interface RangePlaces {
@@ -196,8 +192,9 @@ export class RangeLoads {
     if (signal.aborted) return
     if (hasChanged) this.#keepOnly(open)
     this.#seen = { all, open }
-    for (const [done, [range, at]] of [...chosen].entries()) {
-      if (isTurnOver(done)) await turn()
+    const polled = [...chosen]
+    for (const [done, [range, at]] of polled.entries()) {
+      if (beginsTurn(done)) await giveWay(polled)
       const before = this.#samples.get(range.rangeId)
       const finished = finishedCopies(at, heard, this.#finished.get(range.rangeId), before?.commits)
       // The owner keeps its data when it becomes a standby.
@@ -268,7 +265,7 @@ async function placesWithin(
   const chosen = new Map<RangeDescriptor, RangePlaces>()
   let shards = 0
   for (const [done, range] of ranges.entries()) {
-    if (isTurnOver(done)) await turn()
+    if (beginsTurn(done)) await giveWay(ranges)
     const at = places(range)
     if (at === undefined) continue
     if (shards > 0 && shards + at.shards.length > shardsMax) break

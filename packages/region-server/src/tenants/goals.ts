@@ -16,7 +16,7 @@ import {
   text,
 } from '@meridian/topology'
 import type { Key, KeyRange, KeyType, OperationId } from '@meridian/topology'
-import { flatMapInTurns } from './in-turns.ts'
+import { flatMapInTurns } from '../in-turns.ts'
 import type { Placement } from './placement.ts'
 
 interface StoredGoal {

@@ -18,7 +18,7 @@ import type { InPool, Key, KeyRange, KeyspaceName, OperationId, RangeDescriptor,
 import type { ServerParts } from '../server-parts.ts'
 import { goalOf } from './goals.ts'
 import type { Goal } from './goals.ts'
-import { flatMapInTurns } from './in-turns.ts'
+import { flatMapInTurns } from '../in-turns.ts'
 import type { TenantKeyspace } from './keyspace.ts'
 import { isWithin, withRuns } from './next-step.ts'
 import { placementOf, placer, regionsOf, sameList, samePlacement, standbysUnder } from './placement.ts'
