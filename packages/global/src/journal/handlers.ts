@@ -50,6 +50,8 @@ export function journalHandlers(
 export function runningMerge({ globalView }: JournalParts, id: string): Operation | undefined {
   // A transfer or takeover of the range gives its own id to a merge that is not finished.
   if (globalView.journal.has(operationId(id))) return undefined
+  // A command asks for its job several times a second, which must not cost a pass over all ranges.
+  if (globalView.jobs.has(operationId(id))) return undefined
   return runningMerges(globalView.ranges.list()).find(({ operation }) => operation === id)
 }
 
