@@ -163,7 +163,7 @@ async function measureOneDown(
   const voter = world.regions.find(({ id }) => id === nearest)?.globalEtcd?.processName
   if (voter === undefined) throw new Error(`assertion: no voter in ${nearest}`)
   await rig.moveLeaders(leader, signal)
-  progress(`killing the voter of ${nearest}, the nearest to the leader in ${leader}`)
+  progress(`killing the voter of ${nearest}, the nearest to the leader in ${leader}; its exit below is intended`)
   await world.kill(voter)
   try {
     const names = ['put direct', 'put proxied', 'put raw', 'assign']
