@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { encodeRegionLease, renewed } from '../region-lease/region-lease.ts'
 import { MovePace } from './move-pace.ts'
 
-const withoutLeases = () => new MovePace({ regions: new Map(), record: () => undefined })
+const withoutLeases = (size = 0) => new MovePace({ regions: new Map(), record: () => undefined, ranges: { size } })
 const allowances = (pace: MovePace, ...timesMs: number[]) => timesMs.map((ms) => pace.allowance(ms))
 
 it('takes no notice of distance', () => {
@@ -17,6 +17,15 @@ it('rests for as long as a response was late, goes on at half the pace, and reco
   pace.took('agent', 80)
   pace.took('agent', 900)
   expect(allowances(pace, 0, 819, 820, 2000, 3000, 4000, 5000)).toEqual([0, 0, 56, 72, 88, 104, 112])
+})
+
+it.each([
+  [100, [112, 112, 112]],
+  [10_000, [0, 0, 56]],
+])('weighs a delay of 200 ms by a map of %i ranges', (size, expected) => {
+  const pace = withoutLeases(size)
+  pace.delayed(200)
+  expect(allowances(pace, 0, 599, 600)).toEqual(expected)
 })
 
 it('makes progress on a cluster that is always late', () => {
@@ -34,7 +43,7 @@ it.each([
 ])('stops while a renewal is overdue, until the lease %s', (_what, renewals, atMs) => {
   const value = encodeRegionLease(renewed(undefined, { leaseMs: 9000, knownForMs: Infinity }, true))
   const lease = { key: 'lease', value, modRevision: 1n }
-  const pace = new MovePace({ regions: new Map([['eu', {}]]), record: () => lease })
+  const pace = new MovePace({ regions: new Map([['eu', {}]]), record: () => lease, ranges: { size: 0 } })
   expect(allowances(pace, 0, 2500, 3600, 4300, 5400)).toEqual([112, 112, 0, 0, 0])
   lease.modRevision += renewals
   expect(pace.allowance(atMs + 1000)).toBe(28)

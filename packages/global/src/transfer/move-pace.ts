@@ -16,6 +16,12 @@ export const UNPACED_MAX = 16
 export const BATCH = { least: 28, most: 112, growth: 16 }
 /** The renewal of an election waits 1.25 s for its response by default, so the move gives way well before that. */
 const DELAY_MS_MAX = 500
+/**
+ * A delay counts twice with this many ranges in the map, three times with twice as many, and so on. A garbage collection
+ * and each pass over the map take longer as the map grows. With 10,000 ranges, a shortage of CPU time that delays a request
+ * by 200 ms stretches them to more than a second.
+ */
+const RANGES_PER_WEIGHT = 5000
 /** Distance explains at most this much of a duration, even if no faster one has been seen. */
 const DISTANCE_MS_MAX = 1000
 const REST_MS_MAX = 5000
@@ -23,6 +29,8 @@ const REST_MS_MAX = 5000
 const PERIOD_MS = 1000
 /** A region renews its lease at least this often in the length of a lease. */
 const RENEWALS_PER_LEASE = 3
+
+type PacedView = Pick<GlobalView, 'regions' | 'record' | 'ranges'>
 
 interface Renewal {
   readonly modRevision: Revision
@@ -35,15 +43,15 @@ interface Renewal {
 export class MovePace {
   /** How many ranges may take a step at a time while the move does not rest. */
   batch: number = BATCH.most
-  readonly #view: Pick<GlobalView, 'regions' | 'record'>
+  readonly #view: PacedView
   readonly #fastestMs = new Map<string, number>()
   readonly #renewals = new Map<RegionId, Renewal>()
-  /** The longest delay of this period. */
+  /** The longest delay of this period, weighted by the size of the map. */
   #delayMs = 0
   #periodEndMs = -Infinity
   #restEndMs: number | undefined
 
-  constructor(view: Pick<GlobalView, 'regions' | 'record'>) {
+  constructor(view: PacedView) {
     this.#view = view
   }
 
@@ -56,13 +64,14 @@ export class MovePace {
 
   /** Notes that something, such as a timer, was this late. */
   delayed(ms: number): void {
-    this.#delayMs = Math.max(this.#delayMs, ms)
+    const weight = 1 + this.#view.ranges.size / RANGES_PER_WEIGHT
+    this.#delayMs = Math.max(this.#delayMs, ms * weight)
   }
 
   /** How many ranges may take a step now: `batch`, or 0 during a rest and while a region's renewal is overdue. */
   allowance(nowMs: number): number {
     const overdueMs = this.#overdueMs(nowMs)
-    this.delayed(overdueMs)
+    this.#delayMs = Math.max(this.#delayMs, overdueMs)
     if (this.#restEndMs !== undefined) {
       if (nowMs >= this.#restEndMs) this.#beginPeriod(nowMs)
     } else if (nowMs >= this.#periodEndMs) {
