@@ -132,3 +132,24 @@ it.skipIf(skipped).each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
     expect(await write(app, 1)).toBe('RANGE_FROZEN')
   },
 )
+
+it.skipIf(skipped)(`an upgrade between two heartbeats puts no copy in doubt${skipped}`, async () => {
+  const previous = await packageOf(RELEASE_0_6)
+  await using server = await startPostgres()
+  const database = await server.createDatabase('shop', 'create table notes (tenant int primary key)')
+  const agent = await database.connect()
+  const tables = present.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] })
+  const isInDoubt = () => present.value(agent, `select meridian.look_for_changes() ? 'doubt'`)
+  await previous.install(agent, tables, { keyType: 'bigint' })
+  await isInDoubt()
+
+  await present.install(agent, tables, { keyType: 'bigint' })
+  expect(await isInDoubt()).toBe(false)
+
+  // A later `install` is no upgrade, and must not hide a change by hand.
+  await (
+    await database.session('postgres')
+  ).query('alter table notes disable trigger all; alter table notes enable trigger all')
+  await present.install(agent, tables, { keyType: 'bigint' })
+  expect(await isInDoubt()).toBe(true)
+})

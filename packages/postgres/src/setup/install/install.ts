@@ -106,9 +106,12 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     ...file.shared.map((table) => `(${quoteText(quoteTable(table))}, null)`),
   ]
   const texts = (all: readonly string[]): string => `unnest(array[${all.map(quoteText).join(', ')}]::text[])`
+  // An upgrade changes triggers. Otherwise the next check of the tables could put the copies in doubt for that, and the agents
+  // of the previous release can no longer connect to compare them.
+  const forgetTableStates = before?.isOutdated ? 'delete from meridian.seen;\n' : ''
   steps.push({
     title: 'record the tables',
-    sql: `delete from meridian.listed_table;
+    sql: `${forgetTableStates}delete from meridian.listed_table;
 insert into meridian.listed_table values ${listed.join(', ')};
 delete from meridian.local_table;
 insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;
