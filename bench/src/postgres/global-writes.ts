@@ -35,7 +35,8 @@ export async function runGlobalWrites(options: ShopOptions): Promise<SpeedLine[]
 
   const [near, far] = [await pooled(home), await pooled(away)]
   // Without a session, global writes would stop waiting for the third region at some point during the measurement.
-  await shop.connect(shop.third, { applicationName: 'application' })
+  const third = await shop.connect(shop.third)
+  await third.query(`set application_name = 'application'`)
   let [people, unread] = [0, 0]
   const signUp = (writer: Database, tenant: number) => async (): Promise<void> => {
     await writer.query(`insert into public.people values (${++people}) /* meridian.key=${tenant} */`)
