@@ -147,7 +147,7 @@ export class SessionMeter {
     if (this.#waiting !== 'proxy' || this.#globalAt !== undefined || !(isSwitch || isReturn)) return
     const ms = this.#lap()
     const leavingMs = hasRead ? Math.min(ms, from.distanceMs) : 0
-    const comingMs = hasRestored && ms - leavingMs >= to.distanceMs ? to.distanceMs : 0
+    const comingMs = hasRestored ? Math.min(ms - leavingMs, to.distanceMs) : 0
     // Leaving is charged to the previous transaction, and arriving to the next. The remaining time counts as a hold.
     const before = new Waits()
     if (this.#wasReroutedHome) before.waitedMs = before.globalMs = isReturn ? leavingMs + comingMs : leavingMs
@@ -155,8 +155,8 @@ export class SessionMeter {
     // A tenant that was only named at the login has not brought the session there.
     const leaver = this.#lastOwner === undefined ? undefined : this.#lastTenant
     if (hasRead || before.waitedMs > 0) this.#meter.count(leaver, this.#lastOwner ?? from.region, before)
-    if (!isReturn && comingMs > 0) addSwitch(this.#waits, comingMs)
-    this.#hold(ms - comingMs - leavingMs)
+    if (hasRestored && !isReturn) addSwitch(this.#waits, comingMs)
+    this.#hold(ms - leavingMs - comingMs)
     this.#wasReroutedHome = false
   }
 
