@@ -2024,7 +2024,7 @@ declare
   doubt jsonb;
 begin
   -- An upgrade and uninstall change the triggers.
-  if not exists (select from meridian.installation where complete and version >= 5) then
+  if not exists (select from meridian.installation where complete and version >= 6) then
     delete from meridian.seen;
     return '{}';
   end if;

@@ -28,7 +28,7 @@ export interface Release {
  * - Format 6: the global tier records which synchronous standby is in step, and only that one takes over by itself; a region's
  *   lease may have planned stops, and a range without a standby an endless lease.
  */
-export const RELEASE: Release = { version: '0.7.0', format: 6, oldestFormat: 1 }
+export const RELEASE: Release = { version: '0.8.0', format: 6, oldestFormat: 1 }
 
 /** The cluster version from which on a shard can be cut in two, and two can be merged. */
 export const CUT_SHARDS_VERSION = 3

@@ -14,7 +14,7 @@ import type { Tables } from '../db/tables-file.ts'
 // compared between regions, and local tables are left alone.
 
 /** Version of the schema `meridian`. `install` upgrades earlier ones. */
-export const SCHEMA_VERSION = 5
+export const SCHEMA_VERSION = 6
 /** The first schema version with local tables, a custom tenant setting, and subscriptions that several ranges share. */
 const SHARED_STREAMS_SCHEMA = 3
 
