@@ -155,6 +155,10 @@ export const workloadSpec = mapping({
     .enum(['registers', 'postgres', 'command', 'auto'])
     .default('registers')
     .describe('auto: postgres on a cluster with PostgreSQL, else registers.'),
+  writes: z
+    .enum(['transfers', 'all'])
+    .optional()
+    .describe('On PostgreSQL. transfers: between accounts of one tenant, the default. all: every kind of write.'),
   rate: z.number().min(1).max(RATE_MAX).default(27).describe('Writes per second, of all clients together.'),
   from: z
     .union([z.literal('all'), z.array(regionOr(['$region'])).min(1)], { error: 'write all, or a list of regions' })
