@@ -25,6 +25,49 @@ describe('a copy that differs', () => {
     await regions.settled()
   })
 
+  it('because a second reader has consumed its slot takes over, and the skipped commits are listed', async () => {
+    await using regions = await startNotes(servers.slice(0, 2))
+    const { us, eu } = regions
+    await regions.until('the steady stream has the copy', () => us.agent.status().streams === 1)
+    // No mark is sent from here on, so none can show the holes.
+    await us.stopAgent('planned')
+    const consume = `select pg_replication_slot_advance(slot_name, pg_current_wal_flush_lsn())
+      from pg_replication_slots where database = current_database() and slot_name !~ 'spare'`
+    const insert = (id: number) => us.sql('insert into notes values (1, $1)', [id])
+    const [{ name }] = await eu.sql('select name from meridian.stream')
+    await regions.confirmed(us)
+    await eu.stopAgent()
+    const skip = async (...ids: number[]) => {
+      await eu.sql(`alter subscription ${name} disable`)
+      await regions.until('the slot is free', () => us.sql(consume), ['55006'])
+      for (const id of ids) await insert(id)
+      await us.sql(consume)
+      await eu.sql(`alter subscription ${name} enable`)
+    }
+    await skip(2, 3)
+    for (const id of [4, 5]) await insert(id)
+    await regions.has(eu, [1, 4, 5])
+    await skip(6)
+    await insert(7)
+    await regions.has(eu, [1, 4, 5, 7])
+    regions.cutOff('us', true)
+    await insert(8)
+    await eu.startAgent()
+    await us.startAgent()
+    await regions.failOver('us')
+    await regions.write(eu, 9, [])
+    regions.cutOff('us', false)
+    const lost = await regions.lost()
+    expect(lost.map(({ document }) => document.changes.map((change) => change.new.id).join())).toEqual([
+      '2',
+      '3',
+      '6',
+      '8',
+    ])
+    await regions.has(us, [1, 4, 5, 7, 9])
+    await regions.settled()
+  })
+
   it('stops a transfer before any write waits', async () => {
     await using regions = await startNotes(servers.slice(0, 2), { agent: () => ({ limits: { idleMs: 1e6 } }) })
     const { us, eu } = regions

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { KeyRange, NodeId } from '@meridian/topology'
 import { within } from '../db/key-sets.ts'
 import { idOfStream, steadyPublication } from './names.ts'
@@ -86,8 +87,13 @@ export const isPublished = ({ publications }: Overview, publication: string): bo
 export const usableSlot = (state: Overview, name: string | undefined): Slot | undefined =>
   state.slots.find((slot) => slot.name === name && !slot.lost)
 
-/** A slot that has every commit after this position of the database's own writes. */
-export function slotReaching(state: Overview, { lsn = 0, boot }: Position): Slot | undefined {
+/** The LSN from which on a copy at this position may lack commits. */
+export const firstMissingLsn = ({ lsn = 0, restarts }: Pick<Position, 'lsn' | 'restarts'>): number =>
+  restarts?.[0]?.fromLsn ?? lsn
+
+/** A slot that has every commit of the database's own writes that a copy at this position may lack. */
+export function slotReaching(state: Overview, position: Position): Slot | undefined {
+  const [lsn, { boot }] = [firstMissingLsn(position), position]
   if ((state.boots.find(({ id }) => id === boot)?.system ?? state.system) !== state.system) return undefined
   const own = [...(state.spare ? [state.spare] : []), ...state.slots.filter(({ name }) => name.startsWith('meridian_'))]
   return own.find(({ lost, confirmed }) => !lost && confirmed !== null && confirmed <= lsn)
@@ -147,6 +153,7 @@ export function isSamePosition(a: Position | undefined, b: Position | undefined)
   // `term` is the id of an ownership, and a `doubted` copy may lack some of its commits.
   if (a === undefined || b === undefined || a.term !== b.term || a.doubted || b.doubted) return false
   if (a.barrier !== undefined && a.barrier === b.barrier) return true
+  if (!isDeepStrictEqual(a.restarts, b.restarts)) return false
   // After a restore or a promotion, a server uses the same LSNs again for other commits.
   return a.lsn !== undefined && a.lsn === b.lsn && (!a.boot || !b.boot || a.boot === b.boot)
 }

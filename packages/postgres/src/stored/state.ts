@@ -34,10 +34,20 @@ export interface Position {
   readonly slot?: string | undefined
   /** The copy may lack earlier commits. */
   readonly doubted?: boolean | undefined
+  /** Set if the apply worker has restarted since the mark `n`. The copy lacks any commits that these restarts skipped. */
+  readonly restarts?: readonly WorkerRestart[] | undefined
   /** The copy's rows were found to differ from the owner's. */
   readonly differs?: boolean | undefined
   /** At the barrier of a transfer: the global rows that the owner had. */
   readonly home?: HomeProgress | undefined
+}
+
+/** A restart of an apply worker. The subscription has applied no commit between these two, usually because there is none. */
+export interface WorkerRestart {
+  /** The end of the last commit that was applied before the restart. */
+  readonly fromLsn: number
+  /** The end of the first commit that was applied after it. */
+  readonly toLsn: number
 }
 
 /** An upper bound on how far a database has replicated the global rows, which have no tenant and are written by the home. */

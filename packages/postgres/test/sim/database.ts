@@ -15,6 +15,7 @@ import type {
   Stream,
   Subscription as SubscriptionState,
   Successor,
+  WorkerRestart,
   Writer,
 } from '../../src/stored/state.ts'
 import type { News } from '../../src/streams/news.ts'
@@ -79,6 +80,8 @@ export interface Subscription {
    * The progress of the replication origin: the source's LSN after the last applied commit, or after the initial copy.
    */
   origin?: number
+  /** The restarts of the apply worker since the last mark. */
+  restarts?: readonly WorkerRestart[]
   mark?: MarkRow
 }
 
@@ -162,7 +165,7 @@ export class Database {
   /** The databases that this one cannot connect to. */
   readonly severed = new Set<Database>()
   /** The running apply workers, by subscription. The time at which a worker connected serves as its `pid`. */
-  readonly workers = new Map<string, { readonly pid: number; waitsSinceMs?: number | undefined }>()
+  readonly workers = new Map<string, { readonly pid: number; hasApplied?: true; waitsSinceMs?: number | undefined }>()
   readonly activeSlots = new Set<string>()
   readonly transactions = new Set<Transaction>()
   /**

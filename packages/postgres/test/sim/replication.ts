@@ -65,6 +65,11 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
     db.commit({ inserted, deleted, isEcho: true })
     world.ledger.checkDeleted(db, deleted)
   }
+  const [worker, fromLsn] = [db.workers.get(stream.name), subscription.origin]
+  if (commit.mark && subscription.mark?.n === commit.mark.n) subscription.restarts = []
+  else if (worker && !worker.hasApplied && fromLsn !== undefined)
+    subscription.restarts = [...(subscription.restarts ?? []), { fromLsn, toLsn: end }]
+  if (worker) worker.hasApplied = true
   subscription.origin = end
   return true
 }

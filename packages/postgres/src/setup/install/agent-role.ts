@@ -2,6 +2,7 @@ import { RESERVED_ROLE } from '../../db/connection-slots.ts'
 import type { Provider } from '../../db/providers.ts'
 import { quoteName } from '../../db/quoting.ts'
 import { grantOriginsSql } from '../../stored/own-writes.ts'
+import { MAY_READ_ORIGIN, ORIGIN_PROGRESS } from '../../stored/sql/worker-restart-sql.ts'
 
 // The privileges of the agent, the process that manages one database and its logical replication. `meridian postgres check`
 // tests them and prints the missing grants. A provider is a managed service such as Amazon RDS.
@@ -15,13 +16,6 @@ export interface Right {
   readonly trial?: string
   /** Set if the administrator of a managed service cannot grant the privilege: what it allows, as a phrase after "may not". */
   readonly reserved?: string
-}
-
-const ORIGIN_PROGRESS = 'pg_catalog.pg_replication_origin_progress(text, boolean)'
-/** SQL conditions for the two ways to read a replication origin's progress. The agent needs one of them. */
-export const MAY_READ_ORIGIN = {
-  progress: `has_function_privilege('${ORIGIN_PROGRESS}', 'execute')`,
-  status: `has_function_privilege('pg_show_replication_origin_status()', 'execute')`,
 }
 
 /** What the agent's role needs besides the rights of the tables' owner. */

@@ -7,6 +7,7 @@ import { STREAM_NAME_PATTERN } from '../names.ts'
 import { changedTenantSql } from './changed-tenant-sql.ts'
 import { BY_INDEX } from './copy-sql.ts'
 import { replicaWriteSql } from './replica-write-sql.ts'
+import { NOTE_RESTART, WORKER_RESTART_SQL } from './worker-restart-sql.ts'
 
 // The guard is a pair of replica triggers on each replicated table. It applies a tenant's rows only from the one
 // subscription (stream) that `meridian.copy` names for the tenant. Example: after a failover, the former owner comes back
@@ -22,7 +23,7 @@ export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hasht
  * The guard's functions. Sessions in replica mode that are not Meridian's workers get the ordinary ownership check, the
  * fence.
  */
-export const guardSql = (type: KeyType): string => `
+export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}
 -- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.
 create or replace function meridian.own_stream() returns text language plpgsql as $$
 begin
@@ -39,6 +40,7 @@ declare
   key bytea := ${keySql(type, 'tenant')};
   is_own boolean;
 begin
+  ${NOTE_RESTART}
   select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
   return is_own is true;
 end $$;

@@ -1,6 +1,7 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
 import { UNREAD_KEY } from './unread-sql.ts'
+import { FORGET_RESTARTS, NOTE_RESTART } from './worker-restart-sql.ts'
 
 // The replica triggers with which an apply worker follows changes of ownership, even while no agent (the process that manages
 // the database) runs. Example: a range of tenants moves from us-east to eu-west, and ap-south replicates it. If ap-south
@@ -55,7 +56,8 @@ declare
 begin
   return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
     when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier'
-      or at -> 'lsn' = base -> 'lsn' and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
+      or at -> 'lsn' = base -> 'lsn' and at -> 'restarts' is not distinct from base -> 'restarts'
+        and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
     when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
 end $$;
 
@@ -169,9 +171,11 @@ declare
   stream jsonb := (select document from meridian.stream where name = own);
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+  is_next boolean;
   unread text := new.mark -> 'echoes' ->> '${UNREAD_KEY}';
 begin
   if stream is null then return null; end if;
+  if not new.mark ? 'n' then ${NOTE_RESTART} end if;
   if new.news ? 'receipt' then
     insert into meridian.proof as p (id, receipt) values (split_part(own, '_', 2), (new.news ->> 'receipt')::numeric)
       on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
@@ -190,8 +194,14 @@ begin
     insert into meridian.mark select (m).*;
   end if;
   -- If the stream has skipped a mark, the trigger after_hole has cancelled the update, and the news must not be applied.
-  has_news := found and has_news;
-  if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
+  is_next := found;
+  has_news := is_next and has_news;
+  if is_next then
+    ${FORGET_RESTARTS}
+  else
+    ${NOTE_RESTART}
+  end if;
+  if is_next and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
   end if;

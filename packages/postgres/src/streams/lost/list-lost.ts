@@ -9,6 +9,7 @@ import { durably } from '../../stored/durably.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { newId } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
+import { firstMissingLsn } from '../../stored/state-queries.ts'
 import type { Copy } from '../../stored/state.ts'
 import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from '../steps/context.ts'
@@ -19,6 +20,8 @@ import type { Change } from './changes.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 import { scriptOf } from './script.ts'
+import { lossTest } from './skipped.ts'
+import type { Applied } from './skipped.ts'
 
 // Prevents a takeover (region failover) from losing acknowledged transactions silently.
 //
@@ -70,9 +73,9 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
   const parts = lists
     .flatMap((list) => (list.from ? [{ ...keysOf(list.copy), ...list.from, list }] : []))
     .toSorted(byStart)
-  const [earliest] = parts.toSorted((a, b) => a.lsn - b.lsn)
+  const [earliest] = parts.toSorted((a, b) => firstMissingLsn(a) - firstMissingLsn(b))
   const slot = `meridian_list_${newId()}`
-  if (earliest !== undefined) await copySlot(db, slot, earliest)
+  if (earliest !== undefined) await copySlot(db, slot, { slot: earliest.slot, lsn: firstMissingLsn(earliest) })
   const withLosses = new Set<List>()
   let entries = 0
   const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
@@ -121,10 +124,8 @@ export function listed({ copy, successor, unchanged, gap }: List, hasLost: boole
     : { ...still, state: 'sealed', position: unchanged }
 }
 
-/** A key range whose transactions are lost from this LSN on. */
-interface Part extends KeyRange {
-  readonly lsn: number
-}
+/** A key range, and how much of its transactions the new owner has applied. */
+type Part = KeyRange & Applied
 
 /**
  * Decodes the transactions that changed rows of these parts, in commit order. Call it in a transaction. Each document
@@ -138,6 +139,7 @@ export async function* decode<P extends Part>(
 ): AsyncGenerator<Entry & { readonly part: P }> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
+  const isLost = await lossTest(db, slot, parts)
   const relations = new Map<number, Relation>()
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
   const found = new Map<P, Map<number, Change>>()
@@ -153,8 +155,7 @@ export async function* decode<P extends Part>(
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         for (const part of partsOf(change, keyType, parts)) {
-          // The new owner of this part has received the transaction.
-          if (head.commitLsn < part.lsn) continue
+          if (!isLost(part, head.commitLsn)) continue
           getOrInsert(found, part, () => new Map()).set(place, change)
           // Count twice, because the change's SQL statement is about as long as its JSON.
           chars += 2 * JSON.stringify(change).length

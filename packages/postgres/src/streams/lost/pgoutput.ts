@@ -24,7 +24,8 @@ export type Message =
   | { readonly kind: 'begin'; readonly commitLsn: number; readonly committedMs: number; readonly xid: number }
   | { readonly kind: 'relation'; readonly relation: Relation }
   | RowMessage
-  | { readonly kind: 'commit' | 'other' }
+  | { readonly kind: 'commit'; readonly commitLsn: number; readonly endLsn: number }
+  | { readonly kind: 'other' }
 
 const POSTGRES_EPOCH_MS = Date.UTC(2000, 0, 1)
 const ROW_KINDS = { I: 'insert', U: 'update', D: 'delete' } as const
@@ -50,7 +51,8 @@ export function parseMessage(bytes: Buffer): Message {
     case 'B':
       return { kind: 'begin', commitLsn: int64(), committedMs: POSTGRES_EPOCH_MS + int64() / 1000, xid: int32() }
     case 'C':
-      return { kind: 'commit' }
+      skip(1) // The flags.
+      return { kind: 'commit', commitLsn: int64(), endLsn: int64() }
     case 'R': {
       const head = { oid: int32(), schema: name(), name: name() }
       skip(1) // The replica identity setting.

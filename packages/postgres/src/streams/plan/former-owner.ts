@@ -91,7 +91,7 @@ function lossOf(facts: Facts, ownership: Ownership, successor: Ownership): Loss 
     const own = usableSlot(facts.local, at.slot)
     const from =
       slot && at.lsn !== undefined
-        ? { slot: slot.name, lsn: at.lsn }
+        ? { slot: slot.name, lsn: at.lsn, ...(at.restarts && { restarts: at.restarts }) }
         : own && { slot: own.name, lsn: Math.max(at.lsn ?? 0, own.confirmed ?? 0) }
     return from === undefined ? { from, unchanged: undefined, gap: NO_SLOT } : { from, unchanged, gap }
   }

@@ -1,7 +1,14 @@
 import { EVERY_KEY } from '@meridian/topology'
 import type { KeyRange, NodeId, ShardId } from '@meridian/topology'
 import { clip, holds, overlapping, within } from '../../db/key-sets.ts'
-import { isBefore, isOwnership, isSamePosition, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
+import {
+  firstMissingLsn,
+  isBefore,
+  isOwnership,
+  isSamePosition,
+  positionOf,
+  hasInItsPast,
+} from '../../stored/state-queries.ts'
 import type { Copy, Position, Ownership, Successor, VoidCopy } from '../../stored/state.ts'
 import { heldAssignments } from './restored.ts'
 import { peerState, ownershipsIn, reachable } from './step.ts'
@@ -78,7 +85,8 @@ export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange
  * transactions, a copy has commits beyond its last heartbeat. So the LSNs are compared too.
  */
 export const fallsShort = (a: Position, b: Position): boolean =>
-  isBefore(a, b) || (a.term === b.term && !isSamePosition(a, b) && (a.lsn ?? Infinity) < (b.lsn ?? 0))
+  isBefore(a, b) ||
+  (a.term === b.term && !isSamePosition(a, b) && a.lsn !== undefined && firstMissingLsn(a) < (b.lsn ?? 0))
 
 /** Whether a copy's history proves that it has every write of an earlier owner up to `position`. */
 export function includes({ history }: Pick<Ownership, 'history'>, position: Position): boolean {

@@ -2,7 +2,15 @@ import type { NodeId } from '@meridian/topology'
 import { common, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { isReadBy, isStreamName, parseCopySlotName } from '../../stored/names.ts'
-import { filterFor, hasAgent, markOf, steadyFrom, streamOf, usableSlot } from '../../stored/state-queries.ts'
+import {
+  filterFor,
+  firstMissingLsn,
+  hasAgent,
+  markOf,
+  steadyFrom,
+  streamOf,
+  usableSlot,
+} from '../../stored/state-queries.ts'
 import type { Copy, Slot, Ownership } from '../../stored/state.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
 import { STREAM_CREATION_GRACE_MS, peerState, reachable } from './step.ts'
@@ -179,7 +187,8 @@ const stoppedLsnsOf = memo(
         if (copy.state === 'void' || copy.state === 'copying') return []
         if (copy.state === 'following' && copy.stream === steady) return []
         const { node, lsn = 0 } = ownership.since
-        return [Math.max(lsn, (copy.position.node === node ? copy.position : copy.history[node])?.lsn ?? 0)]
+        const reached = copy.position.node === node ? copy.position : copy.history[node]
+        return [Math.max(lsn, firstMissingLsn(reached ?? {}))]
       }),
     )
     return [...new Set(lsns)]

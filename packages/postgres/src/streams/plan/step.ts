@@ -133,6 +133,8 @@ export interface Facts {
 export interface LostFrom {
   readonly slot: string
   readonly lsn: number
+  /** Earlier commits are lost too if one of these restarts of the new owner's apply worker has skipped them. */
+  readonly restarts?: Position['restarts']
 }
 
 /** One change that an agent can make, with its arguments. */

@@ -1,11 +1,19 @@
-import { isLockTimeout, value } from '../../db/connection.ts'
+import { isLockTimeout, rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { durably } from '../../stored/durably.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { stopSubscription } from '../../stored/remove-streams.ts'
 import { streamLock } from '../../stored/sql/guard-sql.ts'
 import { hasStream, isDoubted, markOf, positionOf, streamOf } from '../../stored/state-queries.ts'
-import type { Copy, DatabaseState, Overview, Position, StillCopy, StreamCopy } from '../../stored/state.ts'
+import type {
+  Copy,
+  DatabaseState,
+  Overview,
+  Position,
+  StillCopy,
+  StreamCopy,
+  WorkerRestart,
+} from '../../stored/state.ts'
 import { storeCopies, voided } from './copies.ts'
 import { originProgressSql } from './subscriptions.ts'
 
@@ -29,13 +37,33 @@ export async function appliedLsn(db: Database, stream: string): Promise<number |
   )
 }
 
+/** How much of its source's WAL a stream has applied. */
+export interface Progress {
+  readonly lsn: number | undefined
+  /** The restarts of the apply worker since the last mark, in the order of their LSNs. */
+  readonly restarts: readonly WorkerRestart[]
+}
+
+/** Reads the progress of a stream. Call it while the apply worker is stopped, or waits for the stream's lock. */
+export async function progressOf(db: Database, stream: string): Promise<Progress> {
+  const lsn = await appliedLsn(db, stream)
+  const restarts = await rows<WorkerRestart>(
+    db,
+    `select from_lsn::float8 as "fromLsn", coalesce(to_lsn, $2)::float8 as "toLsn" from meridian.worker_restart
+     where stream = $1 and from_lsn < $2 order by from_lsn`,
+    [stream, lsn ?? 0],
+  )
+  return { lsn, restarts }
+}
+
 /**
- * The exact position of a copy whose stream has applied up to `lsn`. It is `doubted` if the rows may lack earlier commits,
+ * The exact position of a copy whose stream has made this progress. It is `doubted` if the rows may lack earlier commits,
  * and `differs` if they were found to differ from the owner's.
  */
-export const reachedBy = (state: Overview, copy: StreamCopy, lsn: number | undefined): Position => ({
+export const reachedBy = (state: Overview, copy: StreamCopy, { lsn, restarts }: Progress): Position => ({
   ...positionOf(state, copy),
   ...(lsn !== undefined && { lsn }),
+  ...(restarts.length > 0 && { restarts }),
   ...((lsn === undefined || isDoubted(state, copy) || isUnmarkedSinceRestore(state, copy)) && { doubted: true }),
   ...(copy.unproven?.difference !== undefined && { differs: true }),
 })
@@ -75,12 +103,12 @@ export async function detach(
       await db.query(`select pg_advisory_xact_lock(${streamLock('$1')}), set_config('lock_timeout', '0', true)`, [
         stream,
       ])
-      const [state, lsn] = [await readOverview(db), await appliedLsn(db, stream)]
+      const [state, progress] = [await readOverview(db), await progressOf(db, stream)]
       const tables = streamOf(state, stream)?.tables ?? ''
       await storeCopies(
         db,
         seen,
-        some.map((copy) => next({ ...copy, tables }, reachedBy(state, copy, lsn))),
+        some.map((copy) => next({ ...copy, tables }, reachedBy(state, copy, progress))),
       )
     }
     try {

@@ -19,7 +19,7 @@ import { copiesOn } from '../plan/copy-index.ts'
 import { stillHas } from '../plan/fetch.ts'
 import type { StepContext } from './context.ts'
 import { changeCopies, storeCopies } from './copies.ts'
-import { appliedLsn, detached, givenUp, reachedBy, sealed } from './detach.ts'
+import { detached, givenUp, progressOf, reachedBy, sealed } from './detach.ts'
 import { awaitCopyStart } from './outlast.ts'
 import { narrow, publishAt } from './publications.ts'
 import { deleteRows, tableWithRows } from './purge.ts'
@@ -178,12 +178,13 @@ export async function unsubscribe(
   next: (copy: StreamCopy, at: Position) => Copy = detached,
 ): Promise<void> {
   const oid = await stopSubscription(db, name)
-  const lsn = await appliedLsn(db, name)
+  const progress = await progressOf(db, name)
   await durably(db, async () => {
-    await changeCopies(db, (state) => copiesOn(state, name).map((copy) => next(copy, reachedBy(state, copy, lsn))))
+    await changeCopies(db, (state) => copiesOn(state, name).map((copy) => next(copy, reachedBy(state, copy, progress))))
     if (oid !== undefined) await dropSubscription(db, name)
     await db.query(
-      `with marks as (delete from meridian.mark where term = $2), proofs as (delete from meridian.proof where id = $2)
+      `with marks as (delete from meridian.mark where term = $2), proofs as (delete from meridian.proof where id = $2),
+         restarts as (delete from meridian.worker_restart where stream = $1)
        delete from meridian.stream where name = $1`,
       [name, idOfStream(name)],
     )

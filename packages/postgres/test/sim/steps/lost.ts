@@ -1,4 +1,5 @@
 import { keysOf } from '../../../src/db/key-sets.ts'
+import { firstMissingLsn } from '../../../src/stored/state-queries.ts'
 import type { Copy } from '../../../src/stored/state.ts'
 import { listed } from '../../../src/streams/lost/list-lost.ts'
 import type { ActionOf } from '../../../src/streams/plan/step.ts'
@@ -20,9 +21,9 @@ function note(db: Database, copy: Copy, kind: Entry['kind'], rows: readonly Row[
 export function list(context: Context, step: ActionOf<'list-lost'>): void {
   const [{ world, db }, { copy, successor, from, gap }] = [context, step]
   const { wal, slots } = db.disk
-  if (from && (slots.get(from.slot) ?? Infinity) > from.lsn) throw new StepFailure('the slot has passed')
-  const rows = wal
-    .slice(from?.lsn ?? Infinity)
+  if (from && (slots.get(from.slot) ?? Infinity) > firstMissingLsn(from)) throw new StepFailure('the slot has passed')
+  const skipped = from?.restarts?.flatMap(({ fromLsn, toLsn }) => wal.slice(fromLsn, toLsn - 1)) ?? []
+  const rows = [...skipped, ...wal.slice(from?.lsn ?? Infinity)]
     .flatMap(({ inserted = [], deleted = [] }) => [...inserted, ...deleted])
     .filter((row) => isIn(copy, row))
   storeCopies(context, [listed(step, rows.length > 0)])

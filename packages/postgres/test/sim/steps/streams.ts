@@ -77,8 +77,10 @@ function forgetFilling({ disk }: Database, name: string): void {
   disk.filling = disk.filling.filter((stream) => stream.name !== name)
 }
 
-export const reached = (db: Database, copy: StreamCopy): Position =>
-  reachedBy(db.observe(), copy, db.disk.subscriptions.get(copy.stream)?.origin)
+export function reached(db: Database, copy: StreamCopy): Position {
+  const { origin, restarts = [] } = db.disk.subscriptions.get(copy.stream) ?? {}
+  return reachedBy(db.observe(), copy, { lsn: origin, restarts })
+}
 
 export function* detach(context: Context, copies: readonly StreamCopy[], next = detached): Work {
   for (const some of Map.groupBy(copies, ({ stream }) => stream).values()) {
