@@ -145,8 +145,18 @@ function planFormer(facts: Facts, copy: Copy): Planned[] | undefined {
     return [{ kind: 'retire-ownership', on: copy, copy, ...later }]
   }
   if (isOwnership(copy)) return planList(facts, copy)
-  return isKept(copy) ? [waitForPerson(copy)] : undefined
+  if (!isKept(copy)) return undefined
+  return [isAwaitedByOwner(facts, copy) ? { kind: 'wait', on: copy, obstacle: AWAITED_BY_OWNER } : waitForPerson(copy)]
 }
+
+const AWAITED_BY_OWNER =
+  'the old rows are kept, and may be the last complete copy. Keep the quarantine until the range has opened'
+
+/** Whether a kept copy is complete, and an owner that has not opened the range may still have to fetch it. */
+const isAwaitedByOwner = (facts: Facts, copy: Copy): boolean =>
+  copy.state === 'kept' &&
+  overlapping(facts.assignments, copy).length > 0 &&
+  !holds(union(ownershipsIn(facts, copy)), copy)
 
 /**
  * The interval at which the agent asks its region whether it may delete rows that a residency rule forbids here, in ms.
