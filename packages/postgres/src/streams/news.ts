@@ -111,6 +111,16 @@ export function frozen(
     : change
 }
 
+/**
+ * Announces an ownership to a standby that has just copied it. A barrier gets the LSN of this mark, because the spare
+ * slot may have passed the LSN of the freeze while the standby had no copy. No row has changed in between.
+ */
+export function handedOver({ lsn, boot }: Moment, ownership: Ownership): OwnershipChange {
+  const { position } = ownership
+  const isFrozen = position.barrier !== undefined && position.boot === boot
+  return { ownership: isFrozen ? { ...ownership, position: { ...position, lsn } } : ownership }
+}
+
 /** Merges the ownerships of one shard into one. Call it only when no other database needs their separate histories. */
 export function merged(at: Moment, assignment: Assignment, parts: readonly Ownership[]): OwnershipChange {
   const latest = parts.map(({ since }) => since).reduce((a, b) => (a.n < b.n ? b : a))

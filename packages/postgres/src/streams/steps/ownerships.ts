@@ -14,7 +14,7 @@ import { withHomeLsns } from '../home/applied-lsn.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
 import { passIds } from '../ids/pass-ids.ts'
 import { noteTaken } from '../lost/taken-keys.ts'
-import { withBarrier, frozen, itemOf, begunOrResumed, merged } from '../news.ts'
+import { withBarrier, frozen, handedOver, itemOf, begunOrResumed, merged } from '../news.ts'
 import type { Moment, OwnershipChange } from '../news.ts'
 import { isRunningFor } from '../plan/owner.ts'
 import type { ActionOf } from '../plan/step.ts'
@@ -162,7 +162,7 @@ export const merge = (context: StepContext, steps: readonly ActionOf<'merge-owne
 
 /** Sends the mark at which a standby switches ranges from the temporary subscription that copied them to its permanent one. */
 export const handOver = (context: StepContext, { stream, parts }: ActionOf<'hand-over-keys'>): Promise<void> =>
-  announce(context, () => parts.map((ownership) => ({ ownership })), { handover: { stream } })
+  announce(context, (at) => parts.map((ownership) => handedOver(at, ownership)), { handover: { stream } })
 
 /**
  * Stops all writes for a schema change. This barrier covers the whole database, and detaches no range from its

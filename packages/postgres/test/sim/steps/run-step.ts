@@ -1,7 +1,7 @@
 import { keysOf } from '../../../src/db/key-sets.ts'
 import type { Copy } from '../../../src/stored/state.ts'
 import { emptied, stillWhole } from '../../../src/streams/home/home-copy.ts'
-import { merged } from '../../../src/streams/news.ts'
+import { handedOver, merged } from '../../../src/streams/news.ts'
 import type { Action, ActionOf } from '../../../src/streams/plan/step.ts'
 import type { Batch } from '../../../src/streams/schedule.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
@@ -48,7 +48,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
       steps[0].isHome,
     ),
   'hand-over-keys': (context, [{ parts, stream }]) =>
-    announce(context, () => parts.map((ownership) => ({ ownership })), stream),
+    announce(context, (at) => parts.map((ownership) => handedOver(at, ownership)), stream),
 
   'claim-keys'(context, steps) {
     if (steps.some(({ keys }) => context.db.rowsOf(keys).length > 0)) throw new StepFailure('it has stray rows')
