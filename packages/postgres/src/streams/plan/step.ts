@@ -263,7 +263,12 @@ export type Action =
   | { readonly kind: 'advance-spare'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
   // Steps of synchronous mode. They change `synchronous_standby_names`, and its record in the global tier.
-  | { readonly kind: 'set-synchronous'; readonly names: string }
+  | {
+      readonly kind: 'set-synchronous'
+      readonly names: string
+      /** Set if the change can release waiting commits. The leases of these assignments are checked again right before it. */
+      readonly assignments?: readonly Assignment[]
+    }
   /** Shuts the fence, ends the commits that wait without acknowledging them, and only then resets the setting. */
   | { readonly kind: 'stop-writes' }
   | { readonly kind: 'read-record' }

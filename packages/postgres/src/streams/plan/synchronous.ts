@@ -117,8 +117,9 @@ function nextSetting(facts: Facts): Step | undefined {
   const { local, synchronousStandby: standby, isStrict, awaited, limits } = facts
   // Any change can release waiting commits, which needs the lease. Under `force-open` without a lease, commits must not
   // begin to wait either, because nothing could release them.
-  if (!canSynchronize(local) || ((isSynchronous(local) || local.forced) && !mayRelease(facts))) return undefined
-  const set = (names: string): Step => ({ kind: 'set-synchronous', on, names })
+  const leases = (isSynchronous(local) || local.forced) && { assignments: facts.assignments }
+  if (!canSynchronize(local) || (leases && !mayRelease(facts))) return undefined
+  const set = (names: string): Step => ({ kind: 'set-synchronous', on, names, ...leases })
   if (standby === undefined) return isSynchronous(local) ? set('') : undefined
   const stream = joiningStream(facts)
   const names = awaited?.names ?? (stream && namesFor(facts, stream))
@@ -138,7 +139,7 @@ function nextSetting(facts: Facts): Step | undefined {
  * Whether waiting commits may be acknowledged without the standby: each range that takes writes has a valid lease.
  * Without a lease, the standby may already have taken over, and those commits would be lost.
  */
-const mayRelease = ({ local, assignments }: Facts): boolean =>
+export const mayRelease = ({ local, assignments }: Pick<Facts, 'local' | 'assignments'>): boolean =>
   ownOwnerships(local.copies).every((ownership) => {
     const leased = overlapping(assignments, ownership).filter(
       (assignment) => assignment.role === 'leader' && assignment.leased,

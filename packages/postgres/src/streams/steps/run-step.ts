@@ -20,7 +20,7 @@ import { narrow, awaitOldTransactions, unpublish, widen } from './publications.t
 import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
-import { recordInStep, stopWaitingWrites, synchronize } from './synchronize.ts'
+import { recordInStep, setSynchronous, stopWaitingWrites } from './synchronize.ts'
 import { tryCopy } from './trial-copy.ts'
 
 // Maps each kind of step that the replication planner produces to the function that carries it out. The agent's control
@@ -117,7 +117,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
   'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
 
-  'set-synchronous': ({ db }, [{ names }]) => synchronize(db, names),
+  'set-synchronous': (context, [step]) => setSynchronous(context, step),
   'stop-writes': stopWaitingWrites,
   // The record tells a failover whether commits wait for the synchronous standby (`in-step`) or not (`alone`).
   'read-record': async ({ record, signal }) => await record?.read(signal),

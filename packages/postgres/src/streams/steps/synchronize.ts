@@ -4,6 +4,7 @@ import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { freezeShards, readFenceRows } from '../../stored/fence/fence.ts'
 import type { ActionOf } from '../plan/step.ts'
+import { mayRelease } from '../plan/synchronous.ts'
 import type { StepContext } from './context.ts'
 
 // The agent's steps for synchronous mode, in which commits wait for the subscription of a standby in another region. A
@@ -29,6 +30,16 @@ export async function synchronize(db: Database, names: string): Promise<void> {
   } catch (error) {
     throw REFUSALS.has(String(codeOf(error))) ? new MeridianError('FORBIDDEN', messageOf(error)) : error
   }
+}
+
+/** The step `set-synchronous`. It may begin long after its plan, when the lease has ended and the standby has taken over. */
+export async function setSynchronous(
+  { db, local }: StepContext,
+  { names, assignments }: ActionOf<'set-synchronous'>,
+): Promise<void> {
+  if (assignments !== undefined && !mayRelease({ local, assignments }))
+    throw new MeridianError('UNAVAILABLE', "the region's lease has ended, so commits go on waiting for the standby")
+  await synchronize(db, names)
 }
 
 /**

@@ -3,6 +3,7 @@ import type { Copy } from '../../../src/stored/state.ts'
 import { emptied, stillWhole } from '../../../src/streams/home/home-copy.ts'
 import { handedOver, merged } from '../../../src/streams/news.ts'
 import type { Action, ActionOf } from '../../../src/streams/plan/step.ts'
+import { mayRelease } from '../../../src/streams/plan/synchronous.ts'
 import type { Batch } from '../../../src/streams/schedule.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
 import { SPARE } from '../database.ts'
@@ -115,7 +116,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'release-forced': () => {
     throw new Error('no simulated database is forced open')
   },
-  'set-synchronous': ({ db }, [{ names }]) => void (db.disk.synchronousNames = names),
+  'set-synchronous'({ db, local }, [{ names, assignments }]) {
+    if (assignments && !mayRelease({ local, assignments })) throw new StepFailure('the lease has ended')
+    db.disk.synchronousNames = names
+  },
   *'stop-writes'({ db }) {
     drain(db, db.disk.fenceRows)
     yield
