@@ -36,6 +36,28 @@ it('waits for a region with a session that bypasses the proxies', async () => {
   await app.end()
 })
 
+it('waits for a region whose agent is stopped, and only once if that region does not confirm', async () => {
+  const { ap, us, until } = regions
+  await using own = new AsyncDisposableStack()
+  await regions.becomeUnread()
+  await ap.stopAgent('planned')
+  own.defer(() => ap.startAgent())
+  const marks = `select from meridian.stream s join meridian.mark m on m.term = split_part(s.name, '_', 2)
+    where s.document ->> 'source' = 'ap-pg' and m.wall_ms < meridian.now_ms() - 3000`
+  await until('the marks of ap are old', async () => (await us.sql(marks)).length > 0)
+  {
+    await using _ = await regions.holdStream(ap)
+    expect(await regions.signUp()).toBeUndefined()
+    const overdue = () => us.sql(`select lsn from meridian.overdue_reader where node = 'ap-pg'`)
+    const first = await overdue()
+    expect(first).toHaveLength(1)
+    expect(await regions.signUp()).toBeUndefined()
+    expect(await overdue()).toEqual(first)
+  }
+  const id = await until('a commit has no warning', () => regions.signUp())
+  expect(await ap.sql(`select from people where id = ${id}`)).toHaveLength(1)
+})
+
 it("waits for the writer's own region in the proxy, so that the home needs no confirmation from there", async () => {
   using asked = vi.spyOn(ServerConnection.prototype, 'askEach')
   const isLeftToProxy = () => JSON.stringify(asked.mock.settledResults).includes('["near is behind","true"]')
@@ -85,6 +107,18 @@ it.each(['read committed', 'repeatable read'])(
     expect(rowCount).toBe(1)
   },
 )
+
+it('ignores the slot that a subscription has left behind', async () => {
+  const { eu, until } = regions
+  const [{ slot }] = await eu.sql(`select 'meridian_000000000000_' || split_part(name, '_', 2) as slot
+    from meridian.filter where reader = 'us-pg' limit 1`)
+  await eu.sql(`select pg_create_logical_replication_slot($1, 'pgoutput')`, [slot])
+  const exists = async () => (await eu.sql('select from pg_replication_slots where slot_name = $1', [slot])).length > 0
+  await eu.sql('select meridian.ask_readers()')
+  await until('us has confirmed', async () => (await eu.sql(`select where meridian.await_readers('us-pg')`)).length > 0)
+  expect(await exists()).toBe(true)
+  await eu.sql('select pg_drop_replication_slot($1)', [slot])
+})
 
 it.each(['shop', 'shop/57'])('budget: a global write from afar takes 3 round trips in %s', async (name) => {
   await using own = new AsyncDisposableStack()

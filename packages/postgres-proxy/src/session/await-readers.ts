@@ -79,10 +79,10 @@ export function globalRowsQuestion(session: SessionContext): GlobalRowsQuestion 
 }
 
 /**
- * Waits after a commit of global rows at the home, until every reachable region with sessions has them.
+ * Waits after a commit of global rows at the home, until every region with sessions has them.
  *
  * @param more the queries for the session's state, if it should be read in the same round trip
- * @returns false if a region is too slow
+ * @returns false if a region is too slow, or unreachable
  */
 export async function awaitEverywhere(session: SessionContext, more: readonly Buffer[]): Promise<boolean> {
   const early = await session.receipt.takeGlobal()

@@ -1,3 +1,5 @@
+import { GLOBAL_STREAM, GLOBAL_STREAM_KEY } from './readers-sql.ts'
+
 // Sends marks: numbered heartbeat rows that the agent of a database writes several times a second into all its streams (the
 // subscriptions of other regions). Marks arrive in commit order, so a subscriber learns how far it has come, and detects
 // skipped transactions (a hole) by a gap in the numbers. A mark can also carry news, such as a change of ownership.
@@ -67,7 +69,8 @@ create or replace function meridian.send_mark(news jsonb) returns void language 
 declare
   sent tid;
 begin
-  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes() || jsonb_build_object('echoes', meridian.echoes()), news
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes()
+      || jsonb_build_object('echoes', meridian.echoes(), '${GLOBAL_STREAM_KEY}', ${GLOBAL_STREAM}), news
     from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;

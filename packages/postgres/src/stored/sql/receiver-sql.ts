@@ -1,5 +1,6 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
+import { GLOBAL_STREAM_KEY } from './readers-sql.ts'
 import { UNREAD_KEY } from './unread-sql.ts'
 import { FORGET_RESTARTS, NOTE_RESTART } from './worker-restart-sql.ts'
 
@@ -173,6 +174,7 @@ declare
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
   is_next boolean;
   unread text := new.mark -> 'echoes' ->> '${UNREAD_KEY}';
+  global_stream text := new.mark ->> '${GLOBAL_STREAM_KEY}';
 begin
   if stream is null then return null; end if;
   if not new.mark ? 'n' then ${NOTE_RESTART} end if;
@@ -208,6 +210,10 @@ begin
   if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
     delete from meridian.unread_copy where node = stream ->> 'source';
     insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
+  end if;
+  if stream ->> 'kind' = 'steady' and global_stream is distinct from (select subscription from meridian.reader where node = stream ->> 'source') then
+    delete from meridian.reader where node = stream ->> 'source';
+    insert into meridian.reader select stream ->> 'source', global_stream where global_stream is not null;
   end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;

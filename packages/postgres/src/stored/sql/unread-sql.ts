@@ -5,7 +5,7 @@ import { GLOBAL_WRITES } from '../fence/global-sql.ts'
 // the next request then opens a session in ap-south, that session must wait for the row.
 //
 // 1. A database without sessions declares in each of its marks (heartbeat rows in its replication streams) that it is unread.
-// 2. After a commit, the home does not wait for a database whose last mark has this declaration.
+// 2. After a commit, the home does not wait for a database whose last mark has this declaration, and is recent.
 // 3. A proxy polls a database before it uses it. The poll stops the declarations, and then waits until the home has echoed
 //    the timestamp of a later mark. The home stopped skipping when it applied that mark, and it sent the echo afterwards.
 //    So the echo arrives behind every commit that was skipped.

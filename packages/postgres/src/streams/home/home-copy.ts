@@ -1,4 +1,4 @@
-import type { KeyRange } from '@meridian/topology'
+import type { KeyRange, NodeId } from '@meridian/topology'
 import { minus, overlapping, within } from '../../db/key-sets.ts'
 import { hasHome, homeKeys } from '../../stored/home-keys.ts'
 import type { Copy, DatabaseState, Overview } from '../../stored/state.ts'
@@ -14,6 +14,18 @@ import type { Facts } from '../plan/step.ts'
 /** Finds the range in `all` that contains the global rows. */
 export const atHome = <T extends KeyRange>({ keyType }: Overview, all: readonly T[]): T | undefined =>
   overlapping(all, homeKeys(keyType)).find((each) => hasHome(keyType, each))
+
+/** The database that takes global writes according to these polls. During a takeover, the former home may still claim to. */
+export function findHome(states: readonly (DatabaseState | string | undefined)[]): NodeId | undefined {
+  const [newest] = states
+    .flatMap((state) => (typeof state === 'object' ? (atHome(state, state.copies) ?? []) : []))
+    .flatMap((copy) => (copy.state === 'void' ? [] : [copy]))
+    .toSorted(
+      (a, b) =>
+        b.position.generation - a.position.generation || Number(b.state === 'leading') - Number(a.state === 'leading'),
+    )
+  return newest?.state === 'leading' && newest.position.barrier === undefined ? newest.position.node : undefined
+}
 
 /** Splits a range into the part with the global rows, if the keyspace has any, and the rest. */
 export function splitAtHome<T extends KeyRange>(state: Overview, keys: T): { home?: T | undefined; rest: T[] } {
