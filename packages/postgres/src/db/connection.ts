@@ -77,7 +77,10 @@ export async function connect(address: DatabaseAddress, options: ConnectOptions 
   throw new MeridianError(
     isRefused ? 'FORBIDDEN' : 'UNAVAILABLE',
     `cannot connect to ${formatAddress(address)}: ${reasons}${advice}`,
-    failures.some((error) => codeOf(error) === '53300') ? { details: { reason: 'too-many-connections' } } : {},
+    {
+      cause: failures.at(-1),
+      ...(failures.some((error) => codeOf(error) === '53300') && { details: { reason: 'too-many-connections' } }),
+    },
   )
 }
 
