@@ -25,6 +25,12 @@ export function addWorkloadCommand(program: Command): void {
     .addOption(
       new Option('--kind <kind>', 'what to write').choices(['registers', 'postgres', 'command']).default('registers'),
     )
+    .addOption(
+      new Option('--writes <which>', 'with --kind postgres: only transfers (default), or every kind of write').choices([
+        'transfers',
+        'all',
+      ]),
+    )
     .option('--rate <n>', 'writes per second of all clients together (default: 27)', rate)
     .option('--for <duration>', 'stop after this time (default: at Ctrl-C)', durationMs)
     .option('--from <regions>', 'the regions that have a client, with commas (default: all)', regions)
@@ -37,6 +43,7 @@ export function addWorkloadCommand(program: Command): void {
     run,
     'meridian workload run',
     'meridian workload run --for 30s --rate 200 --json',
+    'meridian workload run --kind postgres --writes all',
     'meridian workload run --kind command -- node my-writer.js',
   )
 

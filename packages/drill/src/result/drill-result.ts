@@ -1,6 +1,6 @@
 import { EXIT_CODES } from '@meridian/cli'
 import type { OutageReport } from '@meridian/cli'
-import type { DrillBegunEvent, DrillFaultEvent, MovedTenants, SeenEvent } from '@meridian/history'
+import type { DrillBegunEvent, DrillFaultEvent, MovedTenants, SeenEvent, SqlWrite } from '@meridian/history'
 import type { JudgedClaim } from '@meridian/history/checkers'
 import type { Drill, StepName } from '../file/drill-file.ts'
 
@@ -37,6 +37,32 @@ export interface PairResult {
   readonly failback: Pause | null
   /** While the client's own region was lost. It does not count. */
   readonly excused: Pause | null
+}
+
+/**
+ * One kind of write, as the client of one region saw it. A pause lasts from the first attempt since the previous success to the
+ * next success. Null: there was none of that sort.
+ */
+export interface WriteKindResult {
+  readonly kind: SqlWrite | 'transfer'
+  readonly region: string
+  /** The sum of the next four. */
+  readonly acknowledged: number
+  readonly present: number
+  /** The quarantine has the write, or its lost half. */
+  readonly listed: number
+  /** Neither present nor listed. */
+  readonly missing: number
+  /** Their owner could not be read. */
+  readonly unread: number
+  /** The writes that were not acknowledged, by SQLSTATE. `none`: the connection broke, or gave no answer. */
+  readonly errors: Readonly<Record<string, number>>
+  /** The longest for the region's own tenant, for global rows, or for the restricted tenant. */
+  readonly pause: Pause | null
+  /** The longest for a tenant that another region owned first. */
+  readonly distantPause: Pause | null
+  /** The longest while the client's own region was lost. The other two leave these out. */
+  readonly excusedPause: Pause | null
 }
 
 export const MEASURES = [
@@ -141,6 +167,8 @@ export interface DrillResult {
   readonly baseline: { readonly ms: number; readonly gapMs: number | null }
   /** `excused`: not acknowledged while the client's own region was lost. */
   readonly writes: Readonly<Record<'acknowledged' | 'failed' | 'unknown' | 'excused', number>>
+  /** Empty unless the workload has `writes: all`. `writes`, `pairs` and `load` then count only its transfers. */
+  readonly writeKinds: readonly WriteKindResult[]
   /** The oldest first. Null if the stored data was not read. */
   readonly lost: readonly LostWriteResult[] | null
   /** The real tenants on PostgreSQL, for each outage that the drill caused. Null if the servers did not tell. */

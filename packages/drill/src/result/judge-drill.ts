@@ -19,6 +19,7 @@ import { phasesOf } from './phases.ts'
 import { movesOf, outagesOf } from './real-tenants.ts'
 import { signsOf } from './signs.ts'
 import { storeClaims } from './store-claims.ts'
+import { writeKindsOf } from './write-kinds.ts'
 
 const INTERVALS_MAX = 200
 const INTERVAL_MS_MIN = 500
@@ -74,6 +75,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
       gapMs: pauses.baselineGapMs === null ? null : Math.round(pauses.baselineGapMs),
     },
     writes,
+    writeKinds: writeKindsOf(history),
     lost,
     outages,
     moves,
@@ -81,7 +83,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     faults: faultsOf(timeline, pauses),
     steps: stepsOf(timeline),
     claims: [...workload.claims, ...stores.claims],
-    notJudged: [...(probed ? [UNREAD] : []), ...stores.notJudged],
+    notJudged: [...(probed ? [UNREAD] : []), ...workload.notJudged, ...stores.notJudged],
     changes: timeline.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
     load: loadOf(timeline, pauses),
   }

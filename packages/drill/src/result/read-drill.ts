@@ -30,7 +30,9 @@ const outcome = z.object({
 /** What the measures rely on. A checker that cannot read its events makes its claim unknown. */
 const SHAPES: Partial<Record<EventKind, z.ZodType>> = {
   write: z.object({ ...sent, key: text }),
-  txn: z.object({ ...sent, tenant: text, id: text }),
+  txn: z.object({ ...sent, tenant: text, id: text, code: text.optional() }),
+  sql: z.object({ ...textsNamed('operation', 'region', 'range', 'id', 'code'), t0: time, status: sent.status }),
+  'sql.workload': z.object({ regions: texts }),
   'drill.begin': z.object({
     ...textsNamed('id', 'region', 'cluster', 'requester', 'reason'),
     startedAt: z.iso.datetime(),

@@ -12,6 +12,7 @@ import {
   phaseTitle,
   sentence,
 } from './words.ts'
+import { writeKindLines } from './write-kind-lines.ts'
 
 const TONES: Readonly<Record<Objective['status'], Tone>> = { met: 'good', missed: 'bad', unknown: 'bad', none: 'plain' }
 const SIGNS_SHOWN = 2
@@ -68,6 +69,7 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
   return [
     ...tableLines(columns, rows, layout),
     '',
+    ...writeKindLines(result.writeKinds, layout),
     ...(result.outages ?? []).flatMap((report) => [
       ...outageReportLines(worstTenants(report, TENANTS_SHOWN), layout),
       ...restOf(report),

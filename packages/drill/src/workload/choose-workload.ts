@@ -8,7 +8,10 @@ import { findProxies } from './postgres/proxies.ts'
 export async function withWorkloadFor(context: CommandContext, drill: Drill, cluster?: Cluster): Promise<Drill> {
   const { workload } = drill
   if (workload.kind !== 'auto') return drill
-  const isPostgres = workload.command !== undefined || (cluster !== undefined && (await isOfPostgres(context, cluster)))
+  const isPostgres =
+    workload.command !== undefined ||
+    workload.writes === 'all' ||
+    (cluster !== undefined && (await isOfPostgres(context, cluster)))
   return { ...drill, workload: { ...workload, kind: isPostgres ? 'postgres' : 'registers' } }
 }
 

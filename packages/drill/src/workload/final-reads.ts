@@ -7,7 +7,7 @@ import { quarantineAt, recordRows } from './stored.ts'
 import type { ShardQuarantine } from './stored.ts'
 import type { WorkloadOptions } from './workload.ts'
 
-const QUARANTINE_WAIT_MS = 120_000
+export const QUARANTINE_WAIT_MS = 120_000
 const ASK_EVERY_MS = 500
 
 /** If the cluster does not let `read` finish, this says so. The claims that need it are unknown then. */

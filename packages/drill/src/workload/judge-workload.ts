@@ -3,6 +3,8 @@ import type { HistoryEvent } from '@meridian/history'
 import { verdictOf } from '@meridian/history/checkers'
 import type { JudgedClaim } from '@meridian/history/checkers'
 import { keyClaims } from './key-claims.ts'
+import { judgeAllWrites } from './postgres/all/judge-all-writes.ts'
+import { WriteLedger } from './postgres/all/write-ledger.ts'
 import { transactionClaims } from './postgres/transaction-claims.ts'
 import { programClaims } from './program-claims.ts'
 import { timedWrite } from './timed-write.ts'
@@ -19,6 +21,8 @@ export interface LostWrite extends TimedWrite {
 export interface JudgedWorkload {
   /** Those that apply to this run. */
   readonly claims: readonly JudgedClaim[]
+  /** Those that the workload had to leave out. */
+  readonly notJudged: readonly Pick<JudgedClaim, 'claim' | 'says' | 'why'>[]
   /** In the order in which they were acknowledged. Empty if the final state was not read; `no-loss` is unknown then. */
   readonly lost: readonly LostWrite[]
 }
@@ -26,8 +30,8 @@ export interface JudgedWorkload {
 /** Judges what the clients of a workload saw. It needs no events of the stores, so a lab and a deployment are judged alike. */
 export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload {
   const [layout] = eventsOf(history, 'drill.workload')
-  if (layout === undefined) return { claims: [], lost: [] }
-  if (layout.probes === true) return { claims: programClaims(history), lost: [] }
+  if (layout === undefined) return { claims: [], notJudged: [], lost: [] }
+  if (layout.probes === true) return { claims: programClaims(history), notJudged: [], lost: [] }
   const judgement = eventsOf(history, 'txn').length > 0 ? transactionClaims(history) : keyClaims(history)
   const { events, lost, isListed } = judgement
   const claims = judgement.claims.flatMap(({ name, says, check, applies, excused }): JudgedClaim[] => {
@@ -37,13 +41,17 @@ export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload 
     const why = `the quarantine is not complete, so it is not known which losses are declared: ${verdict.why}`
     return [{ claim: name, says, ...verdict, ...(isOpen && { verdict: 'unknown', why }) }]
   })
+  const ledger = WriteLedger.of(history)
+  const others = ledger && judgeAllWrites(ledger)
   return {
-    claims: [...claims, ...programClaims(history)],
+    claims: [...claims, ...(others?.claims ?? []), ...programClaims(history)],
+    notJudged: others?.notJudged ?? [],
     lost: lost
       .flatMap(({ event, key, declared }) => {
         const write = timedWrite(event, layout)
         return write === undefined ? [] : [{ ...write, key, declared }]
       })
+      .concat(others?.lost ?? [])
       .toSorted((a, b) => a.t - b.t),
   }
 }

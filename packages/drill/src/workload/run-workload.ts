@@ -1,14 +1,17 @@
 import { randomBytes, randomInt } from 'node:crypto'
 import { connectAt, EXIT_CODES, printable, tableLines } from '@meridian/cli'
-import type { CommandContext, Layout } from '@meridian/cli'
+import type { Cell, CommandContext, Layout } from '@meridian/cli'
 import type { MeridianClient } from '@meridian/client'
 import { hostClock, Recorder } from '@meridian/history'
 import { counted, formatMs, keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { workloadSpec } from '../file/drill-file.ts'
 import type { WorkloadSpec } from '../file/drill-file.ts'
+import type { WriteKindResult } from '../result/drill-result.ts'
 import { longestGaps } from '../result/gaps.ts'
 import type { Gap } from '../result/gaps.ts'
+import { writeKindLines } from '../result/write-kind-lines.ts'
+import { writeKindsOf } from '../result/write-kinds.ts'
 import { judgeWorkload } from './judge-workload.ts'
 import type { JudgedWorkload } from './judge-workload.ts'
 import { headLines, rangeSecond, secondLine } from './load-seconds.ts'
@@ -26,6 +29,7 @@ const HEAD_EVERY_LINES = 30
 
 export interface RunOptions {
   readonly kind: WorkloadSpec['kind']
+  readonly writes?: WorkloadSpec['writes']
   readonly rate?: number
   /** ms */
   readonly for?: number
@@ -63,8 +67,9 @@ export async function runWorkload(
     await workload.finish(ending.signal)
     const writes = recorder.events.flatMap((event) => timedWrite(event, workload.layout) ?? [])
     const [gaps, judged] = [longestGaps(writes, fromNs, toNs), judgeWorkload(recorder.events)]
-    if (terminal.json) terminal.documentLine(resultJson(id, writes, gaps, judged))
-    else terminal.printAll(resultLines(writes, gaps, judged, terminal.layout))
+    const writeKinds = writeKindsOf(recorder.events)
+    if (terminal.json) terminal.documentLine({ ...resultJson(id, writes, gaps, judged), writeKinds })
+    else terminal.printAll(resultLines(writes, gaps, writeKinds, judged, terminal.layout))
     if (judged.claims.some(({ verdict }) => verdict !== 'valid')) context.exitWith(EXIT_CODES.findings)
   } finally {
     await removeWorkload(ending, places, id).catch((error: unknown) => {
@@ -74,13 +79,15 @@ export async function runWorkload(
   }
 }
 
-function specOf({ kind, rate }: RunOptions, command: readonly string[]): WorkloadSpec {
+function specOf({ kind, writes, rate }: RunOptions, command: readonly string[]): WorkloadSpec {
+  if (writes !== undefined && kind !== 'postgres')
+    throw new MeridianError('INVALID_ARGUMENT', `--writes goes with PostgreSQL: --kind postgres --writes ${writes}`)
   if (kind === (command.length === 0 ? 'command' : 'registers'))
     throw new MeridianError(
       'INVALID_ARGUMENT',
       'a program goes with --kind command or postgres: --kind command -- PROGRAM ARGUMENTS',
     )
-  const parsed = workloadSpec.safeParse({ kind, rate, ...(command.length > 0 && { command }) })
+  const parsed = workloadSpec.safeParse({ kind, writes, rate, ...(command.length > 0 && { command }) })
   if (parsed.success) return parsed.data
   const told = parsed.error.issues.map(({ path, message }) => `${path.join('.')}: ${message}`)
   throw new MeridianError('INVALID_ARGUMENT', told.join('; '))
@@ -133,7 +140,12 @@ function totals(writes: readonly TimedWrite[]) {
   return { acknowledged: count('ok'), failed: count('failed'), unknown: count('unknown') }
 }
 
-function resultJson(id: string, writes: readonly TimedWrite[], gaps: readonly Gap[], { claims, lost }: JudgedWorkload) {
+function resultJson(
+  id: string,
+  writes: readonly TimedWrite[],
+  gaps: readonly Gap[],
+  { claims, notJudged, lost }: JudgedWorkload,
+) {
   return {
     type: 'result',
     id,
@@ -141,13 +153,15 @@ function resultJson(id: string, writes: readonly TimedWrite[], gaps: readonly Ga
     gaps: gaps.map(({ client, range, ms, open }) => ({ client, range, ms: Math.round(ms), open })),
     lost: lost.map(({ key, client, range, declared }) => ({ key, client, range, declared })),
     claims,
+    notJudged,
   }
 }
 
 function resultLines(
   writes: readonly TimedWrite[],
   gaps: readonly Gap[],
-  { claims, lost }: JudgedWorkload,
+  kinds: readonly WriteKindResult[],
+  { claims, notJudged, lost }: JudgedWorkload,
   layout: Layout,
 ): string[] {
   const { acknowledged, failed, unknown } = totals(writes)
@@ -160,7 +174,7 @@ function resultLines(
   const declared = lost.filter((write) => write.declared).length
   return [
     '',
-    `${counted(acknowledged, 'write')} acknowledged, ${failed} failed, ${unknown} with an unknown outcome`,
+    `${counted(acknowledged, kinds.length > 0 ? 'transfer' : 'write')} acknowledged, ${failed} failed, ${unknown} with an unknown outcome`,
     ...(lost.length === 0
       ? []
       : [`${counted(lost.length, 'acknowledged write')} lost; the quarantine lists ${declared}`]),
@@ -172,13 +186,17 @@ function resultLines(
       layout,
     ),
     '',
+    ...writeKindLines(kinds, layout),
     ...tableLines(
       [{ title: 'verdict' }, { title: 'claim' }, { title: 'why', wrap: true }],
-      claims.map(({ verdict, claim, why }) => [
-        verdict === 'valid' ? verdict : { text: verdict, tone: 'bad' },
-        claim,
-        printable(why),
-      ]),
+      [
+        ...claims.map(({ verdict, claim, why }): Cell[] => [
+          verdict === 'valid' ? verdict : { text: verdict, tone: 'bad' },
+          claim,
+          printable(why),
+        ]),
+        ...notJudged.map(({ claim, why }) => ['not judged', claim, why]),
+      ],
       layout,
     ),
   ]

@@ -47,7 +47,9 @@ export async function quarantineAt(
       const merged = found.get(shardId)
       if (merged === undefined || quarantinedEntries === 0n) continue
       for await (const copy of nodes.quarantine(address, parseShardId(shardId), { signal })) {
-        const id = `${copy.entry?.index} ${formatToken(fromWireToken(copy.entry?.token))}`
+        // Each PostgreSQL database numbers its own entries, so theirs are never copies of each other.
+        const source = copy.transaction === undefined ? '' : address
+        const id = `${source} ${copy.entry?.index} ${formatToken(fromWireToken(copy.entry?.token))}`
         const known = merged.get(id) ?? copy
         // The remains of a trimmed entry tell less. One node may know that it was committed, and the others not.
         merged.set(id, { ...(known.remains ? copy : known), committed: known.committed || copy.committed })

@@ -18,7 +18,7 @@ export interface WorkloadOptions {
   readonly recorder: Recorder
   /** Its signal ends the set-up. */
   readonly context: CommandContext
-  /** How long `finish` waits for nodes that owe their list of lost writes. Default: two minutes. */
+  /** How long `finish` waits for the cluster to heal, and for nodes that owe their list of lost writes. Default: two minutes. */
   readonly quarantineWaitMs?: number
 }
 
@@ -33,6 +33,10 @@ export interface Workload extends AsyncDisposable {
   waiting(owner: RegionId): number | undefined
   /** Rejects if the workload cannot go on, as when the user's program has ended. Never resolves. */
   readonly broken: Promise<never>
+  /** The tenant whose rows must stay in these regions. Only with every kind of write. */
+  readonly restricted?: { readonly tenant: string; readonly regions: readonly RegionId[] } | undefined
+  /** Gives the workload's role a new password, and logs its sessions in again. Only with every kind of write, in a lab. */
+  readonly changePassword?: ((signal: AbortSignal) => Promise<void>) | undefined
   /** Stops, waits for unfinished writes, and records what is stored and what the quarantine lists. */
   finish(signal: AbortSignal): Promise<void>
 }

@@ -7,6 +7,7 @@ import type { RequestEvent } from './request-event.ts'
 import type { RunEvent } from './run-event.ts'
 import type { SchemaEvent } from './schema-event.ts'
 import type { ShardEvent } from './shard-event.ts'
+import type { SqlEvent } from './sql-event.ts'
 import type { StoreEvent } from './store-event.ts'
 import type { TransactionEvent } from './transaction-event.ts'
 
@@ -49,6 +50,7 @@ export type HistoryEntry =
   | ClockEvent
   | RunEvent
   | TransactionEvent
+  | SqlEvent
   | DrillEvent
 
 export interface Stamp {

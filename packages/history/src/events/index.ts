@@ -34,6 +34,8 @@ export type { ServeMode } from './shard-event.ts'
 /** @internal */
 export { rangeOfShard } from './shard-text.ts'
 /** @internal */
+export type { SqlLane, SqlOperationEvent, SqlTable, SqlWrite } from './sql-event.ts'
+/** @internal */
 export { GLOBAL_TIER } from './store-event.ts'
 /** @internal */
 export { parseToken } from './token-text.ts'

@@ -11,6 +11,8 @@ export interface TxnEvent {
   readonly status: 'ok' | 'failed' | 'unknown'
   /** Empty if `ok`. */
   readonly error: string
+  /** The SQLSTATE. Empty if there is none; absent in older histories. */
+  readonly code?: string
 }
 
 /** What the owner of a tenant has, in one snapshot that was taken after `t0`. */

@@ -96,7 +96,10 @@ export function runSection({ run, drill }: DrillResult): Markup {
     ['Cluster', `${run.cluster} (${run.setting}: ${run.regions.join(', ')})`],
     ['Operation', markup`<code>${run.id}</code>`],
     ['Versions', versions.map(([version, of]) => `${version} (${of.map(([name]) => name).join(', ')})`).join('; ')],
-    ['Workload', `${drill.workload.kind}, ${drill.workload.rate} writes per second, seed ${run.seed}`],
+    [
+      'Workload',
+      `${drill.workload.kind}${drill.workload.writes === 'all' ? ' with every kind of write' : ''}, ${drill.workload.rate} writes per second, seed ${run.seed}`,
+    ],
     [
       'To repeat it',
       markup`<code>${[...(run.command[0] === 'meridian' ? [] : ['meridian']), ...run.command].map(quoted).join(' ')}</code>`,

@@ -25,7 +25,7 @@ const STATUS: Readonly<Record<Objective['status'], MarkupPart>> = {
   none: '',
 }
 
-export function objectivesSection({ objectives, writes, drill }: DrillResult): Markup {
+export function objectivesSection({ objectives, writes, writeKinds, drill }: DrillResult): Markup {
   const rows = objectives.map((objective) => {
     const { limit, measured, predicted } = objectiveTexts(objective)
     return [
@@ -36,10 +36,11 @@ export function objectivesSection({ objectives, writes, drill }: DrillResult): M
       STATUS[objective.status],
     ]
   })
+  const noun = writeKinds.length === 0 ? 'write' : 'transfer'
   const excused =
     writes.excused === 0
       ? ''
-      : ` Clients inside a lost region could not make ${counted(writes.excused, 'write')}; these do not count.`
+      : ` Clients inside a lost region could not make ${counted(writes.excused, noun)}; these do not count.`
   const predicted = objectives.some((objective) => objective.predicted !== null)
     ? markup` The predictions are those of <code>meridian region what-if</code> before the first step, for all ranges of the region.`
     : null
@@ -47,7 +48,10 @@ export function objectivesSection({ objectives, writes, drill }: DrillResult): M
     'Objectives',
     table([words('Measure'), figures('Measured'), figures('Objective'), figures('Predicted'), figures('Result')], rows),
     note([
-      `The workload (${drill.workload.kind}) had ${counted(writes.acknowledged, 'write')} acknowledged.${excused}`,
+      `The workload (${drill.workload.kind}) had ${counted(writes.acknowledged, noun)} acknowledged.${excused}`,
+      writeKinds.length === 0
+        ? null
+        : ' The recovery time, the failed writes and the timeline are those of the transfers.',
       predicted,
     ]),
   )

@@ -15,6 +15,7 @@ import { note, section, SYMBOLS } from './parts.ts'
 import { REPORT_STYLE } from './report-style.ts'
 import { movesSection, tenantsSection } from './tenants-section.ts'
 import { timeline } from './timeline.ts'
+import { writeKindsSection } from './write-kinds-section.ts'
 
 const TITLES = { passed: 'Passed', failed: 'Failed', void: 'Void', stopped: 'Stopped' } as const
 
@@ -27,6 +28,7 @@ export function reportPage(raw: DrillResult): string {
     result.pairs.length === 0 ? null : section('Timeline', timeline(result)),
     phasesSection(result),
     pairsSection(result),
+    writeKindsSection(result),
     tenantsSection(raw),
     movesSection(raw),
     result.probed ? null : lostSection(result),

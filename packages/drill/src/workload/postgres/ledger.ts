@@ -2,7 +2,7 @@ import { rows, value } from '@meridian/postgres'
 import type { Database, KeyType } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
 
-/** The only table that the workload touches. An account is a row with an amount, a transfer a row without one. */
+/** The table of the transfers. An account is a row with an amount, a transfer a row without one. */
 const NAME = 'meridian_drill'
 export const TABLE = `public.${NAME}`
 export const ACCOUNTS = 20
@@ -86,15 +86,36 @@ export async function deleteLedger(db: Database, { tenant, run }: Ledger): Promi
 
 interface LostDocument {
   readonly changes?: readonly {
+    readonly operation?: string
     readonly table: string
     readonly new?: { readonly run?: string; readonly name?: string; readonly amount?: unknown }
   }[]
 }
 
-/** The transfers of this workload in a lost transaction. @param document as the agent has written it */
-export function transfersIn(document: string, run: string): string[] {
-  const { changes = [] } = JSON.parse(document) as LostDocument
-  return changes.flatMap(({ table, new: row }) =>
-    table === NAME && row?.run === run && row.name !== undefined && (row.amount ?? null) === null ? [row.name] : [],
-  )
+export interface LostRow {
+  readonly table: string
+  readonly name: string
 }
+
+/**
+ * The rows that this workload has inserted, in entries of the quarantine. A row appears twice if two different transactions
+ * have it. Several standbys may list the same transaction, or save the same row that their owner lacks.
+ *
+ * @param entries with the document that an agent has written
+ */
+export function lostRowsIn(entries: readonly { id: string; document: string }[], run: string): LostRow[] {
+  const found = entries.flatMap(({ id, document }) =>
+    ((JSON.parse(document) as LostDocument).changes ?? []).flatMap(({ operation, table, new: row }) =>
+      row?.run === run && row.name !== undefined && (row.amount ?? null) === null && operation !== 'update'
+        ? [{ table, name: row.name, id, isSaved: operation === 'keep' }]
+        : [],
+    ),
+  )
+  return [...Map.groupBy(found, ({ table, name }) => `${table} ${name}`).values()].flatMap((same) => {
+    const transactions = new Set(same.flatMap(({ id, isSaved }) => (isSaved ? [] : [id])))
+    return same.slice(0, Math.max(1, transactions.size)).map(({ table, name }) => ({ table, name }))
+  })
+}
+
+export const transfersIn = (lost: readonly LostRow[]): string[] =>
+  lost.flatMap(({ table, name }) => (table === NAME ? [name] : []))

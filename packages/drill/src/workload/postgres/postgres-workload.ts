@@ -1,35 +1,38 @@
 import type { CommandContext } from '@meridian/cli'
-import { keyOfTenant, withDatabase } from '@meridian/postgres'
+import { keyOfTenant } from '@meridian/postgres'
 import type { Database } from '@meridian/postgres'
-import { codeOf, isMeridianError, keyBytes, keyOfBytes, MeridianError, messageOf } from '@meridian/topology'
-import { untilKnown } from '../../wait-until.ts'
+import { keyBytes, keyOfBytes, MeridianError } from '@meridian/topology'
 import { completeQuarantine, ifReadable } from '../final-reads.ts'
 import { clientName, clientPlaces, recordLayout } from '../layout.ts'
 import { LoadMatrix } from '../load-matrix.ts'
 import { inAnyRegion } from '../region-places.ts'
 import { seededRandom } from '../seeded-random.ts'
 import type { Workload, WorkloadOptions } from '../workload.ts'
+import { AllWrites } from './all/all-writes.ts'
+import { prepareSite } from './all/site.ts'
+import { removeAllRows } from './all/tables.ts'
+import { atOwner } from './at-owner.ts'
 import {
   ACCOUNTS,
   askFence,
   deleteLedger,
   describeDatabase,
+  lostRowsIn,
   openAccounts,
   readLedger,
   TOTAL,
   transfer,
   transfersIn,
 } from './ledger.ts'
+import type { LostRow } from './ledger.ts'
 import { OwnPrograms } from './own-programs.ts'
 import { addressOf, findProxies, HIGHEST_TENANTS, PROXIES_ADVICE } from './proxies.ts'
 import type { RegionProxy } from './proxies.ts'
 import { SESSIONS_MAX, SqlSessions } from './sql-sessions.ts'
 import { arrangeRanges, checkOwners } from './tenant-ranges.ts'
 
-/** How long a statement outside the measured load is tried. */
-const TRY_MS_MAX = 60_000
-/** SQLSTATE classes that another try does not fix: data, login, database, and syntax or rights. */
-const LASTING = /^(22|28|3D|42)/
+/** With every kind of write, the transfers get this share of the rate, and fewer sessions. */
+const BESIDE_ALL = { share: 1 / 3, sessionsMax: 3 }
 
 /** The proxies, and what their databases have. */
 async function openProxies(context: CommandContext) {
@@ -43,12 +46,15 @@ async function openProxies(context: CommandContext) {
 
 /**
  * Transfers between the accounts of one tenant in each region, through the proxy of each client's region. Without its table, it only
- * asks the fence. The user's program runs beside it.
+ * asks the fence. The user's program runs beside it, and with `writes: all` every other kind of write.
  */
 export async function openPostgres(options: WorkloadOptions): Promise<Workload> {
   const { context, places, id: run, recorder, spec } = options
-  const { proxies, ofLab, keyType, hasLedger } = await openProxies(context)
+  const opened = await openProxies(context)
+  const { ofLab, keyType, hasLedger } = opened
   const advice = ofLab ? 'start the lab with: meridian up --postgres' : PROXIES_ADVICE
+  const site = spec.writes === 'all' && opened.proxies.length > 0 ? await prepareSite(options, opened) : undefined
+  const { proxies } = site ?? opened
   const proxyIn = (region: string): RegionProxy => {
     const found = proxies.find((proxy) => proxy.region === region)
     if (found !== undefined) return found
@@ -91,11 +97,20 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
   await using started = new AsyncDisposableStack()
   started.defer(closePools)
   if (refused !== undefined) throw new MeridianError('UNAVAILABLE', `a proxy does not work: ${refused.error}`)
+  const all = site && started.use(await AllWrites.open(options, site, clients))
   const programs = spec.command && started.use(new OwnPrograms(options, spec.command, clients))
   await programs?.ready
   const layout = recordLayout(options, first.keyspace, ranges, !hasLedger)
   const owners = ranges.map(({ owner }) => owner)
-  const load = new LoadMatrix({ writers, owners, rate: spec.rate, outstandingMax: SESSIONS_MAX, clock: context.clock })
+  const { share, sessionsMax } = all === undefined ? { share: 1, sessionsMax: SESSIONS_MAX } : BESIDE_ALL
+  const load = new LoadMatrix({
+    writers,
+    owners,
+    rate: spec.rate * share,
+    outstandingMax: sessionsMax,
+    clock: context.clock,
+  })
+  const changePassword = site?.changePassword
   const owned = started.move()
   return {
     layout,
@@ -103,17 +118,32 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
       const key = keyOfTenant(keyType, proxyIn(owner).tenant)
       return { key, splitAt: keyOfBytes(Buffer.concat([keyBytes(key), Buffer.from('m')])) }
     },
+    restricted: site?.restricted,
+    changePassword:
+      changePassword &&
+      (async (signal) => {
+        await changePassword(signal)
+        for (const sessions of pools) sessions.renew()
+        all?.renew()
+      }),
     broken: load.broken,
     waiting: (owner) => load.waiting(owner),
     start: () =>
       load.start((givenUp) => {
         givenUp.addEventListener('abort', closePools)
+        all?.start()
         return []
       }),
     finish: async (signal) => {
-      await load.stop()
+      const ending = { ...options, context: { ...context, signal } }
+      await all?.awaitHealing(ending)
+      await Promise.all([load.stop(), all?.stop()])
       closePools()
-      if (hasLedger) await recordLedgers({ ...options, context: { ...context, signal } }, proxies, first.keyspace)
+      if (hasLedger) {
+        const lost = await readLostRows(ending, first.keyspace)
+        await recordLedgers(ending, proxies, lost)
+        await all?.recordFinalState(ending, lost)
+      }
       await programs?.settled(signal)
       await owned.disposeAsync()
     },
@@ -124,16 +154,19 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
   }
 }
 
-async function recordLedgers(
-  options: WorkloadOptions,
-  proxies: readonly RegionProxy[],
-  keyspace: string,
-): Promise<void> {
-  const { context, recorder, id: run } = options
+/** Undefined if the quarantine is not complete. */
+async function readLostRows(options: WorkloadOptions, keyspace: string): Promise<LostRow[] | undefined> {
   const quarantine = await completeQuarantine(options, keyspace)
-  const lost = (quarantine ?? []).flatMap(({ entries }) => entries.flatMap(({ transaction }) => transaction ?? []))
-  const ids = lost.flatMap(({ document }) => transfersIn(document, run))
-  recorder.record({ kind: 'txn.listed', ids, complete: quarantine !== undefined })
+  const transactions = quarantine?.flatMap(({ entries }) => entries.flatMap(({ transaction }) => transaction ?? []))
+  return transactions && lostRowsIn(transactions, options.id)
+}
+
+async function recordLedgers(
+  { context, recorder, id: run }: WorkloadOptions,
+  proxies: readonly RegionProxy[],
+  lost: readonly LostRow[] | undefined,
+): Promise<void> {
+  recorder.record({ kind: 'txn.listed', ids: transfersIn(lost ?? []), complete: lost !== undefined })
   for (const { tenant } of proxies) {
     const t0 = recorder.now()
     const read = () => atOwner(context, proxies, tenant, (db) => readLedger(db, { tenant, run }))
@@ -144,37 +177,8 @@ async function recordLedgers(
 
 /** Deletes the rows that the workload `postgres` of this id has written. Does nothing if no proxies are known. */
 export async function removeRows(context: CommandContext, run: string): Promise<void> {
-  const { proxies, hasLedger } = await openProxies(context)
+  const { proxies, ofLab, keyType, hasLedger } = await openProxies(context)
   if (!hasLedger) return
+  await removeAllRows(context, { all: proxies, ofLab }, keyType, run)
   for (const { tenant } of proxies) await atOwner(context, proxies, tenant, (db) => deleteLedger(db, { tenant, run }))
-}
-
-/**
- * Runs `work` in the database that owns the tenant, through the proxies in turn. It must be safe to repeat.
- *
- * @throws MeridianError
- */
-function atOwner<T>(
-  { clock, signal }: CommandContext,
-  proxies: readonly RegionProxy[],
-  tenant: string | undefined,
-  work: (db: Database) => Promise<T>,
-): Promise<T> {
-  let tries = 0
-  const attempt = async (): Promise<T> => {
-    const proxy = proxies[tries++ % proxies.length]
-    if (proxy === undefined) throw new Error('assertion: no proxies')
-    return withDatabase(addressOf(proxy, tenant), work, { statementTimeoutMs: TRY_MS_MAX }).catch((cause: unknown) => {
-      if (isMeridianError(cause)) throw cause
-      const code = LASTING.test(String(codeOf(cause))) ? 'CONFIG_INVALID' : 'UNAVAILABLE'
-      throw new MeridianError(
-        code,
-        `${tenant === undefined ? proxy.keyspace : `tenant ${tenant}`}, through the proxy of ${proxy.region}: ${messageOf(cause)}`,
-        {
-          cause,
-        },
-      )
-    })
-  }
-  return untilKnown(clock, signal, attempt, TRY_MS_MAX)
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { transfersIn } from './ledger.ts'
+import { lostRowsIn, transfersIn } from './ledger.ts'
 import { addressOf, parseProxies } from './proxies.ts'
 
 const US = 'us=postgres://drill@us:6432/shop%2F1'
@@ -37,5 +37,22 @@ it('finds only the transfers of its own run in a lost transaction', () => {
     change('meridian_drill', 'other', 'us/eu/8', null),
     change('orders', 'mine', 'us/eu/9', null),
   ]
-  expect(transfersIn(JSON.stringify({ changes }), 'mine')).toEqual(['us/eu/7'])
+  expect(transfersIn(lostRowsIn([{ id: '1', document: JSON.stringify({ changes }) }], 'mine'))).toEqual(['us/eu/7'])
+})
+
+it('counts a row once that several standbys list, and twice if two lost transactions have it', () => {
+  const entry = (id: string, operation: string, name: string) => ({
+    id,
+    document: JSON.stringify({ changes: [{ operation, table: 'meridian_drill', new: { run: 'mine', name } }] }),
+  })
+  const entries = [
+    entry('unlisted', 'keep', 'a'),
+    entry('unlisted', 'keep', 'a'),
+    entry('unlisted', 'keep', 'b'),
+    entry('1', 'insert', 'b'),
+    entry('1', 'insert', 'b'),
+    entry('2', 'insert', 'c'),
+    entry('3', 'insert', 'c'),
+  ]
+  expect(transfersIn(lostRowsIn(entries, 'mine'))).toEqual(['a', 'b', 'c', 'c'])
 })

@@ -12,6 +12,12 @@ export const PROXIES_ADVICE =
   'separated by spaces, with a tenant that this region owns'
 /** Far above the tenants of the lab's shop. */
 const LAB_TENANTS_FROM = 9_000_000_000
+export const LAB_RESTRICTED_TENANT = String(LAB_TENANTS_FROM - 1)
+export const RESTRICTED_VARIABLE = 'MERIDIAN_WORKLOAD_RESTRICTED'
+
+/** The restricted tenant of the workload with every kind of write. Undefined if the operator has named none. */
+export const restrictedTenant = (ofLab: boolean): string | undefined =>
+  ofLab ? LAB_RESTRICTED_TENANT : process.env[RESTRICTED_VARIABLE]?.trim() || undefined
 
 /** For a lab with a copy of the user's database. Their ranges reach to the last key, so no real tenant may be above them. */
 export const HIGHEST_TENANTS: Readonly<Record<KeyType, (region: number) => string>> = {

@@ -1,29 +1,36 @@
 import type { TxnEvent } from '@meridian/history'
 import { connect } from '@meridian/postgres'
-import type { Database, DatabaseAddress } from '@meridian/postgres'
+import type { ConnectOptions, Database, DatabaseAddress } from '@meridian/postgres'
 import { codeOf, messageOf } from '@meridian/topology'
 
 /** Enough for 25 transactions per second while the owner is on another continent. */
 export const SESSIONS_MAX = 8
 /** Longer than the proxy holds a transaction or a login, ms. */
 const ANSWER_MS_MAX = 30_000
-/** The SQLSTATEs of the fence, of a deadlock, and of a proxy that has waited in vain for an owner. */
-const WITHOUT_EFFECT: readonly unknown[] = ['40001', '40P01', '57P03']
 
 type Session = Awaited<ReturnType<typeof connect>>
-export type Outcome = Pick<TxnEvent, 'status' | 'error'>
+export type Outcome = Required<Pick<TxnEvent, 'status' | 'error' | 'code'>>
 
-const GIVEN_UP: Outcome = { status: 'failed', error: 'given up' }
+const SUCCESS: Outcome = { status: 'ok', error: '', code: '' }
+const GIVEN_UP: Outcome = { status: 'failed', error: 'given up', code: '' }
+
+/** Only an answer of a server has a severity. Errors of the operating system have a code too. */
+const severityOf = (error: unknown): unknown =>
+  error instanceof Error && 'severity' in error ? error.severity : undefined
+const sqlstateOf = (error: unknown): string => (severityOf(error) === undefined ? '' : String(codeOf(error)))
+
+/** Whether the server has refused a statement, and the session continues. */
+export const isRefusal = (error: unknown): boolean => severityOf(error) === 'ERROR'
+
+/** What the statement that commits has done, according to the manual. 57P03 means that it never ran. */
+function failureOf(error: unknown): Outcome {
+  const code = sqlstateOf(error)
+  const hadNoEffect = ['40001', '57P03'].includes(code) || (isRefusal(error) && code !== '08007')
+  return { status: hadNoEffect ? 'failed' : 'unknown', error: messageOf(error), code }
+}
 
 /** What a transaction of one statement did. Never throws. */
-export const outcomeOf = (sent: Promise<unknown>): Promise<Outcome> =>
-  sent.then(
-    () => ({ status: 'ok', error: '' }),
-    (error: unknown) => ({
-      status: WITHOUT_EFFECT.includes(codeOf(error)) ? 'failed' : 'unknown',
-      error: messageOf(error),
-    }),
-  )
+export const outcomeOf = (sent: Promise<unknown>): Promise<Outcome> => sent.then(() => SUCCESS, failureOf)
 
 /**
  * A pool as an application has it: one session for each running transaction. It repeats none. It makes one login at a time,
@@ -31,18 +38,21 @@ export const outcomeOf = (sent: Promise<unknown>): Promise<Outcome> =>
  */
 export class SqlSessions implements Disposable {
   readonly #address: DatabaseAddress
-  readonly #name: string
+  readonly #options: ConnectOptions
   readonly #open = new Set<Session>()
   readonly #idle: Session[] = []
+  /** Running sessions that end with their transaction. */
+  #retiring = new Set<Session>()
   /** Transactions without a session, oldest first. */
   readonly #waiting: ((session: Session | Outcome) => void)[] = []
   #isLoggingIn = false
   #isDisposed = false
 
   /** @param name shown in `pg_stat_activity` */
-  constructor(address: DatabaseAddress, name: string) {
+  constructor(address: DatabaseAddress, name: string, options: Pick<ConnectOptions, 'plain'> = {}) {
     this.#address = address
-    this.#name = name
+    const limits = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
+    this.#options = { applicationName: name, ...limits, ...options }
   }
 
   /** Never throws. */
@@ -52,11 +62,24 @@ export class SqlSessions implements Disposable {
       this.#serve()
     })
     if ('status' in session) return session
-    const outcome = await outcomeOf(send(session))
-    if (outcome.status === 'unknown') this.#close(session)
-    else this.#idle.push(session)
+    let outcome = SUCCESS
+    let isUsable = true
+    try {
+      await send(session)
+    } catch (error) {
+      outcome = failureOf(error)
+      isUsable = isRefusal(error)
+    }
+    if (isUsable && !this.#retiring.has(session)) this.#idle.push(session)
+    else this.#close(session)
     this.#serve()
     return outcome
+  }
+
+  /** Later transactions log in again, as they must after a change of the password. */
+  renew(): void {
+    for (const session of this.#idle.splice(0)) this.#close(session)
+    this.#retiring = new Set(this.#open)
   }
 
   /** Running transactions end at once. */
@@ -78,15 +101,15 @@ export class SqlSessions implements Disposable {
     if (this.#isLoggingIn) return
     this.#isLoggingIn = true
     try {
-      const limits = { connectTimeoutMs: ANSWER_MS_MAX, statementTimeoutMs: ANSWER_MS_MAX }
-      const session = await connect(this.#address, { applicationName: this.#name, ...limits })
+      const session = await connect(this.#address, this.#options)
       this.#open.add(session)
       this.#idle.push(session)
       session.on('error', () => this.#close(session))
       // A login cannot be interrupted.
       if (this.#isDisposed) this.#close(session)
     } catch (error) {
-      this.#waiting.shift()?.({ status: 'failed', error: messageOf(error) })
+      const code = sqlstateOf(error instanceof Error ? error.cause : undefined)
+      this.#waiting.shift()?.({ status: 'failed', error: messageOf(error), code })
     }
     this.#isLoggingIn = false
     this.#serve()

@@ -63,10 +63,11 @@ export async function arrangeRanges(
   await Promise.all(tenants.map((tenant) => untilDone(waiting, `the range of ${tenant.region}`, () => settle(tenant))))
 }
 
-async function isCopied(
+/** Whether the owner serves the tenant, and so many standbys have copied it. */
+export async function isCopied(
   { signal }: CommandContext,
   client: MeridianClient,
-  tenant: Tenant,
+  tenant: Pick<Tenant, 'keyspace' | 'key' | 'region'>,
   standbys: number,
 ): Promise<boolean> {
   const routed = client.router.route(tenant.keyspace, tenant.key)

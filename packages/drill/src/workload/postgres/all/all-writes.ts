@@ -1,0 +1,304 @@
+import { setMaxListeners } from 'node:events'
+import type { SqlOperationEvent, SqlTable } from '@meridian/history'
+import { pollUntil, withTimeLimit } from '@meridian/loop'
+import { homeTenant } from '@meridian/postgres'
+import { untilDone } from '../../../wait-until.ts'
+import { ifReadable, QUARANTINE_WAIT_MS } from '../../final-reads.ts'
+import { clientName } from '../../layout.ts'
+import { seededRandom } from '../../seeded-random.ts'
+import type { WorkloadOptions } from '../../workload.ts'
+import { atOwner } from '../at-owner.ts'
+import { openAccounts, TOTAL } from '../ledger.ts'
+import type { LostRow } from '../ledger.ts'
+import { addressOf } from '../proxies.ts'
+import type { RegionProxy } from '../proxies.ts'
+import { SqlSessions } from '../sql-sessions.ts'
+import { awaitClaims, inspectDatabases, recordResidency } from './inspect.ts'
+import { laneName, planLanes, RANGES } from './lanes.ts'
+import type { Lane } from './lanes.ts'
+import type { Site } from './site.ts'
+import { createCells, STATEMENTS } from './statements.ts'
+import type { Attempt } from './statements.ts'
+import { listedRows, readRows } from './tables.ts'
+
+/** A lane tries again so soon after a failure, so that its pause ends with the outage. */
+const AGAIN_AFTER_MS = 300
+/** The racers for a unique value begin within this time, so that each can win. */
+const RACE_MS = 300
+const RESIDENCY_EVERY_MS = 10_000
+const WARM_UP_MS_MAX = 120_000
+/** At the end, unfinished operations get this long. */
+const GRACE_MS = 5000
+/** A region makes no further reads after writes while so many are unfinished. */
+const FOLLOWING_READS_MAX = 4
+const ERROR_CHARS_MAX = 300
+
+/** A lane while it runs. */
+interface Runner {
+  readonly lane: Lane
+  readonly sessions: SqlSessions
+  count: number
+  /** When its latest successful operation was sent, ns. */
+  succeededAt: number
+}
+
+/** The sessions in which a region reads what has just been written. */
+interface Reader {
+  readonly sessions: SqlSessions
+  unfinished: number
+}
+
+/** Makes every kind of write beside the transfers, and records what the clients see. */
+export class AllWrites implements AsyncDisposable {
+  readonly #options: WorkloadOptions
+  readonly #site: Site
+  readonly #hasTwoPhaseCommit: boolean
+  readonly #runners: readonly Runner[]
+  readonly #readers: ReadonlyMap<string, Reader>
+  readonly #random: () => number
+  readonly #stopping = new AbortController()
+  readonly #running = new Set<Promise<unknown>>()
+  #operations = 0
+
+  private constructor(
+    options: WorkloadOptions,
+    site: Site,
+    clients: readonly RegionProxy[],
+    hasTwoPhaseCommit: boolean,
+  ) {
+    this.#options = options
+    this.#site = site
+    this.#hasTwoPhaseCommit = hasTwoPhaseCommit
+    this.#random = seededRandom(options.seed + 1)
+    setMaxListeners(0, this.#stopping.signal)
+    const sessionsAt = (proxy: RegionProxy, tenant?: string): SqlSessions =>
+      new SqlSessions(addressOf(proxy, tenant), clientName(options.id, proxy.region), { plain: true })
+    const lanes = planLanes({
+      proxies: site.proxies,
+      clients,
+      restricted: site.restricted?.tenant,
+      allowsMixed: hasTwoPhaseCommit,
+      rate: options.spec.rate,
+    })
+    this.#runners = clients.flatMap((proxy) =>
+      lanes
+        .filter(({ region }) => region === proxy.region)
+        .map((lane) => {
+          const named = lane.operation === 'insert' ? lane.tenant : undefined
+          return { lane, sessions: sessionsAt(proxy, named), count: 0, succeededAt: 0 }
+        }),
+    )
+    this.#readers = new Map(clients.map((proxy) => [proxy.region, { sessions: sessionsAt(proxy), unfinished: 0 }]))
+  }
+
+  /** Resolves when each lane has worked once. The accounts of the transfers must exist. */
+  static async open(options: WorkloadOptions, site: Site, clients: readonly RegionProxy[]): Promise<AllWrites> {
+    const obstacle = await awaitClaims(options.context, site)
+    if (obstacle !== undefined)
+      options.context.terminal.note(
+        `the workload leaves out mixed transactions and races for unique values: ${obstacle}`,
+      )
+    await using opened = new AsyncDisposableStack()
+    const all = opened.use(new AllWrites(options, site, clients, obstacle === undefined))
+    await all.#createRows()
+    await all.#warmUp()
+    opened.move()
+    return all
+  }
+
+  start(): void {
+    const { recorder, context } = this.#options
+    const { proxies, restricted = null } = this.#site
+    recorder.record({
+      kind: 'sql.workload',
+      lanes: this.#runners.map(({ lane: { operation, region, range } }) => ({ operation, region, range })),
+      regions: proxies.map(({ region }) => region),
+      total: TOTAL * (proxies.length + (restricted === null ? 0 : 1)),
+      restricted,
+      hasTwoPhaseCommit: this.#hasTwoPhaseCommit,
+    })
+    for (const runner of this.#runners) this.#track(this.#repeat(runner))
+    const { signal } = this.#stopping
+    const watchResidency = async (): Promise<void> => {
+      while (!signal.aborted) {
+        await recordResidency(this.#options, this.#site)
+        await context.clock.sleep(RESIDENCY_EVERY_MS, signal).catch(() => {})
+      }
+    }
+    this.#track(watchResidency())
+  }
+
+  /** Later operations log in again. */
+  renew(): void {
+    for (const { sessions } of [...this.#runners, ...this.#readers.values()]) sessions.renew()
+  }
+
+  /** Waits until each lane has succeeded once more, or the time is over. The history shows which it was. */
+  async awaitHealing({ context, recorder, quarantineWaitMs = QUARANTINE_WAIT_MS }: WorkloadOptions): Promise<void> {
+    const { clock, signal, terminal } = context
+    const { t } = recorder.record({ kind: 'sql.end' })
+    await pollUntil(
+      () => this.#runners.find(({ succeededAt }) => succeededAt < t),
+      (late) => late === undefined,
+      {
+        clock,
+        signal,
+        everyMs: 100,
+        limitMs: this.#runners.reduce((most, { lane }) => Math.max(most, lane.everyMs), 0) * 2 + quarantineWaitMs,
+        onWait: (late) => terminal.progress(`waiting for ${late && laneName(late.lane)}`),
+      },
+    )
+  }
+
+  /** Every operation has an outcome when this resolves, and all sessions are closed. */
+  async stop(): Promise<void> {
+    this.#stopping.abort(new Error('stopped'))
+    await withTimeLimit(this.#options.context.clock, GRACE_MS, async (late) => {
+      late.addEventListener('abort', () => this.#close())
+      while (this.#running.size > 0) await Promise.all(this.#running)
+    })
+    this.#close()
+  }
+
+  /** Records the rows at their owners, and what the databases have left. @param lost undefined if the quarantine is not complete */
+  async recordFinalState(options: WorkloadOptions, lost: readonly LostRow[] | undefined): Promise<void> {
+    const { context, recorder, id: run } = options
+    const { proxies, keyType } = this.#site
+    recorder.record({ kind: 'sql.listed', rows: listedRows(lost ?? []), complete: lost !== undefined })
+    const record = async (table: SqlTable, range: string, tenant: string): Promise<void> => {
+      const read = () => atOwner(context, proxies, tenant, (db) => readRows(db, table, run, tenant))
+      const rows = await ifReadable(context, range === RANGES.global ? range : `tenant ${tenant}`, read)
+      if (rows !== undefined) recorder.record({ kind: 'sql.stored', table, range, rows })
+    }
+    const tenants = new Map(
+      this.#runners.flatMap(({ lane }) => (lane.tenant === '' ? [] : [[lane.range, lane.tenant]])),
+    )
+    await Promise.all([
+      record('users', RANGES.global, homeTenant(keyType)),
+      ...[...tenants].flatMap(([range, tenant]) => [record('entries', range, tenant), record('values', range, tenant)]),
+    ])
+    await inspectDatabases(options, this.#site)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#close()
+    await this.stop()
+  }
+
+  #close(): void {
+    for (const { sessions } of [...this.#runners, ...this.#readers.values()]) sessions[Symbol.dispose]()
+  }
+
+  #track(work: Promise<unknown>): void {
+    const tracked = work.finally(() => this.#running.delete(tracked))
+    this.#running.add(tracked)
+  }
+
+  async #createRows(): Promise<void> {
+    const { context, id: run } = this.#options
+    const { proxies, keyType, restricted } = this.#site
+    const withCells = this.#runners.flatMap(({ lane }) => (lane.subject === '' ? [] : [lane]))
+    await Promise.all(
+      [...Map.groupBy(withCells, ({ tenant }) => tenant)].map(([tenant, lanes]) =>
+        atOwner(context, proxies, tenant || homeTenant(keyType), (db) =>
+          createCells(db, run, tenant, [...new Set(lanes.map(({ subject }) => subject))]),
+        ),
+      ),
+    )
+    // A sum that is not forwarded lacks these accounts.
+    if (restricted !== undefined)
+      await atOwner(context, proxies, restricted.tenant, (db) => openAccounts(db, { tenant: restricted.tenant, run }))
+  }
+
+  /** A session's first visit to a database takes several round trips, which would look like a pause. */
+  async #warmUp(): Promise<void> {
+    const { clock, signal, terminal } = this.#options.context
+    const waiting = { clock, signal, printer: terminal, limitMs: WARM_UP_MS_MAX }
+    await Promise.all(
+      this.#runners.map((runner) =>
+        untilDone(waiting, `the first ${laneName(runner.lane)}`, async () => {
+          if (this.#stopping.signal.aborted) return
+          const { status, error } = await this.#step(runner)
+          if (status !== 'ok') throw new Error(error)
+        }),
+      ),
+    )
+  }
+
+  /** Makes one operation in each interval, at a random moment. It skips the intervals in which one is still running. */
+  async #repeat(runner: Runner): Promise<void> {
+    const { clock } = this.#options.context
+    const { signal } = this.#stopping
+    const { everyMs, operation } = runner.lane
+    const isRacer = operation === 'unique' && this.#hasTwoPhaseCommit
+    for (let hasFailed = false; ;) {
+      const round = Math.floor(clock.nowMs() / everyMs) + 1
+      const dueMs = round * everyMs + this.#random() * Math.min(everyMs, isRacer ? RACE_MS : Infinity)
+      await clock.sleep(hasFailed ? AGAIN_AFTER_MS : dueMs - clock.nowMs(), signal).catch(() => {})
+      if (signal.aborted) return
+      // In every third round each takes a value of its own, so that the losers show that they can write too.
+      const race: number | undefined = isRacer && !hasFailed && round % 3 !== 0 ? round : undefined
+      const { status, code } = await this.#step(runner, race)
+      hasFailed = status !== 'ok' && code !== '23505'
+    }
+  }
+
+  /** @param race the round in which all regions try to take the same unique value */
+  async #step(runner: Runner, race?: number): Promise<SqlOperationEvent> {
+    const { lane, sessions } = runner
+    const number = (runner.count += 1)
+    const own = `${lane.region}/${lane.range}/${number}`
+    const subject = lane.operation === 'unique' ? `${this.#options.id}/${race ?? own}` : lane.subject
+    const done = await this.#send(sessions, { ...lane, subject }, number)
+    if (done.status !== 'ok') return done
+    runner.succeededAt = done.t0
+    if (lane.operation === 'register') this.#follow({ ...lane, operation: 'register-read' })
+    if (lane.operation === 'mixed' || lane.operation === 'global') {
+      // A tenant's rows need to be visible only in the writer's region, and global rows in all.
+      const regions = lane.operation === 'global' ? [...this.#readers.keys()] : [lane.region]
+      const region = regions[number % regions.length] ?? lane.region
+      this.#follow({ ...lane, operation: 'next-request', region, subject: done.id })
+    }
+    return done
+  }
+
+  /** Reads in another session, and does not wait: a reader in a lost region must not pause the writer. */
+  #follow(read: Lane): void {
+    const reader = this.#readers.get(read.region)
+    if (reader === undefined || reader.unfinished >= FOLLOWING_READS_MAX) return
+    reader.unfinished += 1
+    this.#track(this.#send(reader.sessions, read, 0).finally(() => (reader.unfinished -= 1)))
+  }
+
+  async #send(sessions: SqlSessions, lane: Lane, number: number): Promise<SqlOperationEvent> {
+    const { recorder, id: run } = this.#options
+    const { operation, region, range, tenant, subject } = lane
+    const [id, t0] = [`op-${(this.#operations += 1)}`, recorder.now()]
+    let attempt: Attempt | undefined
+    let warnings = 0
+    const onNotice = ({ severity }: { readonly severity: string | undefined }): void => {
+      if (severity === 'WARNING') warnings += 1
+    }
+    const { status, code, error } = await sessions.run((db) => {
+      attempt = { db, run, id, tenant, subject, number }
+      db.on('notice', onNotice)
+      return STATEMENTS[operation](attempt).finally(() => db.off('notice', onNotice))
+    })
+    const event: SqlOperationEvent = {
+      kind: 'sql',
+      operation,
+      region,
+      range,
+      id,
+      t0,
+      status: attempt?.isBeforeCommit === true ? 'failed' : status,
+      code,
+      error: error.slice(0, ERROR_CHARS_MAX),
+      ...(subject !== '' && { subject }),
+      ...(attempt?.value !== undefined && { value: attempt.value }),
+      ...(warnings > 0 && { warned: true }),
+    }
+    recorder.record(event)
+    return event
+  }
+}

@@ -1,0 +1,51 @@
+import { verdictOf } from '@meridian/history/checkers'
+import type { JudgedClaim, Verdict } from '@meridian/history/checkers'
+import type { JudgedWorkload, LostWrite } from '../../judge-workload.ts'
+import { checkClaims, checkCopies, checkLocks, checkPrepared, checkResidency } from './database-checks.ts'
+import { checkErrors, checkHealed, checkSupported } from './error-checks.ts'
+import { checkNextRequests, checkRegisters, checkTotal } from './read-checks.ts'
+import { checkCounters, checkMixed, checkUnique, checkWrites } from './write-checks.ts'
+import type { WriteLedger } from './write-ledger.ts'
+
+const CLAIMS: readonly (readonly [string, string, (ledger: WriteLedger) => Verdict])[] = [
+  ['writes', 'an acknowledged write is present or listed, and a refused one is absent', checkWrites],
+  ['total', 'every sum over all tenants is right', checkTotal],
+  ['unique', 'at most one region wins a unique value, and 23505 means that one has', checkUnique],
+  ['mixed', 'both halves of a mixed transaction are present, or the lost half is listed', checkMixed],
+  ['next-request', 'the next request sees a global write, or its commit had a warning', checkNextRequests],
+  ['counters', 'no increment under an advisory lock is lost or doubled', checkCounters],
+  ['registers', "no read misses its own region's write, is older than 2 s, or goes back", checkRegisters],
+  ['restricted', 'no row of a restricted tenant is outside its regions', checkResidency],
+  ['prepared', 'no prepared transaction is left', checkPrepared],
+  ['claims', 'no claim of a unique value is surplus or missing', checkClaims],
+  ['locks', 'no lock of an ended session is left', checkLocks],
+  ['verify', 'postgres verify finds the copies equal', checkCopies],
+  ['errors', "every SQLSTATE is in the manual's table of errors", checkErrors],
+  ['supported', 'no statement that has worked is refused as unsupported', checkSupported],
+  ['heals', 'every kind of write works in every region in the end', checkHealed],
+]
+
+const NEED_TWO_PHASE_COMMIT = ['unique', 'mixed']
+const WITHOUT_IT = 'the databases have no two-phase commit, as in synchronous mode, so the workload left this out'
+
+/** The claims of `writes: all`, beside those of its transfers. */
+export function judgeAllWrites(ledger: WriteLedger): JudgedWorkload {
+  const { judged = [], leftOut = [] } = Object.groupBy(CLAIMS, ([claim]) =>
+    ledger.plan.hasTwoPhaseCommit || !NEED_TWO_PHASE_COMMIT.includes(claim) ? 'judged' : 'leftOut',
+  )
+  const lost = ledger.writes.flatMap((write): LostWrite[] => {
+    const { id, region, range, status, t0, t } = write
+    const fate = ledger.fateOf(write)
+    if (status !== 'ok' || fate === 'present' || fate === 'unread') return []
+    return [{ key: id, client: region, range, status, t0, t, declared: fate === 'listed' }]
+  })
+  return {
+    claims: judged.map(([claim, says, check]): JudgedClaim => ({
+      claim,
+      says,
+      ...verdictOf({ check: () => check(ledger) }, ledger.history),
+    })),
+    notJudged: leftOut.map(([claim, says]) => ({ claim, says, why: WITHOUT_IT })),
+    lost,
+  }
+}

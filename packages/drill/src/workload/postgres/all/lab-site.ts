@@ -1,0 +1,170 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { requester } from '@meridian/cli'
+import type { CommandContext } from '@meridian/cli'
+import type { MeridianClient } from '@meridian/client'
+import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
+import { install, keyOfTenant, quoteText, readInstallation, transaction, value, withDatabase } from '@meridian/postgres'
+import type { Database, DatabaseAddress } from '@meridian/postgres'
+import { scramSecret } from '@meridian/postgres/adopt'
+import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
+import { TenantServiceDefinition } from '@meridian/protocol'
+import { EMPTY_KEY, operationId } from '@meridian/topology'
+import type { KeyspaceName, OperationId, RegionId } from '@meridian/topology'
+import { labDatabase } from '../../../faults/lab-database.ts'
+import { untilDone } from '../../../wait-until.ts'
+import type { Waiting } from '../../../wait-until.ts'
+import { inAnyRegion } from '../../region-places.ts'
+import type { WorkloadOptions } from '../../workload.ts'
+import { addressOf, LAB_RESTRICTED_TENANT } from '../proxies.ts'
+import type { RegionProxy } from '../proxies.ts'
+import { isCopied } from '../tenant-ranges.ts'
+import type { Site } from './site.ts'
+import { hasAllTables, TABLE_NAMES, TABLES_SQL, USERS } from './tables.ts'
+
+// Gives a lab what every kind of write needs: tables, a role, a restricted tenant, and the global rows in every region.
+// All of it stays for the next workload.
+
+/** The workload logs in as this role, so that a new password concerns nobody else. */
+const ROLE = 'drill'
+const AGENT_ROLE = 'meridian'
+/** How long a new password may take to reach a proxy. That of a lost region learns it later. */
+const PASSWORD_MS_MAX = 20_000
+
+const newId = (): OperationId => operationId(`workload-${randomBytes(8).toString('hex')}`)
+const waitingIn = ({ clock, signal, terminal }: CommandContext): Waiting => ({ clock, signal, printer: terminal })
+
+export async function prepareLab(
+  { context, places }: WorkloadOptions,
+  keyspace: KeyspaceName,
+  found: readonly RegionProxy[],
+): Promise<Site> {
+  const regions = found.map(({ region }) => region)
+  const passwordFile = resolve(join(context.options.data, 'postgres', `${ROLE}-password`))
+  const proxies = found.map((proxy) => ({ ...proxy, address: { ...proxy.address, user: ROLE, passwordFile } }))
+  const databases = new Map<RegionId, DatabaseAddress>()
+  for (const region of regions) databases.set(region, { ...(await labDatabase(context, region)), user: AGENT_ROLE })
+  // With two allowed regions, the tenant survives the loss of one, and a drill can evacuate either.
+  const restricted = { tenant: LAB_RESTRICTED_TENANT, regions: regions.slice(0, 2).toReversed() }
+
+  const setPassword = (during: CommandContext): Promise<void> =>
+    untilDone(waitingIn(during), `a password of the role ${ROLE}`, async () => {
+      const { owner } = await inAnyRegion(during, places, ({ control }) =>
+        control.lookup(keyspace, EMPTY_KEY, false, { signal: during.signal }),
+      )
+      const password = randomBytes(18).toString('hex')
+      await withDatabase(await labDatabase(during, owner), (db) => storeRole(db, password))
+      await replaceFile(passwordFile, password, PRIVATE_FILE)
+    })
+  const awaitLogins = (waiting: Waiting): Promise<void>[] =>
+    proxies.flatMap((proxy) =>
+      proxies.map(({ tenant }) =>
+        untilDone(waiting, `the role ${ROLE} in ${proxy.region}`, () =>
+          withDatabase(addressOf(proxy, tenant), async () => {}),
+        ),
+      ),
+    )
+
+  await Promise.all(
+    [...databases].map(async ([region, address]) => {
+      await withDatabase(await labDatabase(context, region), (db) => db.query(ROLE_FUNCTIONS_SQL))
+      await withDatabase(address, createTables)
+    }),
+  )
+  if (!existsSync(passwordFile)) await setPassword(context)
+  await inAnyRegion(context, places, async (client) => {
+    // In a new lab only these two have a copy. Any other would take half a minute to delete its own.
+    await restrict(context, client, keyspace, restricted)
+    await spreadGlobalRows(context, client, keyspace, regions)
+  })
+  await Promise.all(awaitLogins(waitingIn(context)))
+  return {
+    keyspace,
+    keyType: 'bigint',
+    proxies,
+    databases,
+    restricted,
+    changePassword: async (signal) => {
+      await setPassword({ ...context, signal })
+      await Promise.allSettled(awaitLogins({ clock: context.clock, signal, limitMs: PASSWORD_MS_MAX }))
+      signal.throwIfAborted()
+    },
+  }
+}
+
+/** At the home. The agents copy the role to the other databases. */
+async function storeRole(db: Database, password: string): Promise<void> {
+  const secret = quoteText(scramSecret(password))
+  const exists = await value(db, 'select true from pg_roles where rolname = $1', [ROLE])
+  await db.query(
+    exists ? `alter role ${ROLE} password ${secret}` : `create role ${ROLE} login password ${secret} in role app`,
+  )
+}
+
+async function createTables(db: Database): Promise<void> {
+  if (await hasAllTables(db)) return
+  const installed = await readInstallation(db)
+  if ((await value(db, 'select to_regclass($1)', [USERS])) === undefined)
+    await transaction(db, () => db.query(TABLES_SQL))
+  const ofTenants = [TABLE_NAMES.entries, TABLE_NAMES.values].map((name) => ({
+    schema: 'public',
+    name,
+    column: 'tenant',
+  }))
+  const global = [...(installed.global ?? []), { schema: 'public', name: TABLE_NAMES.users }]
+  await install(db, { ...installed, tables: [...installed.tables, ...ofTenants], global }, { keyType: 'bigint' })
+}
+
+/** Makes every region a standby of the first range. Only then may it hold tenants. */
+function spreadGlobalRows(
+  context: CommandContext,
+  client: MeridianClient,
+  keyspace: KeyspaceName,
+  regions: readonly RegionId[],
+): Promise<void> {
+  const { control } = client
+  const call = { signal: context.signal }
+  return untilDone(waitingIn(context), 'the global rows in every region', async () => {
+    const { owner, standbys, generation } = await control.lookup(keyspace, EMPTY_KEY, false, call)
+    const others = regions.filter((region) => region !== owner)
+    if (others.some((region) => !standbys.includes(region))) {
+      const start = EMPTY_KEY
+      await control.assign(newId(), keyspace, [{ start, owner, standbys: others }], [{ start, generation }], call)
+    }
+    if (!(await isCopied(context, client, { keyspace, key: EMPTY_KEY, region: owner }, others.length)))
+      throw new Error('the standbys of the first range are not ready')
+  })
+}
+
+/** Does what `meridian tenant restrict --force` does, and makes the first of the regions the owner. */
+function restrict(
+  context: CommandContext,
+  client: MeridianClient,
+  keyspace: KeyspaceName,
+  { tenant, regions }: NonNullable<Site['restricted']>,
+): Promise<void> {
+  const call = { signal: context.signal }
+  const key = keyOfTenant('bigint', tenant)
+  let job: OperationId | undefined
+  return untilDone(waitingIn(context), `the restricted tenant ${tenant}`, async () => {
+    const running = job && (await client.operations.get(job, call))
+    if (running?.ended === false) throw new Error(`its job is in phase ${running.phase}: ${running.note}`)
+    const { owner, residency = [] } = await client.control.lookup(keyspace, key, false, call)
+    if (residency.length === regions.length && regions.every((region) => residency.includes(region))) {
+      if (await isCopied(context, client, { keyspace, key, region: owner }, regions.length - 1)) return
+      throw new Error('its standby is not ready')
+    }
+    const { operation } = await client.calls.of(TenantServiceDefinition, call).placeTenants({
+      operation: newId(),
+      validateOnly: false,
+      keyspace,
+      tenants: [{ tenant, owner: regions[0] ?? '', standbys: [], residency: [...regions], line: 0 }],
+      force: true,
+      reason: 'for a workload',
+      requester: requester(),
+    })
+    job = operation && operationId(operation.operation)
+    throw new Error('its job has begun')
+  })
+}
