@@ -2,10 +2,12 @@ import { findPostgres } from '@meridian/postgres'
 import { startPostgres } from '@meridian/postgres/testing'
 import type { PostgresServer } from '@meridian/postgres/testing'
 import { expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
+import type { Site } from '../../support/postgres-regions.ts'
 
-const others = sharedServers(1)
+const others = sharedServers(2)
 
 const run = async (server: PostgresServer, sql: string): Promise<Record<string, unknown>[]> => {
   const admin = await server.database('postgres').connect('postgres')
@@ -38,7 +40,10 @@ it.skipIf(findPostgres()[0].major < 17)(
   async () => {
     await using stack = new AsyncDisposableStack()
     const [primary, standby] = await startPair(stack, true)
-    await using regions = await startPostgresRegions({ servers: [primary, ...others], members: { us: [standby] } })
+    await using regions = await startPostgresRegions({
+      servers: [primary, ...others.slice(0, 1)],
+      members: { us: [standby] },
+    })
     const { us, eu } = regions
     await regions.open()
     await using bank = await startBank(regions, [1])
@@ -104,4 +109,86 @@ it('without failover slots, standbys copy again after a promotion on either side
   expect(us.positions()[0]?.promised?.epoch).toBeGreaterThan(epoch)
   expect(await regions.command('node list --region us --json')).toContain(`"127.0.0.1:${usSecond.port}"`)
   expect(await bank.missing()).toEqual([])
+})
+
+const SHOP = {
+  schema: `create table users (id int primary key, name text);
+    create table notes (tenant bigint, id int, body text, primary key (tenant, id))`,
+  tables: ['notes'],
+  global: ['users'],
+}
+
+interface Listed {
+  readonly unlisted: string | null
+  readonly document: { readonly changes?: readonly Record<string, never>[] }
+}
+
+it('after a lossy promotion, the standbys list exactly what they had received, and follow again by themselves', async () => {
+  await using stack = new AsyncDisposableStack()
+  const first = stack.use(await startPostgres())
+  const second = stack.use(await startPostgres({ standbyOf: first }))
+  await using regions = await startPostgresRegions({ ...SHOP, servers: [first, ...others], members: { us: [second] } })
+  const { us, eu, sites, until, command } = regions
+  await regions.open()
+  await regions.settled()
+  await until('the move', () => command('tenant move shop/42 --to eu'), MOVE_ABORTED)
+  await regions.settled()
+  await us.sql(
+    `insert into users values (1, 'kept'); insert into notes select 7, n, 'old' from generate_series(1, 4) n`,
+  )
+  const [{ lsn }] = await us.sql('select pg_current_wal_insert_lsn() as lsn')
+  const has = async (sql: string): Promise<boolean> => (await run(second, sql)).length > 0
+  await until('the physical standby has these rows', () => has(`select where pg_last_wal_replay_lsn() >= '${lsn}'`))
+  await run(second, `alter system set primary_conninfo = ''`)
+  await run(second, 'select pg_reload_conf()')
+  await until('it receives no more', () => has('select where not exists (select from pg_stat_wal_receiver)'))
+
+  await us.sql(`insert into users values (2, 'lost'); insert into notes values (7, 5, 'lost')`)
+  await us.sql(`update notes set body = 'lost' where id = 1`)
+  await eu.sql(`insert into notes values (42, 1, 'of another owner')`)
+  await us.sql('delete from notes where tenant = 7 and id = 2')
+  const notesAt = async (site: Site): Promise<string[]> =>
+    (await site.sql('select id, body from notes where tenant = 7 order by id')).map(({ id, body }) => `${id} ${body}`)
+  for (const site of sites)
+    await until(`${site.name} has the writes`, async () => !(await notesAt(site)).includes('2 old'))
+
+  // The promoted server takes writes before the standbys notice, and none of these may count as lost.
+  const standbys = sites.slice(1)
+  await Promise.all(standbys.map((site) => site.stopAgent()))
+  await first.kill()
+  await run(second, 'select pg_promote()')
+  const writes = `update notes set body = 'new' where tenant = 7 and id = 3; delete from notes where tenant = 7 and id = 4;
+    insert into notes values (7, 6, 'new')`
+  await until('the promoted server takes writes', () => us.sql(writes).catch(() => undefined))
+  await Promise.all(standbys.map((site) => site.startAgent()))
+  for (const site of sites)
+    await until(`${site.name} follows`, async () => (await notesAt(site)).join() === '1 old,2 old,3 new,6 new')
+  await regions.settled()
+
+  const list = async (): Promise<Listed[]> =>
+    await until('the list is complete', async () => {
+      const { complete, transactions } = JSON.parse(await command('quarantine list shop --json', [0, 6]))
+      return complete && transactions
+    })
+  const { notices = [], listed = [] } = Object.groupBy(await list(), ({ unlisted }) =>
+    unlisted ? 'notices' : 'listed',
+  )
+  expect(listed.map(({ document }) => document.changes)).toMatchObject([
+    [
+      { operation: 'insert', table: 'users', new: { id: '2' } },
+      { operation: 'insert', table: 'notes', new: { id: '5' } },
+    ],
+    [{ operation: 'update', table: 'notes', new: { id: '1', body: 'lost' } }],
+    [{ operation: 'delete', table: 'notes', key: { id: '2' } }],
+  ])
+  expect(notices.map(({ unlisted }) => unlisted)).toEqual(
+    standbys.map(() => expect.stringMatching(/those that had reached no other region cannot be listed\.$/)),
+  )
+
+  // A transaction that came twice would fail at its primary key.
+  await us.sql(await command('quarantine list shop --sql', [6]))
+  expect(await notesAt(us)).toEqual(['1 lost', '3 new', '5 lost', '6 new'])
+  await command('quarantine drop shop --yes')
+  expect(await list()).toEqual([])
+  expect(await regions.differences()).toEqual([])
 })

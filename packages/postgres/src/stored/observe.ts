@@ -75,6 +75,10 @@ const TABLE_DIGESTS = `json_build_object(
               from named join pg_attribute on attrelid = named.oid and attnum > 0 and not attisdropped
               where (attrelid, attnum) not in (select relation::oid, number from meridian.hidden)) end)`
 
+/** `to_jsonb` reads a column that the schema of an earlier release lacks. */
+const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn",
+  to_jsonb(boot) -> 'ended_by_promotion' as "endedByPromotion" from meridian.boot`
+
 /**
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known;
  * an upper bound makes PostgreSQL use its index. $2 is the stamp that is known.
@@ -116,7 +120,7 @@ select json_build_object(
                     and has_function_privilege('pg_reload_conf()', 'execute')
                     and current_setting('allow_alter_system', true) is distinct from 'off',
   'standing', coalesce((select standing from meridian.boot where id = ${BOOT_ID_SQL}), 'unrecorded'),
-  'boots', ${all('select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn" from meridian.boot')},
+  'boots', ${all(BOOTS)},
   'successors', ${successors},
   'roles', ${roles},
   'idsChecked', ${idsChecked},

@@ -40,7 +40,7 @@ export async function removeStreams(db: Database): Promise<void> {
   }
   for (const name of slots) await dropSlot(db, name)
   for (const name of await names(
-    `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all|marks)$'`,
+    `select pubname as name from pg_publication where pubname ~ '^meridian_([0-9a-f]{12}|all|marks|applied)$'`,
   ))
     await db.query(`drop publication ${quoteName(name)}`)
   await db.query(DROP_COPY_ORIGINS)

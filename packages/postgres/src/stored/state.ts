@@ -143,6 +143,8 @@ export interface StreamCopy extends Filled {
  */
 export interface StillCopy extends Filled {
   readonly state: 'sealed' | 'kept'
+  /** The owner has lost this copy's writes after this position in a promotion, and the quarantine here lists them all. */
+  readonly listedAfter?: Position | undefined
 }
 
 /**
@@ -226,6 +228,8 @@ export interface Boot {
   readonly endedMs: number | null
   /** No commit of this boot is after this LSN. Known only after a recovery. */
   readonly endedLsn: number | null
+  /** Set if the boot ended with the promotion of a physical standby. Releases before 0.8.0 did not record that. */
+  readonly endedByPromotion?: boolean | null
 }
 
 /**

@@ -80,6 +80,13 @@ function groupOf(step: Step): string {
 const sizeMax = (step: Step, failures: number): number =>
   'peer' in step && step.kind !== 'delete-rows' ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 
+/**
+ * The spare slot advances only as far as every plan has allowed since its delay began. So it always keeps the last
+ * seconds of WAL, which have the transactions that an owner may lose in a promotion.
+ */
+const laggingStep = (earlier: Step, step: Step): Step =>
+  earlier.kind === 'advance-spare' && step.kind === 'advance-spare' && earlier.lsn < step.lsn ? earlier : step
+
 /** The keys, names and kinds that running steps occupy. */
 class Claims {
   readonly #names = new Set<string>()
@@ -147,7 +154,7 @@ export class Schedule {
       // delay.
       const isSame = known !== undefined && known.step.progress === step.progress && known.step.afterMs === step.afterMs
       const pending: Pending = isSame
-        ? { ...known, step, plannedMs: nowMs }
+        ? { ...known, step: known.failures > 0 ? step : laggingStep(known.step, step), plannedMs: nowMs }
         : { step, dueMs: nowMs + (step.afterMs ?? 0), plannedMs: nowMs, failures: 0 }
       this.#pending.set(id, pending)
       // `soonerMs` is a shorter delay that replaces `afterMs`. It does not shorten the backoff after a failure.
@@ -158,9 +165,9 @@ export class Schedule {
       const size = sizeMax(step, pending.failures)
       const group = `${groupOf(step)} ${size}`
       const batch = filling.get(group)
-      if (batch !== undefined && batch.length < size) batch.push(step)
+      if (batch !== undefined && batch.length < size) batch.push(pending.step)
       else if (this.#hasRoom(step, [...busy, ...taken])) {
-        const begun: [Step] = [step]
+        const begun: [Step] = [pending.step]
         filling.set(group, begun)
         this.#running.add(begun)
         taken.push(begun)

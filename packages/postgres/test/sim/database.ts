@@ -18,6 +18,7 @@ import type {
   WorkerRestart,
   Writer,
 } from '../../src/stored/state.ts'
+import type { AppliedMark } from '../../src/streams/lost/list-received.ts'
 import type { News } from '../../src/streams/news.ts'
 import { voided } from '../../src/streams/steps/copies.ts'
 import { copiesOf, withCopy } from './copies.ts'
@@ -54,6 +55,8 @@ export interface Commit {
   readonly deleted?: readonly Row[]
   /** Set if an apply worker made the commit. PostgreSQL 15 publishes such commits again. */
   readonly isEcho?: boolean
+  /** The subscription that has applied the commit, and the end of the commit in the source's WAL. */
+  readonly origin?: { readonly stream: string; readonly lsn: number } | undefined
   readonly mark?: MarkRow | undefined
   readonly news?: News | undefined
   /** The row filters at the start of the transaction, with which it is decoded. */
@@ -83,13 +86,16 @@ export interface Subscription {
   /** The restarts of the apply worker since the last mark. */
   restarts?: readonly WorkerRestart[]
   mark?: MarkRow
+  /** The applied marks that the spare slot can still decode. They take no place in the model's WAL. */
+  applied?: readonly AppliedMark[]
 }
 
 /** An entry of the quarantine, the table `meridian.lost`, which reports lost writes to the operator. */
 export interface Entry {
   readonly shard: ShardId
   readonly keys: KeyRange
-  readonly kind: 'listed' | 'saved' | 'unlisted'
+  /** A `notice` says that a promotion has lost commits. It accounts for no row that some database still has. */
+  readonly kind: 'listed' | 'saved' | 'unlisted' | 'notice'
   readonly rows: readonly Row[]
   readonly atMs: number
   savedAt?: string | undefined
@@ -214,12 +220,13 @@ export class Database {
     inserted = NO_ROWS,
     deleted = NO_ROWS,
     isEcho = false,
+    origin,
     mark,
     news,
     publications = this.disk.publications,
   }: Partial<Commit>): void {
     const { wal, rows } = this.disk
-    wal.push({ inserted, deleted, isEcho, mark, news, publications })
+    wal.push({ inserted, deleted, isEcho, origin, mark, news, publications })
     for (const row of inserted) rows.add(row)
     for (const row of deleted) rows.delete(row)
   }
@@ -297,7 +304,8 @@ export class Database {
     if (boot.id === id) return
     const lostSlots = this.copies.length > 0 && !slots.has(SPARE)
     const endedMs = Math.max(probedMs, mark.wallMs)
-    ended.push({ id: boot.id, system: null, endedMs, endedLsn: lostSlots ? replayed : null })
+    const endedLsn = lostSlots || isPromoted ? replayed : null
+    ended.push({ id: boot.id, system: null, endedMs, endedLsn, endedByPromotion: isPromoted })
     const stays = boot.standing === 'behind' || boot.standing === 'restored' || isPromoted
     this.disk.boot = { id, standing: stays ? boot.standing : lostSlots ? 'restored' : 'started' }
   }

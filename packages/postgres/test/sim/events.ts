@@ -68,10 +68,16 @@ function restoreFrom(world: World, db: Database, disk: Disk | undefined, how: 'b
   if (how !== 'disk') db.disk.slots.clear()
   if (how === 'promotion') db.disk.timeline = world.clock.nowMs
   db.start(how === 'promotion')
-  world.ledger.afterRestore(db, before)
+  world.ledger.afterRestore(db, before, how === 'promotion')
   world.ledger.unrecoverable.push(...unrecoverableKeys(world))
   if (how === 'disk') exemptUnmarked(world, db)
   exemptShortHoles(world, db)
+}
+
+function promote(world: World, db: Database, lostTicks: number): void {
+  const disk = db.snapshot()
+  world.run(lostTicks)
+  restoreFrom(world, db, disk, 'promotion')
 }
 
 /**
@@ -187,10 +193,14 @@ const EVENTS = {
   restore: (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'backup'),
   'restore-disk': (world, db) => restoreFrom(world, db, world.backups.get(db.node), 'disk'),
   /** Fails over to a physical standby that lacks the commits of the last tick. */
-  promote(world, db) {
-    const disk = db.snapshot()
-    world.run(1)
-    restoreFrom(world, db, disk, 'promotion')
+  promote: (world, db) => promote(world, db, 1),
+  /** Fails over to a physical standby that lacks the commits of several ticks, which other regions have received. */
+  'promote-behind': (world, db) => promote(world, db, STALE_TICKS + 1),
+  /** Asserts that the database has listed lost transactions exactly, and has saved no rows instead. */
+  lists(_, { node, disk }) {
+    const kinds = new Set(disk.lost.map(({ kind }) => kind))
+    if (!kinds.has('listed') || kinds.has('saved'))
+      throw new Violation('exact list', `the quarantine of ${node} has [${[...kinds].join()}]`)
   },
   split({ ranges, transfers }, _, tenant) {
     if (!transfers.has(ranges.of(tenant))) ranges.split(tenant)
@@ -299,7 +309,7 @@ export const DAMAGES: readonly Kind[] = ['restore', 'restore-disk', 'promote', '
 export function play(world: World, event: Event): void {
   const [kind, node = '', what = 'a'] = event.split(' ')
   if (kind !== 'wait' && kind !== 'advice') world.say(event)
-  if ([...DAMAGES, 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
+  if ([...DAMAGES, 'promote-behind', 'drop'].includes(kind ?? '')) world.ledger.isIntact = false
   const handle: EventHandler = EVENTS[kind as Kind]
   handle(world, world.database(node), what)
 }

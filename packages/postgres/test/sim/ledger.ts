@@ -153,6 +153,14 @@ export class Ledger {
       )
   }
 
+  /** Checks that a standby lists no row as lost in a promotion whose commit the promoted owner has. */
+  checkLost(db: Database, owner: Database, listed: readonly Row[]): void {
+    const committed = new Set(owner.disk.wal.flatMap(({ inserted = [], isEcho }) => (isEcho ? [] : inserted)))
+    const wrong = listed.filter((row) => committed.has(row))
+    if (wrong.length > 0)
+      throw new Violation('exact list', `${db.node} lists ${wrong.join()}, which ${owner.node} has not lost`)
+  }
+
   /**
    * Checks that a plan treats no unfinished initial copy as complete, and reopens no restored database while a standby
    * that answers has rows which it has lost.
@@ -176,8 +184,9 @@ export class Ledger {
   }
 
   /** Exempts the rows that a restore has destroyed, and those whose quarantine entries it has removed. */
-  afterRestore(db: Database, before: Disk): void {
-    this.rowsBeforeRestore.set(db, before.rows)
+  afterRestore(db: Database, before: Disk, isPromotion: boolean): void {
+    // What a promotion has lost does not keep a database closed.
+    this.rowsBeforeRestore.set(db, isPromotion ? (this.rowsBeforeRestore.get(db) ?? new Set()) : before.rows)
     this.giveUp(this.#reportedBy(before.lost.filter(({ atMs }) => !db.disk.lost.some((entry) => entry.atMs === atMs))))
     for (const row of this.protectedRows.keys()) if (!this.#exists(row)) this.protectedRows.delete(row)
   }

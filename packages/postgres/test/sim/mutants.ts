@@ -103,6 +103,24 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
     ),
   ],
   [
+    'begins the list of a promotion too early',
+    'exact list',
+    withChangedSteps((step) =>
+      step.kind === 'drop-stream' && step.promotion
+        ? { ...step, promotion: { ...step.promotion, endedLsn: step.promotion.endedLsn - 3 } }
+        : step,
+    ),
+  ],
+  [
+    'waits for an operator after a promotion',
+    'planning ends',
+    withChangedSteps((step) =>
+      step.kind === 'save-rows'
+        ? { kind: 'note-unlisted', on: step.on, copy: step.copy, successor: step.ownership, why: '', keeps: true }
+        : step,
+    ),
+  ],
+  [
     'sends all keys',
     'residency',
     withChangedSteps((step) => (step.kind === 'widen-filter' ? { ...step, added: [EVERY_KEY] } : step)),

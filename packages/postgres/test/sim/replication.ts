@@ -1,6 +1,6 @@
 import { publicationOf } from '../../src/stored/names.ts'
 import { hasStream } from '../../src/stored/state-queries.ts'
-import { isIn } from './database.ts'
+import { isIn, SPARE } from './database.ts'
 import type { Commit, Database, Row, Subscription } from './database.ts'
 import { atSignal } from './receiver.ts'
 import type { World } from './world.ts'
@@ -52,6 +52,10 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
   if (filter === undefined) return fail()
   if (commit.mark) {
     if (!atSignal({ db, subscription, flaw: world.mutant.flaw }, commit.mark, commit.news)) return false
+    const { n, wallMs, handover } = commit.mark
+    const oldest = db.disk.slots.get(SPARE) ?? Infinity
+    const decodable = (subscription.applied ?? []).filter(({ localLsn }) => localLsn >= oldest)
+    subscription.applied = [...decodable, { n, wallMs, handover, sourceLsn: end, localLsn: db.disk.wal.length }]
   } else {
     const isAdmitted = (row: Row): boolean => {
       if (!filter.some((keys) => isIn(keys, row))) return false
@@ -62,7 +66,7 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
     const [inserted = [], deleted = []] = [commit.inserted?.filter(isAdmitted), commit.deleted?.filter(isAdmitted)]
     if (inserted.length + deleted.length === 0) return true
     if (inserted.some((row) => db.disk.rows.has(row))) return fail()
-    db.commit({ inserted, deleted, isEcho: true })
+    db.commit({ inserted, deleted, isEcho: true, origin: { stream: stream.name, lsn: end } })
     world.ledger.checkDeleted(db, deleted)
   }
   const [worker, fromLsn] = [db.workers.get(stream.name), subscription.origin]

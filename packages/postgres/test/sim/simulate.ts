@@ -54,7 +54,7 @@ function whyNotRecovered(world: World): string | undefined {
 }
 
 /** Ends all faults, and lets the operator act until nothing is left to do. */
-function finish(world: World): void {
+function finish(world: World, { isUnattended = false }: Trace): void {
   for (const { node } of world.databases) play(world, `start ${node}`)
   for (const agent of world.agents.values()) Object.assign(agent, { isSlow: false, slowKind: undefined })
   world.run(10)
@@ -62,7 +62,7 @@ function finish(world: World): void {
   for (let round = 0; whyNotRecovered(world) !== undefined; round++) {
     if (round === ROUNDS_MAX && isClosedByRestore(world)) return
     if (round === ROUNDS_MAX) throw new Violation('planning ends', whyNotRecovered(world) ?? '')
-    for (const { node } of world.databases) play(world, `advice ${node}`)
+    for (const { node } of isUnattended ? [] : world.databases) play(world, `advice ${node}`)
     world.run(6)
   }
   for (const range of world.ranges.all) world.ledger.checkAccounted(world.database(range.owner), range)
@@ -73,7 +73,7 @@ export function simulate(trace: Trace, mutant?: Mutant): { world: World; violati
   world.applications.isBusy = true
   try {
     for (const event of trace.events) play(world, event)
-    finish(world)
+    finish(world, trace)
     return { world }
   } catch (error) {
     if (error instanceof Violation) return { world, violation: error }

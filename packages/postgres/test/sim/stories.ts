@@ -116,6 +116,19 @@ const FORGOTTEN_STORIES: readonly (readonly Event[])[] = [
   ['recopy eu 1.0', REST, 'seize eu', 'wait us 30', 'serves eu'],
 ]
 
+/** Stories in which `us` loses commits in a promotion. Its standbys list them, and follow again without an operator. */
+const PROMOTION_STORIES: readonly (readonly Event[])[] = [
+  ['promote-behind us', 'start us', REST, 'lists eu', 'lists ap'],
+  // The spare slots of the standbys must wait for as long as the promotion takes.
+  ['promote-behind us', REST, REST, 'start us', REST, 'lists eu', 'lists ap'],
+  // The promoted server restarts before the standbys have noticed the promotion.
+  ['kill eu', 'promote-behind us', 'start us', 'wait us 4', 'stop us', 'start us', REST, 'serves us'],
+  // A standby that is promoted too has no slot, so it saves its rows.
+  ['promote-behind us', 'promote eu', 'start us', 'start eu', REST, 'lists ap'],
+  // The former owner of a takeover has no slot either.
+  ['takeover eu', 'promote us', 'start us'],
+]
+
 /** Stories of synchronous replication. Each runs with and without strict mode. */
 const SYNCHRONOUS_STORIES: readonly (readonly Event[])[] = [
   // The standby dies, then the owner, and the stale standby comes back first.
@@ -223,6 +236,13 @@ export const STORY_TRACES: readonly Trace[] = [
       'transfer us a',
       REST,
     ],
+  })),
+  ...PROMOTION_STORIES.map((events): Trace => ({
+    seed: 0,
+    majors: [17, 17, 17],
+    hasGlobalRows: true,
+    isUnattended: true,
+    events: [REST, ...events],
   })),
   ...LEASE_STORIES.map((events): Trace => ({ seed: 0, majors: [17, 17], standbys: [], events: [REST, ...events] })),
   ...RESTORED_STANDBY,

@@ -99,9 +99,34 @@ function leaseTraceOf(seed: number): Trace {
   return { seed, majors: nodes.map(() => 17), standbys: [], hasGlobalRows: seed % 4 === 0, events }
 }
 
+/** A trace in which physical standbys are promoted, in any region and at any moment, and no operator ever acts. */
+function promotionTraceOf(seed: number): Trace {
+  const random = seededRandom(~seed)
+  const nodes = NODES.slice(0, random.pick([2, 3, 3]))
+  const others: Kind[] = [...CALM, 'takeover', 'lag', 'kill', 'stop', 'sever', 'slow', 'deaf']
+  const kinds: Kind[] = ['promote', 'promote-behind', 'promote-behind', ...others.filter(() => random.int(2) === 0)]
+  const wait = (): Event => `wait us ${random.pick([0, 2, 8, 20, 40])}`
+  const next = (): Event[] => [
+    `${random.pick(kinds)} ${random.pick(nodes)} ${random.pick(TENANTS)}`,
+    wait(),
+    ...nodes.map((node): Event => `start ${node}`),
+    wait(),
+  ]
+  const major = random.pick([15, 17])
+  return {
+    seed,
+    majors: nodes.map(() => major),
+    isSynchronous: random.int(4) === 0,
+    hasGlobalRows: random.int(2) === 0,
+    isUnattended: true,
+    events: ['wait us 60', 'split us b', 'transfer eu c', 'wait us 30', ...Array.from({ length: 10 }, next).flat()],
+  }
+}
+
 export const tracesOf = (seed: number): Trace[] => [
   traceOf(seed),
   ...(seed % 3 === 0 ? [globalTraceOf(seed)] : []),
   ...(seed % 6 === 1 ? [busyTraceOf(seed)] : []),
   ...(seed % 6 === 2 ? [leaseTraceOf(seed)] : []),
+  ...(seed % 6 === 4 ? [promotionTraceOf(seed)] : []),
 ]

@@ -39,6 +39,8 @@ export interface Setup {
   readonly isStrict?: boolean
   /** Applications also write global rows. */
   readonly hasGlobalRows?: boolean
+  /** No operator follows the agents' advice at the end, so replication must recover by itself. */
+  readonly isUnattended?: boolean
   /** The initial standbys of `us`, which owns all keys at first. The default is all other regions. */
   readonly standbys?: readonly NodeId[]
 }

@@ -21,6 +21,8 @@ export interface DropOptions {
   readonly unlisted?: boolean
 }
 
+export const LAST_COPY = 'The quarantine may have the last copy of these writes.'
+
 /** Drops exactly the transactions that were read, each whole. One that a database lists meanwhile stays. */
 export async function dropLost(
   context: CommandContext,
@@ -38,9 +40,14 @@ export async function dropLost(
     ? ', with any old rows that were kept for them'
     : ''
   if (!dryRun && own.length > 0)
-    await confirm(context, yes, `${amount(own)} of ${keyspace} will be deleted${keptRows}.`, keyspace)
+    await confirm(context, yes, `${amount(own)} of ${keyspace} will be deleted${keptRows}. ${LAST_COPY}`, keyspace)
   const failed = new Map<NodeId, string>()
-  for (const [node, some] of dryRun ? [] : Map.groupBy(own, (each) => each.node)) {
+  for (const [node, some] of dryRun
+    ? []
+    : Map.groupBy(
+        own.flatMap(({ keepers }) => keepers),
+        (each) => each.node,
+      )) {
     const [{ region }] = some as [(typeof some)[number]]
     const agent = clientOf(TakeoverRecordServiceDefinition, client.calls.pool.channel(addressOf(client, region, node)))
     try {
@@ -52,7 +59,7 @@ export async function dropLost(
       failed.set(node, error.message)
     }
   }
-  const dropped = own.filter(({ node }) => !failed.has(node))
+  const dropped = own.filter(({ keepers }) => !keepers.some(({ node }) => failed.has(node)))
   terminal.show(
     () => ({
       keyspace,
@@ -87,7 +94,7 @@ export async function dropLost(
 
 function amount(all: readonly WholeTransaction[]): string {
   const unlisted = all.filter((each) => each.unlisted !== undefined).length
-  const regions = [...new Set(all.map(({ region }) => region))].join(', ')
+  const regions = [...new Set(all.flatMap(({ keepers }) => keepers.map(({ region }) => region)))].join(', ')
   const notes = unlisted === 0 ? '' : ` and ${counted(unlisted, 'entry', 'entries')} "unlisted"`
   return `${counted(all.length - unlisted, 'transaction')}${notes}${regions && ` in ${regions}`}`
 }

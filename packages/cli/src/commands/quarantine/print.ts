@@ -90,8 +90,12 @@ export function mergeKept(
 ): readonly KeptEntry[] {
   const merged = new Map<string, { entry: QuarantinedEntry; nodes: NodeId[] }>()
   for (const { node, entries } of kept) {
+    const seen = new Map<string, number>()
     for (const entry of entries) {
-      const id = `${entry.entry?.index} ${formatToken(fromWireToken(entry.entry?.token))}`
+      const contents = contentsOf(entry)
+      // The parts of a large transaction may be equal, in a table without a key.
+      seen.set(contents, (seen.get(contents) ?? 0) + 1)
+      const id = `${seen.get(contents)} ${contents}`
       const known = merged.get(id)
       if (known === undefined) merged.set(id, { entry, nodes: [node] })
       else {
@@ -101,7 +105,17 @@ export function mergeKept(
       }
     }
   }
-  return [...merged.values()].toSorted((a, b) => Number((a.entry.entry?.index ?? 0n) - (b.entry.entry?.index ?? 0n)))
+  // Each PostgreSQL database numbers its own entries, so only the clocks order those of several.
+  const timeOf = ({ entry }: KeptEntry): number => (kept.length > 1 && entry.transaction?.committedWallMs) || 0
+  return [...merged.values()].toSorted(
+    (a, b) => timeOf(a) - timeOf(b) || Number((a.entry.entry?.index ?? 0n) - (b.entry.entry?.index ?? 0n)),
+  )
+}
+
+/** What is equal if two nodes keep the same entry, as two standbys do after a promotion. */
+function contentsOf({ entry, transaction }: QuarantinedEntry): string {
+  if (transaction === undefined) return `${entry?.index} ${formatToken(fromWireToken(entry?.token))}`
+  return `${transaction.id} ${transaction.committedWallMs} ${transaction.sql || transaction.document}`
 }
 
 export function keptJson(shard: ShardId, entries: readonly KeptEntry[], more: boolean) {

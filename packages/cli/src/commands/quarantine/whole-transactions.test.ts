@@ -29,6 +29,17 @@ test('the log orders the transactions of a database whose clock went back, and t
   expect(whole(us, eu).map(({ region, id }) => `${region} ${id}`)).toEqual(['eu 7', 'us 7', 'us 8', 'eu 7'])
 })
 
+test('a transaction that two standbys list after a promotion is in the script once, with the tenants of both', () => {
+  const lost = (sql: string, ...tenants: string[]): QuarantinedEntry =>
+    entry('0/7', 1, { ...of(...tenants), places: tenants.map((_, at) => at + 1), source: 'us' }, sql)
+  const later = entry('0/9', 2, { ...of('2'), places: [1], source: 'us' }, '-- head\nD;')
+  const all = whole(node('eu', lost('-- head\nA;\nB;', '1', '2')), node('ap', lost('-- head\nB;\nC;', '2', '3'), later))
+  expect(all.map(({ sql, keepers }) => [sql, keepers.map((keeper) => keeper.node)])).toEqual([
+    ['-- head\nA;\nB;\nC;', ['eu', 'ap']],
+    ['-- head\nD;', ['ap']],
+  ])
+})
+
 test('a change that every shard lists is in the script once, at its place', () => {
   const [lost, ...others] = whole(
     node(

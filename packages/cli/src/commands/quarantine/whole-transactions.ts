@@ -18,12 +18,16 @@ export interface LostKeys extends KeyRange {
   readonly supersededBy: bigint
 }
 
+export interface Keeper extends Pick<NodeEntries, 'region' | 'node'> {
+  readonly indexes: readonly bigint[]
+}
+
 /** A lost transaction with its rows of all shards, or an entry `unlisted`. */
 export interface WholeTransaction extends LostTransaction {
   readonly region: RegionId
   readonly node: NodeId
-  /** Of its entries. */
-  readonly indexes: readonly bigint[]
+  /** Its entries in each database. Every standby that had received it lists a transaction that a promotion has lost. */
+  readonly keepers: readonly Keeper[]
   /** Null stands for tenants that are not known. Global rows are those of the lowest tenant. */
   readonly tenants: readonly (string | null)[]
   /** Where its tenant is not known: all keys that it may have changed. */
@@ -39,13 +43,15 @@ export interface WholeTransaction extends LostTransaction {
 interface Document {
   readonly changes?: readonly { readonly tenant: string | null; readonly newTenant?: string }[]
   readonly ofTenant?: string
+  /** Set by a standby: the database that has committed the transaction, and has lost it in a promotion. */
+  readonly source?: string
   readonly lsn?: number
   readonly places?: readonly number[]
   readonly unlisted?: string
   readonly keys?: readonly [string, string]
 }
 
-interface Part {
+interface Part extends Pick<NodeEntries, 'region' | 'node'> {
   readonly entry: QuarantinedEntry
   readonly index: bigint
   readonly transaction: LostTransaction
@@ -54,7 +60,14 @@ interface Part {
 
 /** Each transaction once, in the order of the commits. Entries `unlisted` come first. */
 export function wholeTransactions(nodes: readonly NodeEntries[], type: KeyType): WholeTransaction[] {
-  const ofNodes = nodes.map((node) => transactionsOf(node, type))
+  // PostgreSQL uses the id of a transaction again after a wraparound or a restore.
+  const groups = Map.groupBy(nodes.flatMap(partsOf), ({ region, node, index, transaction, document }) =>
+    transaction.id === UNLISTED
+      ? `${region} ${node} ${index}`
+      : `${document.source ?? `${region} ${node}`} ${transaction.id} ${transaction.committedWallMs}`,
+  )
+  const whole = [...groups.values()].flatMap((parts) => wholeOf(parts, type))
+  const ofNodes = [...Map.groupBy(whole, ({ region, node }) => `${region} ${node}`).values()]
   const timed = ofNodes.flatMap((all) => {
     const listed = all.filter(({ unlisted }) => unlisted === undefined)
     // In one database, the log has the order even if its clock was set back. Between databases, only the clocks have.
@@ -71,34 +84,61 @@ export function wholeTransactions(nodes: readonly NodeEntries[], type: KeyType):
   ]
 }
 
-function transactionsOf({ region, node, entries }: NodeEntries, type: KeyType): WholeTransaction[] {
-  const all = entries
+const partsOf = ({ region, node, entries }: NodeEntries): Part[] =>
+  entries
     .flatMap((entry): Part[] => {
       const { transaction } = entry
       const index = entry.entry?.index ?? 0n
-      return transaction ? [{ entry, index, transaction, document: documentOf(transaction) }] : []
+      return transaction ? [{ region, node, entry, index, transaction, document: documentOf(transaction) }] : []
     })
     .toSorted((a, b) => Number(a.index - b.index))
-  // PostgreSQL uses the id of a transaction again after a wraparound or a restore.
-  const groups = Map.groupBy(all, ({ index, transaction: { id, committedWallMs } }) =>
-    id === UNLISTED ? index : `${id} ${committedWallMs}`,
-  )
-  return [...groups.values()].flatMap((parts) => {
-    const [first] = parts
-    if (first === undefined) return []
-    const { transaction, document } = first
-    return {
-      ...(parts.length === 1 ? transaction : { ...transaction, ...joined(parts) }),
+
+function wholeOf(parts: readonly Part[], type: KeyType): WholeTransaction[] {
+  const [first] = parts
+  if (first === undefined) return []
+  const { region, node, transaction, document } = first
+  const ofNodes = [...Map.groupBy(parts, (part) => `${part.region} ${part.node}`).values()] as [Part, ...Part[]][]
+  const distinct = withoutRepeats(ofNodes)
+  return [
+    {
+      ...(distinct.length === 1 ? transaction : { ...transaction, ...joined(distinct) }),
       region,
       node,
-      indexes: parts.map(({ index }) => index),
+      keepers: ofNodes.map((own) => ({
+        region: own[0].region,
+        node: own[0].node,
+        indexes: own.map(({ index }) => index),
+      })),
       tenants: [...new Set(parts.flatMap(tenantsOf))],
       keys: parts.flatMap((part) => keysOf(part, type)),
       ...(document.ofTenant !== undefined && { lostWith: { ...spanOf(type, document.ofTenant), ...termOf(first) } }),
       unlisted: transaction.id === UNLISTED ? (document.unlisted ?? 'Transactions may be missing.') : undefined,
       lsn: document.lsn,
+    },
+  ]
+}
+
+/**
+ * The parts of one transaction that several standbys list, with each tenant's changes only once. A standby has either
+ * all changes of a tenant or none. Those of further standbys are placed after those of the first.
+ */
+function withoutRepeats(ofNodes: readonly (readonly Part[])[]): Part[] {
+  const [first = [], ...others] = ofNodes
+  const distinct = [...first]
+  for (const parts of others) {
+    const known = new Set(distinct.flatMap(tenantsOf))
+    const last = distinct.flatMap(({ document }) => document.places ?? []).reduce((a, b) => Math.max(a, b), 0)
+    for (const part of parts) {
+      const { changes = [], places = [] } = part.document
+      const added = <T>(items: readonly T[]): T[] => items.filter((_, at) => !known.has(changes[at]?.tenant ?? null))
+      if (added(changes).length === 0) continue
+      const lines = part.transaction.sql.split('\n')
+      const sql = [...lines.slice(0, -changes.length), ...added(lines.slice(-changes.length))].join('\n')
+      const document = { changes: added(changes), places: added(places).map((place) => last + place) }
+      distinct.push({ ...part, document, transaction: { ...part.transaction, sql } })
     }
-  })
+  }
+  return distinct
 }
 
 function documentOf({ document }: LostTransaction): Document {

@@ -19,6 +19,7 @@ create table if not exists meridian.boot (
   ended_ms bigint,
   ended_lsn numeric
 );
+alter table meridian.boot add if not exists ended_by_promotion boolean;
 insert into meridian.boot (id, standing) values ('', 'resumed') on conflict do nothing;
 -- What is left to do after a restore. ids_checked: see Overview in state.ts. prepared_in is the boot in which
 -- "postgres rejoin --all" has finished its changes.

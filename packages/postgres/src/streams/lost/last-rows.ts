@@ -25,6 +25,8 @@ import { releaseIfListed } from './quarantine.ts'
 /** If a copy's differing rows have more characters than this, they stay in their tables instead of being saved. */
 const SAVED_CHARS_MAX = 32 * 2 ** 20
 
+const UNSURE = 'Some may differ only because the owner has changed them since, and a lost DELETE leaves no row to save.'
+
 interface SavedRows {
   readonly copy: VoidCopy
   /** The new owner's record of the range, if it is known. */
@@ -136,7 +138,7 @@ async function saveCopy(
           tenant: row[column] ?? homeTenant(local.keyType),
           new: row,
         }))
-        const unlisted = `${why} These are its rows that the owner lacks, or has with other values.`
+        const unlisted = `${why} These are its rows that the owner lacks, or has with other values. ${UNSURE}`
         const document = unlistedDocument(unlisted, copy, changes)
         documents.push(document)
         chars += document.length

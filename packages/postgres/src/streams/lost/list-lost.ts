@@ -1,5 +1,5 @@
 import { getOrInsert, isMeridianError, keyBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
-import type { KeyRange } from '@meridian/topology'
+import type { KeyRange, NodeId } from '@meridian/topology'
 import type { Database } from '../../db/connection.ts'
 import { byStart, keysOf } from '../../db/key-sets.ts'
 import { keyOfTenant } from '../../db/keys.ts'
@@ -112,12 +112,13 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
 }
 
 /**
- * The state of a former owner's rows once its list is stored. They are `kept` if the list has a gap, `sealed` (fit to
- * resume replication) if they equal what the new owner began with, and otherwise given up.
+ * The state of a former owner's rows once its list is stored. If the list has a gap, they are `kept` or saved. Otherwise they are `sealed` (fit to
+ * resume replication) if they equal what the new owner began with, or else given up.
  */
-export function listed({ copy, successor, unchanged, gap }: List, hasLost: boolean): Copy {
+export function listed({ copy, successor, unchanged, gap, savesRows }: List, hasLost: boolean): Copy {
   const { position, history, tables } = copy
   const still = { ...keysOf(copy), shard: successor.shard, history, tables }
+  if (gap !== undefined && savesRows) return voided(still, { ...position, differs: true })
   if (gap !== undefined) return { ...still, state: 'kept', position, ownerAt: successor.position }
   return hasLost || unchanged === undefined
     ? voided(still, successor.position)
@@ -127,35 +128,52 @@ export function listed({ copy, successor, unchanged, gap }: List, hasLost: boole
 /** A key range, and how much of its transactions the new owner has applied. */
 type Part = KeyRange & Applied
 
+/** The apply worker of one subscription. */
+export interface Applier {
+  /** The name of its replication origin. */
+  readonly origin: string
+  readonly source: NodeId
+}
+
+const formatLsn = (lsn: number): string =>
+  [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32].map((half) => half.toString(16).toUpperCase()).join('/')
+
 /**
  * Decodes the transactions that changed rows of these parts, in commit order. Call it in a transaction. Each document
  * has its commit LSN and the ordinal of each change, so that a reader can reassemble a transaction that spans several
  * shards.
+ *
+ * @param applier if set, only the transactions that it has applied count, and the LSNs of the parts are the source's.
+ *   The id of such a transaction is its LSN at the source, so it is the same at every standby.
  */
 export async function* decode<P extends Part>(
   db: Database,
   slot: string,
   parts: readonly P[],
+  applier?: Applier,
 ): AsyncGenerator<Entry & { readonly part: P }> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
   const isLost = await lossTest(db, slot, parts)
   const relations = new Map<number, Relation>()
   let head = { commitLsn: 0, committedMs: 0, xid: 0 }
+  /** The LSN of the present transaction in the database that first committed it. Undefined if the transaction does not count. */
+  let lsn: number | undefined
   const found = new Map<P, Map<number, Change>>()
   let place = 0
   let chars = 0
   for await (const message of peekMessages(db, slot)) {
-    if (message.kind === 'begin') [head, place] = [message, 0]
+    if (message.kind === 'begin') [head, place, lsn] = [message, 0, applier ? undefined : message.commitLsn]
+    else if (message.kind === 'origin' && message.name === applier?.origin) lsn = message.lsn
     else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
-    else if ('oid' in message) {
+    else if ('oid' in message && lsn !== undefined) {
       const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
       // The agents rebuild the claims of unique values from the rows.
       if (relation === undefined || (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name)) continue
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         for (const part of partsOf(change, keyType, parts)) {
-          if (!isLost(part, head.commitLsn)) continue
+          if (!isLost(part, lsn)) continue
           getOrInsert(found, part, () => new Map()).set(place, change)
           // Count twice, because the change's SQL statement is about as long as its JSON.
           chars += 2 * JSON.stringify(change).length
@@ -166,9 +184,20 @@ export async function* decode<P extends Part>(
     if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
     for (const [part, byPlace] of found) {
       const changes = [...byPlace.values()]
-      const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()] })
+      const document = JSON.stringify({
+        changes,
+        lsn: head.commitLsn,
+        places: [...byPlace.keys()],
+        source: applier?.source,
+      })
       const statements = scriptOf(changes, [...tables.values()])
-      yield { part, id: String(head.xid), committedMs: head.committedMs, document, statements }
+      yield {
+        part,
+        id: applier ? formatLsn(lsn ?? 0) : String(head.xid),
+        committedMs: head.committedMs,
+        document,
+        statements,
+      }
     }
     found.clear()
     chars = 0

@@ -14,12 +14,17 @@ const SLICE_BYTES = 64 * 1024
  *
  * @param upToLsn leaves out the commits that end after it
  */
-export async function* peekMessages(db: Database, slot: string, upToLsn?: number): AsyncGenerator<Message> {
+export async function* peekMessages(
+  db: Database,
+  slot: string,
+  upToLsn?: number,
+  publication = ALL_ROWS,
+): AsyncGenerator<Message> {
   await db.query(
     `declare messages no scroll cursor for
      select substr(data, generate_series(1, octet_length(data), ${SLICE_BYTES}), ${SLICE_BYTES}) as slice, octet_length(data) as bytes
      from pg_logical_slot_peek_binary_changes($1, '0/0'::pg_lsn + $3::numeric, null, 'proto_version', '1', 'publication_names', $2)`,
-    [slot, ALL_ROWS, upToLsn],
+    [slot, publication, upToLsn],
   )
   const slices: Buffer[] = []
   for (let isLast = false; !isLast;) {

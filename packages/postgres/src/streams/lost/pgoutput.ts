@@ -22,6 +22,8 @@ export interface RowMessage {
 
 export type Message =
   | { readonly kind: 'begin'; readonly commitLsn: number; readonly committedMs: number; readonly xid: number }
+  // Follows `begin` if an apply worker has made the transaction. `lsn` is the end of its commit at the source.
+  | { readonly kind: 'origin'; readonly lsn: number; readonly name: string }
   | { readonly kind: 'relation'; readonly relation: Relation }
   | RowMessage
   | { readonly kind: 'commit'; readonly commitLsn: number; readonly endLsn: number }
@@ -50,6 +52,8 @@ export function parseMessage(bytes: Buffer): Message {
   switch (type) {
     case 'B':
       return { kind: 'begin', commitLsn: int64(), committedMs: POSTGRES_EPOCH_MS + int64() / 1000, xid: int32() }
+    case 'O':
+      return { kind: 'origin', lsn: int64(), name: name() }
     case 'C':
       skip(1) // The flags.
       return { kind: 'commit', commitLsn: int64(), endLsn: int64() }

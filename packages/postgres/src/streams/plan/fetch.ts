@@ -53,10 +53,12 @@ export function planFetch(facts: Facts, assignment: Assignment, own: VoidCopy): 
   const copy = { ...clip(own, best.copy), shard: assignment.shard }
   const { doubted: _doubted, differs: _differs, ...peerAt } = best.copy.position
   if (own.was && !isDeepStrictEqual(own.was, peerAt)) {
-    // No other database vouches for rows that differ from their position, or for this database's own writes.
-    const mayBeLast = own.was.differs === true || (own.was.node === facts.self && !includes(best.copy, own.was))
+    // No other database vouches for rows that differ from their position, that a promotion has lost, or for this database's own writes.
+    const isHeld = isHeldElsewhere(facts, own.was, copy)
+    const mayBeLast =
+      own.was.differs === true || isHeld === false || (own.was.node === facts.self && !includes(best.copy, own.was))
     const at = mayBeLast ? undefined : own.was
-    if (mayBeLast || isHeldElsewhere(facts, own.was, copy) === undefined)
+    if (mayBeLast || isHeld === undefined)
       return [{ kind: 'save-rows', on: copy, copy, ownership: undefined, peer: best.node, peerAt, at }]
   }
   if (local.streams.some(({ kind, source }) => kind === 'fetch' && source === best.node))

@@ -3,6 +3,7 @@ import { clip, keysOf, overlapping, within } from '../../db/key-sets.ts'
 import { slotReaching, hasInItsPast, isOwnership, usableSlot } from '../../stored/state-queries.ts'
 import type { Copy, Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
+import { hasPromotionSince } from './promotion.ts'
 import { allAnswer, ownershipsIn, peerState, reachable, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
@@ -41,7 +42,8 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
-    const list = { kind: 'list-lost', on: part, copy: part, successor } as const
+    const savesRows = hasPromotionSince(facts, copy.since)
+    const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
     if (taken === undefined || hasInItsPast(facts.local, taken) !== false)
       return { ...list, ...lossOf(facts, part, successor) }

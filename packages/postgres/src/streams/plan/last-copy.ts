@@ -9,7 +9,8 @@ import {
   positionOf,
   hasInItsPast,
 } from '../../stored/state-queries.ts'
-import type { Copy, Position, Ownership, Successor, VoidCopy } from '../../stored/state.ts'
+import type { Copy, DatabaseState, Position, Ownership, Successor, VoidCopy } from '../../stored/state.ts'
+import { isLostInPromotion } from './promotion.ts'
 import { heldAssignments } from './restored.ts'
 import { peerState, ownershipsIn, reachable } from './step.ts'
 import type { Facts, Planned, Step } from './step.ts'
@@ -27,7 +28,8 @@ import type { Facts, Planned, Step } from './step.ts'
 //
 // A void copy has one of three fates:
 // - It is deleted, if the owner began with its writes, or their writer still has them or has listed them as lost.
-// - Its rows that differ from the owner's are saved first (`save-rows`), if neither can be confirmed.
+// - Its rows that differ from the owner's are saved first (`save-rows`), if neither can be confirmed, or if the promotion
+//   of a physical standby has lost its writes. No operator takes part in a promotion, so none is waited for.
 // - It is kept whole (`note-unlisted`), if a restore has removed its writes elsewhere.
 
 /** The reason that a quarantine entry gives when a restore has made lost transactions impossible to list. */
@@ -46,15 +48,24 @@ export const isOpenEnded = ({ barrier }: Position): boolean => barrier === undef
  *   yet
  */
 export function isKnownToWriter(facts: Facts, position: Position | Successor): boolean | undefined {
-  const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
+  const writer = writerOf(facts, position)
   return writer && hasInItsPast(writer, position)
 }
 
+const writerOf = (facts: Facts, { node }: Position | Successor): DatabaseState | undefined =>
+  node === facts.self ? facts.local : peerState(facts, node)
+
+/** As {@link isKnownToWriter}, but a position that a promotion has lost counts as known. So false means a restore. */
+function isKnownOrPromoted(facts: Facts, position: Position | Successor): boolean | undefined {
+  const writer = writerOf(facts, position)
+  return writer && (isLostInPromotion(writer, position) || hasInItsPast(writer, position))
+}
+
 /** Whether the database `node` has given up its rows of these keys, relying on an owner that was restored since. */
-function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean {
+function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange, knows: typeof isKnownToWriter): boolean {
   return overlapping(peerState(facts, node)?.copies ?? [], keys).some((copy) => {
-    if (copy.state === 'void') return copy.isKept ?? (copy.was && isKnownToWriter(facts, copy.was) === false)
-    return copy.state === 'copying' && isKnownToWriter(facts, copy.position) === false
+    if (copy.state === 'void') return copy.isKept ?? (copy.was && knows(facts, copy.was) === false)
+    return copy.state === 'copying' && knows(facts, copy.position) === false
   })
 }
 
@@ -62,11 +73,17 @@ function hasLeftToRestored(facts: Facts, node: NodeId, keys: KeyRange): boolean 
  * Whether the writes up to a position are still in another database's tables or quarantine. Their writer vouches for that,
  * unless it was restored, or it has deleted them and the owner that it relied on was restored.
  *
+ * @param knows decides whether a database still has a position that it has written
  * @returns undefined if a database that must confirm this cannot be read now
  */
-export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange): boolean | undefined {
-  if (hasLeftToRestored(facts, position.node, keys)) return false
-  const isKnown = isKnownToWriter(facts, position)
+export function isHeldElsewhere(
+  facts: Facts,
+  position: Position,
+  keys: KeyRange,
+  knows = isKnownToWriter,
+): boolean | undefined {
+  if (hasLeftToRestored(facts, position.node, keys, knows)) return false
+  const isKnown = knows(facts, position)
   if (isKnown !== true) return isKnown
   const states = [facts.local, ...reachable(facts)]
   const isOriginal = (copy: Copy): boolean => isOwnership(copy) && copy.position.term === position.term
@@ -75,7 +92,7 @@ export function isHeldElsewhere(facts: Facts, position: Position, keys: KeyRange
   const answers = states
     .flatMap(({ successors }) => successors)
     .filter(({ node, deletedMs }) => deletedMs >= position.wallMs && (node === facts.self || facts.peers.has(node)))
-    .map((successor) => isKnownToWriter(facts, successor))
+    .map((successor) => knows(facts, successor))
   if (answers.includes(false)) return false
   return answers.includes(undefined) ? undefined : true
 }
@@ -113,7 +130,20 @@ export function planLastCopy(facts: Facts, whole: VoidCopy, ownership: Ownership
   const isHeld = isIncluded || isHeldElsewhere(facts, was, copy)
   if (isHeld === false) {
     const peerAt = ownership && presentPosition(facts, ownership)
-    return [{ kind: 'note-unlisted', on: copy, copy, successor: ownership, why: RESTORED, keeps: true, peerAt }]
+    const keep: Step = {
+      kind: 'note-unlisted',
+      on: copy,
+      copy,
+      successor: ownership,
+      why: RESTORED,
+      keeps: true,
+      peerAt,
+    }
+    if (isHeldElsewhere(facts, was, copy, isKnownOrPromoted) === false) return [keep]
+    if (ownership !== undefined) return [saveBeside(facts, copy, ownership, undefined)]
+    // A new owner saves its differing rows when it fetches the range. Any other database waits for an owner to compare
+    // with, and keeps its rows if none appears, as after the deletion of the keyspace.
+    return overlapping(facts.assignments, copy).length > 0 ? [] : [{ ...keep, afterMs: facts.limits.deleteAfterMs }]
   }
   if (ownership === undefined) return []
   // The writer owns the range again, but began with a copy that lacks its own earlier writes. Its list of lost
@@ -203,7 +233,7 @@ export function debtOf(facts: Facts, shard: ShardId, keys: KeyRange | undefined)
   const isUnsettled =
     overlapping(heldAssignments(facts), keys).length > 0 ||
     positions.some((at) => at && isKnownToWriter(facts, at) === false)
-  return isUnsettled ? 'does not know yet what a restore has lost' : undefined
+  return isUnsettled ? 'does not know yet what a restore or a promotion has lost' : undefined
 }
 
 /** Reports rows that stay in their tables until the operator drops the quarantine, and how to do that. */
@@ -211,6 +241,6 @@ export const waitForPerson = (kept: Copy): Planned => ({
   kind: 'wait',
   on: kept,
   obstacle:
-    'not all lost transactions can be listed, so the old rows are kept. Save what you need, ' +
-    `then run \`meridian quarantine drop ${kept.shard}\`. To keep the listed transactions, name the keyspace and add --unlisted`,
+    'not all lost transactions can be listed, so the old rows are kept. They may be the last copy of those writes. Save what you need, ' +
+    `then run \`meridian quarantine drop ${kept.shard}\`, which deletes them for good. To keep the listed transactions, name the keyspace and add --unlisted`,
 })

@@ -3,6 +3,7 @@ import { holds, minus, overlapping } from '../../db/key-sets.ts'
 import { memo } from '../../db/memo.ts'
 import { isBefore, isDoubted, positionOf, hasInItsPast } from '../../stored/state-queries.ts'
 import type { Position } from '../../stored/state.ts'
+import { isLostInPromotion } from './promotion.ts'
 import { allAnswer, reachable, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned } from './step.ts'
 
@@ -26,11 +27,11 @@ interface Ahead {
   readonly follows: ShardId | undefined
 }
 
-const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`'
+const ACCEPT = 'run `meridian postgres rejoin URL --accept-loss`, which deletes no row'
 
 /**
  * The database that has the most of those writes to these keys that this database has lost in a restore. Undefined if
- * none that answers has any.
+ * none that answers has any. What a promotion has lost does not count, because the standbys put it into the quarantine.
  */
 export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
   return reachable(facts)
@@ -44,6 +45,7 @@ export function furthestAhead(facts: Facts, keys: KeyRange): Ahead | undefined {
       )
     })
     .filter(({ position }) => position.node === facts.self && hasInItsPast(facts.local, position) === false)
+    .filter(({ position }) => !isLostInPromotion(facts.local, position))
     .reduce<Ahead | undefined>((a, b) => (a === undefined || isBefore(a.position, b.position) ? b : a), undefined)
 }
 
@@ -105,7 +107,7 @@ function whyClosed(assignment: Assignment, ahead: Ahead | undefined): string {
   const how =
     ahead.follows === assignment.shard
       ? 'To keep them, run `meridian range transfer` to that region'
-      : 'No transfer can use that copy, so it keeps them until `meridian quarantine drop`'
+      : 'No transfer can use that copy, so it keeps them until `meridian quarantine drop`, which deletes their last copy'
   const upTo = new Date(ahead.position.wallMs).toISOString()
   return `${what}. ${ahead.node} has its writes up to ${upTo}. ${how}. To go on without them, ${ACCEPT}`
 }

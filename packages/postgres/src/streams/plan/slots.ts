@@ -13,6 +13,7 @@ import {
 } from '../../stored/state-queries.ts'
 import type { Copy, Slot, Ownership } from '../../stored/state.ts'
 import { copiesOn, liveKeys, ownOwnerships } from './copy-index.ts'
+import { mayHaveLostCommits } from './promotion.ts'
 import { STREAM_CREATION_GRACE_MS, peerState, reachable } from './step.ts'
 import type { Facts, Step } from './step.ts'
 import { forgottenWriter } from './writers.ts'
@@ -156,13 +157,15 @@ const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts
 )
 
 /**
- * The LSNs of this database at which the lost transactions would begin if `node` took over its ranges.
+ * The LSNs of this database at which the lost transactions would begin if `node` took over its ranges, or was
+ * promoted.
  *
  * @param oldest the confirmed LSN of the spare slot
  */
 function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
   const { local, self } = facts
   const [ownerships, theirs] = [ownOwnerships(local.copies), peerState(facts, node)]
+  if (mayHaveLostCommits(facts, node)) return [oldest]
   if (ownerships.length === 0) return []
   // A database without a slot here may still have an old copy, from a time when it was a standby.
   if (theirs === undefined) return [oldest]

@@ -137,6 +137,18 @@ export interface LostFrom {
   readonly restarts?: Position['restarts']
 }
 
+/** The promotion of a physical standby at the source of a stream. */
+export interface Promotion {
+  /** The last LSN of the former primary that the promoted server has. */
+  readonly endedLsn: number
+  /** The time of the last heartbeat that the promoted server has. */
+  readonly endedMs: number
+  /** A range that includes all keys that the source owns, and the shard under which a loss is reported. */
+  readonly owned: KeyRange & { readonly shard: ShardId }
+  /** The copies that have exactly the former primary's rows, and whose owner is now the promoted server. */
+  readonly copies: readonly StreamCopy[]
+}
+
 /** One change that an agent can make, with its arguments. */
 export type Action =
   // Steps of an owner.
@@ -197,7 +209,8 @@ export type Action =
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
-  | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string }
+  // With `promotion`, it first lists the transactions that the stream has brought and the source has lost.
+  | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string; readonly promotion?: Promotion }
   // Steps for rows that may be the last copy.
   //
   // Reports lost writes that cannot be listed in the quarantine. With `keeps`, the rows stay until the operator drops
@@ -240,6 +253,8 @@ export type Action =
       readonly unchanged: Position | undefined
       /** Why the list is not complete. */
       readonly gap: string | undefined
+      /** With a `gap`: the rows that differ from the new owner's go into the quarantine, and no operator is waited for. */
+      readonly savesRows?: boolean
     }
   // Steps for the whole database.
   //

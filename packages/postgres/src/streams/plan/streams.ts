@@ -20,6 +20,7 @@ import type { DatabaseState, FilledCopy, Mark, Stream, Subscription } from '../.
 import { copiesOn, liveKeys, ownGenerations, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { planFinishedCopies } from './finished-copy.ts'
+import { promotionAt } from './promotion.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 
@@ -111,7 +112,10 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
     return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)
   const damage = source && damageOf(local, stream, source)
-  if (damage !== undefined) return [end(stream, damage)]
+  if (damage !== undefined) {
+    const promotion = promotionAt(facts, stream)
+    return [{ kind: 'drop-stream', on, stream, why: damage, ...(promotion && { promotion }) }]
+  }
   if (mark?.hasHole)
     return [
       { kind: 'wait', on, obstacle: 'its stream has skipped transactions. It copies again when the owner answers' },

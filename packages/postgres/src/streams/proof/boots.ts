@@ -15,6 +15,8 @@ import type { Standing } from '../../stored/state.ts'
 
 /** Evidence of what has happened since the last recorded boot. The query returns no row if that boot still runs. */
 interface Signs {
+  /** The id and the standing of the last recorded boot. */
+  readonly id: string
   readonly standing: Standing
   readonly lastMs: string
   /** An agent of 0.4.0, which records no boots, served this database a moment ago. */
@@ -26,11 +28,13 @@ interface Signs {
   readonly isPromoted: boolean
   /** The server is on a new timeline, and its configuration names a recovery target. */
   readonly hasRecovered: boolean
+  /** False in the schema of a release before 0.8.0, which a command may meet during an upgrade. */
+  readonly recordsPromotions: boolean
 }
 
 const SYSTEM = '(select system_identifier::text from pg_control_system())'
 const SIGNS = `
-  select standing, last_ms as "lastMs",
+  select id, standing, last_ms as "lastMs", to_jsonb(boot) ? 'ended_by_promotion' as "recordsPromotions",
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
     exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
@@ -78,8 +82,10 @@ export function recordBoot(db: Database): Promise<void> {
     await db.query(
       `update meridian.boot set ended_ms = $1, ended_lsn = case when $2 then pg_last_wal_replay_lsn() - '0/0' end
        where ended_ms is null`,
-      [signs.lastMs, signs.lostSlots && !signs.isOtherSystem],
+      [signs.lastMs, (signs.lostSlots || signs.isPromoted) && !signs.isOtherSystem],
     )
+    if (signs.isPromoted && !signs.isOtherSystem && signs.recordsPromotions)
+      await db.query('update meridian.boot set ended_by_promotion = true where id = $1', [signs.id])
     await db.query(`insert into meridian.boot values (${BOOT_ID_SQL}, $1, ${SYSTEM}, meridian.timeline())`, [
       standingOf(signs),
     ])

@@ -9,6 +9,7 @@ import type {
   Copy,
   DatabaseState,
   Overview,
+  Ownership,
   Position,
   StillCopy,
   StreamCopy,
@@ -80,6 +81,10 @@ export function sealed({ stream: _stream, source: _source, ...copy }: StreamCopy
 export const givenUp = (copy: StreamCopy, at: Position): Copy =>
   voided(copy, copy.state === 'fetching' ? { ...copy.position, differs: true } : at)
 
+/** Gives up a copy that has no stream. Its writes that the quarantine lists need not exist anywhere else. */
+export const stillGivenUp = (copy: StillCopy | Ownership): Copy =>
+  voided(copy, ('listedAfter' in copy && copy.listedAfter) || copy.position)
+
 /** What a copy is without its stream. */
 export const detached = (copy: StreamCopy, at: Position): Copy =>
   copy.state === 'following' ? sealed(copy, at) : givenUp(copy, at)
@@ -130,9 +135,7 @@ export async function seal(db: Database, seen: DatabaseState, copies: readonly S
 /** Gives copies up, with or without a stream, so that their rows may be deleted. */
 export async function abandon(db: Database, seen: DatabaseState, copies: readonly Copy[]): Promise<void> {
   await detach(db, seen, copies.filter(hasStream), givenUp)
-  const still = copies.flatMap((copy) =>
-    copy.state === 'void' || hasStream(copy) ? [] : [voided(copy, copy.position)],
-  )
+  const still = copies.flatMap((copy) => (copy.state === 'void' || hasStream(copy) ? [] : [stillGivenUp(copy)]))
   if (still.length > 0) await durably(db, () => storeCopies(db, seen, still))
 }
 

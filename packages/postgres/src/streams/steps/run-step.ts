@@ -7,6 +7,7 @@ import { streamsFor } from '../home/home-copy.ts'
 import { skipUsedIds } from '../ids/skip-used-ids.ts'
 import { noteUnlisted, saveRows, settleSaved } from '../lost/last-rows.ts'
 import { listLost } from '../lost/list-lost.ts'
+import { listReceived } from '../lost/list-received.ts'
 import type { Action, ActionOf } from '../plan/step.ts'
 import { setStanding } from '../proof/boots.ts'
 import { recordSuccessors } from '../proof/successors.ts'
@@ -91,7 +92,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
-  'drop-stream': ({ db }, [{ stream }]) => unsubscribe(db, stream),
+  async 'drop-stream'(context, [{ stream, promotion }]) {
+    if (promotion !== undefined) await listReceived(context, stream, promotion)
+    await unsubscribe(context.db, stream)
+  },
 
   'list-lost': listLost,
   'note-unlisted': noteUnlisted,

@@ -1,19 +1,28 @@
 import { keysOf } from '../../../src/db/key-sets.ts'
 import { firstMissingLsn } from '../../../src/stored/state-queries.ts'
-import type { Copy } from '../../../src/stored/state.ts'
+import type { Copy, Stream } from '../../../src/stored/state.ts'
 import { listed } from '../../../src/streams/lost/list-lost.ts'
-import type { ActionOf } from '../../../src/streams/plan/step.ts'
+import { sealedAsListed, startOfList } from '../../../src/streams/lost/list-received.ts'
+import type { AppliedMark } from '../../../src/streams/lost/list-received.ts'
+import type { ActionOf, Promotion } from '../../../src/streams/plan/step.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
-import { isIn } from '../database.ts'
+import { isIn, SPARE } from '../database.ts'
 import type { Database, Entry, Row } from '../database.ts'
 import { connectTo, StepFailure, storeCopies } from './context.ts'
-import type { Context } from './context.ts'
+import type { Context, Work } from './context.ts'
+import { reached } from './streams.ts'
 
 // The simulated steps that write the quarantine, a database's report of writes that a takeover or restore has lost. A
 // copy is the database's record of its rows of a key range, and a voided copy may be deleted unless it is kept for the
 // operator.
 
-function note(db: Database, copy: Copy, kind: Entry['kind'], rows: readonly Row[], savedAt?: string): void {
+function note(
+  db: Database,
+  copy: Pick<Copy, 'start' | 'end' | 'shard'>,
+  kind: Entry['kind'],
+  rows: readonly Row[],
+  savedAt?: string,
+): void {
   db.disk.lost.push({ shard: copy.shard, keys: keysOf(copy), kind, rows, savedAt, atMs: db.clock.nowMs })
 }
 
@@ -31,6 +40,36 @@ export function list(context: Context, step: ActionOf<'list-lost'>): void {
   const named = { ...copy, shard: successor.shard }
   if (rows.length > 0) note(db, named, 'listed', rows)
   if (gap !== undefined) note(db, named, 'unlisted', [])
+}
+
+/** Reads the rows that a stream has brought, and that its source has lost in a promotion, from the standby's own WAL. */
+export function* listReceived(context: Context, { name, source }: Stream, promotion: Promotion): Work {
+  const { world, db } = context
+  db.enable(name, false)
+  yield
+  const { origin = 0, applied = [] } = db.disk.subscriptions.get(name) ?? {}
+  if (origin <= promotion.endedLsn) return
+  const start = applied
+    .filter(({ localLsn }) => localLsn >= (db.disk.slots.get(SPARE) ?? Infinity))
+    .reduce<AppliedMark | undefined>((found, mark) => startOfList(found, mark, promotion, db.node), undefined)
+  if (start !== undefined) {
+    const copies = promotion.copies.filter((copy) => !reached(db, copy).doubted)
+    const lost = db.disk.wal
+      .slice(start.localLsn)
+      .filter(({ origin: from }) => from?.stream === name && from.lsn > promotion.endedLsn)
+      .flatMap(({ inserted = [] }) => inserted)
+    storeCopies(
+      context,
+      copies.map((copy) => sealedAsListed(copy, reached(db, copy), start, promotion)),
+    )
+    for (const copy of copies) {
+      const rows = lost.filter((row) => isIn(copy, row))
+      world.ledger.checkLost(db, world.database(source), rows)
+      if (rows.length > 0) note(db, copy, 'listed', rows)
+    }
+  }
+  note(db, promotion.owned, 'notice', [])
+  yield
 }
 
 /** Reports that writes were lost which cannot be listed. */

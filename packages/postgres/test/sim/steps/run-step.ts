@@ -9,7 +9,7 @@ import { voided } from '../../../src/streams/steps/copies.ts'
 import { SPARE } from '../database.ts'
 import { awaitCopyStart, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
-import { list, save, settle, unlisted } from './lost.ts'
+import { list, listReceived, save, settle, unlisted } from './lost.ts'
 import { announce, drain, freeze, lead, removeFenceRows, retire } from './ownerships.ts'
 import { narrow, awaitOldTransactions, purge, unpublish, widen } from './publications.ts'
 import { abandon, detach, fetched, makeStream, seal, unsubscribe } from './streams.ts'
@@ -88,7 +88,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     void Object.assign(db.disk.subscriptions.get(stream.name) ?? {}, { flushes }),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
-  'drop-stream': ({ db }, [{ stream }]) => unsubscribe(db, stream),
+  *'drop-stream'(context, [{ stream, promotion }]) {
+    if (promotion !== undefined) yield* listReceived(context, stream, promotion)
+    yield* unsubscribe(context.db, stream)
+  },
 
   'list-lost': singly(list),
   'note-unlisted': singly(unlisted),

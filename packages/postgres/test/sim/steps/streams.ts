@@ -5,8 +5,14 @@ import { hasStream } from '../../../src/stored/state-queries.ts'
 import type { Copy, FilledCopy, Position, Stream, StreamCopy } from '../../../src/stored/state.ts'
 import { copiesOn } from '../../../src/streams/plan/copy-index.ts'
 import { stillHas } from '../../../src/streams/plan/fetch.ts'
-import { voided } from '../../../src/streams/steps/copies.ts'
-import { detached, givenUp, reachedBy, sealed, sealedAsPlanned } from '../../../src/streams/steps/detach.ts'
+import {
+  detached,
+  givenUp,
+  reachedBy,
+  sealed,
+  sealedAsPlanned,
+  stillGivenUp,
+} from '../../../src/streams/steps/detach.ts'
 import type { Database } from '../database.ts'
 import { awaitCopyStart, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -102,7 +108,7 @@ export function* abandon(context: Context, copies: readonly Copy[]): Work {
   yield* detach(context, copies.filter(hasStream), givenUp)
   storeCopies(
     context,
-    copies.flatMap((it) => (it.state === 'void' || hasStream(it) ? [] : voided(it, it.position))),
+    copies.flatMap((it) => (it.state === 'void' || hasStream(it) ? [] : stillGivenUp(it))),
   )
 }
 

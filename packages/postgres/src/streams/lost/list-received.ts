@@ -1,0 +1,168 @@
+import { messageOf } from '@meridian/topology'
+import type { NodeId } from '@meridian/topology'
+import { transaction } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { keysOf } from '../../db/key-sets.ts'
+import { durably } from '../../stored/durably.ts'
+import { APPLIED_MARKS, idOfStream, isReadBy, newId } from '../../stored/names.ts'
+import { readOverview } from '../../stored/observe.ts'
+import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
+import type { Mark, Position, StillCopy, Stream, StreamCopy } from '../../stored/state.ts'
+import { copiesOn } from '../plan/copy-index.ts'
+import type { Promotion } from '../plan/step.ts'
+import type { StepContext } from '../steps/context.ts'
+import { isOutdatedPlan, storeCopies } from '../steps/copies.ts'
+import { progressOf, reachedBy, sealed } from '../steps/detach.ts'
+import { copySlot } from '../steps/slots.ts'
+import { decode, OUTPUT, UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
+import { peekMessages } from './peek-messages.ts'
+import type { Relation } from './pgoutput.ts'
+
+// Lists the transactions that a standby has received, and that their owner has lost in the promotion of a physical
+// standby.
+//
+// Example: eu-west has applied the commits of us-east up to LSN 850, and the promoted server has them up to 700. The WAL
+// of us-east that had the rest is gone. But an apply worker writes the source's LSN into each of its commits, so eu-west
+// decodes its own WAL, and stores those after 700 in the quarantine. A comparison of rows could not do that: it cannot
+// tell a lost write from one that the promoted server has made since.
+//
+// The spare slot keeps this WAL. A mark is a numbered heartbeat row in a stream (a subscription), and a copy is this
+// database's record of its rows of a key range.
+
+/** A mark as this database has applied it. */
+export interface AppliedMark extends Pick<Mark, 'n' | 'wallMs' | 'handover'> {
+  /** The end of its commit in the source's WAL. */
+  readonly sourceLsn: number
+  /** Its commit in this database's WAL. */
+  readonly localLsn: number
+}
+
+/**
+ * Follows the marks of a stream, to find the last one that the promoted server has. An exact list begins there.
+ *
+ * @param start the result for the marks before this one
+ * @returns undefined if the slot does not reach back so far. Also if a lost mark has handed ranges over to the stream,
+ *   because their initial copy may have brought lost rows.
+ */
+export function startOfList(
+  start: AppliedMark | undefined,
+  mark: AppliedMark,
+  { endedLsn }: Promotion,
+  self: NodeId,
+): AppliedMark | undefined {
+  if (mark.sourceLsn <= endedLsn) return mark
+  const { handover } = mark
+  return start && handover && handover.n > start.n && isReadBy(handover.stream, self) ? undefined : start
+}
+
+/** A copy that has reached `at`, once the quarantine has its writes after `endedLsn`. */
+export const sealedAsListed = (
+  copy: StreamCopy,
+  at: Position,
+  { n, wallMs }: AppliedMark,
+  { endedLsn }: Promotion,
+): StillCopy => ({ ...sealed(copy, at), listedAfter: { ...at, n, wallMs, lsn: endedLsn } })
+
+/**
+ * Stops the stream, and puts what its source has lost into the quarantine. The same commit seals the copies whose list
+ * is exact. The others stay on the stream, and their differing rows are saved before they are replaced.
+ */
+export async function listReceived(context: StepContext, stream: Stream, promotion: Promotion): Promise<void> {
+  const { db, self, local, log, signal } = context
+  const oid = await stopSubscription(db, stream.name)
+  const progress = await progressOf(db, stream.name)
+  if (oid === undefined || (progress.lsn ?? 0) <= promotion.endedLsn) return
+  // Decoding sees only WAL that is on disk, and an apply worker does not wait for that. A row lock makes a commit flush.
+  await durably(db, () => db.query('select from meridian.stream where name = $1 for update', [stream.name]))
+  const state = await readOverview(db)
+  const parts = promotion.copies
+    .map((copy) => ({ ...keysOf(copy), lsn: promotion.endedLsn + 1, copy, at: reachedBy(state, copy, progress) }))
+    .filter(({ at }) => !at.doubted)
+  const followers = copiesOn(local, stream.name).length
+  const slots = [`meridian_list_${newId()}`, `meridian_list_${newId()}`] as const
+
+  /** Returns the number of entries, or undefined if no exact list is possible. */
+  const list = async (): Promise<number | undefined> => {
+    const { spare } = state
+    if (parts.length === 0 || spare === null || spare.confirmed === null) return undefined
+    // The marks alone are decoded first, because most of the slot's WAL precedes the loss.
+    await copySlot(db, slots[0], { slot: spare.name, lsn: spare.confirmed })
+    const start = await transaction(db, async () => {
+      let found: AppliedMark | undefined
+      for await (const mark of appliedMarks(db, slots[0], stream)) found = startOfList(found, mark, promotion, self)
+      return found
+    })
+    if (start === undefined) return undefined
+    await copySlot(db, slots[1], { slot: slots[0], lsn: start.localLsn })
+    const storeAll = async (): Promise<number> => {
+      let entries = 0
+      for await (const entry of decode(db, slots[1], parts, { origin: `pg_${oid}`, source: stream.source })) {
+        const { shard, position } = entry.part.copy
+        await db.query(
+          `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
+           values ($1, $2, $2, $3, $4, $5, $6)`,
+          [shard, position.generation, entry.id, entry.committedMs, entry.document, entry.statements],
+        )
+        entries += 1
+      }
+      await noteLoss(context, stream, promotion, parts.length === followers)
+      const copies = parts.map(({ copy, at }) => sealedAsListed(copy, at, start, promotion))
+      await storeCopies(db, local, copies)
+      return entries
+    }
+    return durably(db, storeAll, OUTPUT)
+  }
+
+  let entries: number | undefined
+  try {
+    entries = await list()
+  } catch (error) {
+    // For example, no slot is free. Replication must not wait for that, and no row is deleted without being saved.
+    if (signal.aborted || isOutdatedPlan(error)) throw error
+    log.warn({ source: stream.source, reason: messageOf(error) }, 'cannot list what a promotion has lost')
+  } finally {
+    // These slots are temporary, so they also end with a broken connection.
+    for (const slot of slots) await dropSlot(db, slot).catch(() => {})
+  }
+  if (entries === undefined) await durably(db, () => noteLoss(context, stream, promotion, followers === 0))
+  else log.warn({ source: stream.source, entries }, 'transactions that a promotion has lost put into quarantine')
+}
+
+/** The marks of a stream that the slot has, in their order. Call it in a transaction. */
+async function* appliedMarks(db: Database, slot: string, stream: Stream): AsyncGenerator<AppliedMark> {
+  let columns: Relation['columns'] = []
+  let localLsn = 0
+  let sourceLsn: number | undefined
+  for await (const message of peekMessages(db, slot, undefined, APPLIED_MARKS)) {
+    if (message.kind === 'begin') [localLsn, sourceLsn] = [message.commitLsn, undefined]
+    else if (message.kind === 'origin') sourceLsn = message.lsn
+    else if (message.kind === 'relation') columns = message.relation.columns
+    else if ('after' in message && sourceLsn !== undefined) {
+      const row = Object.fromEntries(columns.map(({ name }, at) => [name, message.after?.[at]]))
+      if (row.term !== idOfStream(stream.name)) continue
+      const handover = JSON.parse(row.handover ?? 'null') as Mark['handover']
+      yield { n: Number(row.n), wallMs: Number(row.wall_ms), handover, sourceLsn, localLsn }
+    }
+  }
+}
+
+/**
+ * Says in the quarantine, once for each promotion, that its list cannot be complete. The entry has the generation 0,
+ * because it belongs to no takeover.
+ *
+ * @param isListed whether the quarantine lists all that the stream has brought
+ */
+async function noteLoss(
+  { db, self }: StepContext,
+  { source }: Stream,
+  { owned, endedMs }: Promotion,
+  isListed: boolean,
+): Promise<void> {
+  const why = `${source} has lost commits in a promotion, and those that had reached no other region cannot be listed`
+  const saved = ` ${self} cannot list all that it had received either. It saves its rows that differ instead, which show no lost DELETE.`
+  await db.query(
+    `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
+     select $1, 0, 0, $2, $3, $4, '' where not exists (select from meridian.lost where id = $2 and committed_ms = $3)`,
+    [owned.shard, UNLISTED, endedMs, unlistedDocument(unlistedText(why) + (isListed ? '' : saved), owned)],
+  )
+}
