@@ -69,7 +69,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   backup: 'older backups there may have it too. Delete them, or let the retention of the place do it',
   stray:
     "Meridian did not bring these rows, so it leaves them. Delete them there as the agent's role, after SET session_replication_role = replica",
-  quarantine: 'save what you need, then: meridian quarantine drop',
+  quarantine:
+    'it may be the last copy of these writes. Save what you need, then delete it for good: meridian quarantine drop',
 }
 
 export function reportLines(report: ResidencyReport, layout: Layout): string[] {

@@ -277,7 +277,8 @@ function addRepairCommands(postgres: Command): void {
     'recopy',
     "Replace a standby's rows by those of the owner.",
     'Each standby copy that its agent has found to differ is deleted and copied again. If none differs, the tenants that are ' +
-      'set aside (skipped after a row that could not be applied) are copied again. A copy cannot take over meanwhile.',
+      'set aside (skipped after a row that could not be applied) are copied again. A copy cannot take over meanwhile. ' +
+      'Rows that only the standby has are deleted for good, and do not go into the quarantine.',
   )
   recopy
     .option('--tenant <keyspace/tenant>', 'recopy the shard of this tenant on its standbys, whether they differ or not')

@@ -14,7 +14,7 @@ import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { parseTenantPath } from '../tenant/tenant-path.ts'
 import type { TenantPath } from '../tenant/tenant-path.ts'
-import { dropLost } from './drop-lost.ts'
+import { dropLost, LAST_COPY } from './drop-lost.ts'
 import type { DropOptions } from './drop-lost.ts'
 import { findLost } from './find-lost.ts'
 import type { OutageOptions } from './find-lost.ts'
@@ -146,7 +146,7 @@ function addDrop(group: Command): void {
     .summary('Delete the lost transactions of a tenant, an outage or a keyspace.')
     .description(
       'Deletes the lost transactions of tenants, an outage or a keyspace on PostgreSQL, or the entries of one shard. Covers all ' +
-        'regions, or the one of --region. This cannot be undone. A transaction that also changed a tenant that you have not ' +
+        'regions, or the one of --region. The quarantine has the last copy of these writes, so this cannot be undone. A transaction that also changed a tenant that you have not ' +
         'named is kept. Exits with 6 if some are left, or may be.',
     )
     .argument('[keyspace/tenant...]', 'a keyspace, or tenants of one; or the id of a shard')
@@ -195,7 +195,7 @@ async function dropShard(
   const kept = keepers.reduce((sum, { entries }) => sum + entries, 0n)
   const amount = (entries: bigint): string =>
     `${counted(entries, 'entry', 'entries')} on ${counted(keepers.length, 'node')}`
-  if (keepers.length > 0 && !dryRun) await confirm(context, yes, `${amount(kept)} will be deleted.`, shard)
+  if (keepers.length > 0 && !dryRun) await confirm(context, yes, `${amount(kept)} will be deleted. ${LAST_COPY}`, shard)
   const owed = pending.filter(({ shardId }) => shardId === null || shardId === shard)
   let dropped = dryRun ? kept : 0n
   for (const { region, node } of dryRun ? [] : keepers)

@@ -98,7 +98,7 @@ async function checkQuarantine(context: CommandContext, client: MeridianClient, 
     throw new MeridianError(
       'REGION_BUSY',
       `nodes of ${region} have writes of ${counted(ids.length, 'shard')} in quarantine that no other region has: look at them with ` +
-        `"meridian quarantine list${keyspace ? ` ${keyspace}` : ''}", and delete them with ` +
+        `"meridian quarantine list${keyspace ? ` ${keyspace}` : ''}", and delete this last copy for good with ` +
         `"meridian quarantine drop ${keyspace ? `${keyspace} --region ${region}` : ids[0]}"`,
     )
   }

@@ -73,7 +73,9 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
     (await value(db, `select to_regclass('meridian.lost')`)) &&
     (await value(db, 'select true from meridian.lost limit 1'))
   if (lost === true)
-    objections.push('it has a list of lost transactions. Review it with `meridian quarantine list`, and drop it')
+    objections.push(
+      'it has a list of lost transactions. Review it with `meridian quarantine list`, and drop it, which deletes their last copy',
+    )
   return objections
 }
 

@@ -130,6 +130,6 @@ function differenceOf(table: QualifiedName, isShared: boolean, kind: DifferentRo
   }[kind]
   const remedy = isShared
     ? 'Make it equal in all regions'
-    : '`meridian postgres recopy` replaces this copy, which cannot take over until then'
+    : '`meridian postgres recopy` replaces this copy, which cannot take over until then. Rows that only this copy has are deleted for good, so save them first'
   return { isShared, text: `${name} ${what}. \`meridian postgres verify\` names the rows. ${remedy}` }
 }

@@ -118,7 +118,8 @@ async function explainConflict({ db, owner }: Sides, local: DatabaseState, bad: 
     const [ours, theirs] = [await brokenRule(db, bad), await brokenRule(owner, bad)]
     if (rivalCopy?.state !== 'following' || !isDeepStrictEqual(ours, theirs)) return { cause, remedy: ALIGN, rival }
     // The owner made the same change under the same constraint, so it did not have the conflicting row.
-    const remedy = "If that row is not needed, run `meridian postgres recopy URL` for the standby's database"
+    const remedy =
+      "If that row is not needed, run `meridian postgres recopy URL` for the standby's database, which deletes its last copy"
     return { cause: `${cause} that the standby has`, remedy, rival, differs: true }
   }
   if (rivalCopy?.refusal !== undefined)
