@@ -69,6 +69,8 @@ export { countStreams } from './stored/installation.ts'
 export { homeTenant } from './db/keys.ts'
 /** @internal */
 export { GLOBAL_WRITES } from './stored/fence/global-sql.ts'
+/** @internal */
+export { runServerCommand } from './db/local/data-folder.ts'
 export { createServerData, serverCommand, serverFile, serverFolder, serverSettings } from './db/local/data-folder.ts'
 export { findPostgres, serverAccount } from './db/local/programs.ts'
 export type { PostgresPrograms } from './db/local/programs.ts'
