@@ -111,15 +111,15 @@ export class SupervisedProcess {
    * Sends the stop signal, then SIGKILL after the time in the spec; resolves when the process is gone. Idempotent;
    * aborts a start.
    */
-  async stop(): Promise<void> {
+  async stop(signal?: NodeJS.Signals): Promise<void> {
     // Set at once and not in the queue, so that a running start sees it.
     this.#intent = 'stop'
     await this.#endRevival()
-    this.#terminate()
+    this.#terminate(signal)
     await this.#inOrder(async () => {
       this.#intent = 'stop'
       await this.#endRevival()
-      this.#terminate()
+      this.#terminate(signal)
       this.#spare.discard()
       const force = setTimeout(() => this.#send('SIGKILL'), this.spec.stopTimeoutMs ?? STOP_TIMEOUT_MS)
       await this.#exited
@@ -357,10 +357,10 @@ export class SupervisedProcess {
   }
 
   /** Tells each run once: our programs end at once, without closing anything, when they are told twice. */
-  #terminate(): void {
+  #terminate(signal: NodeJS.Signals = this.spec.stopSignal ?? 'SIGTERM'): void {
     if (this.#child === this.#told) return
     this.#told = this.#child
-    this.#send(this.spec.stopSignal ?? 'SIGTERM')
+    this.#send(signal)
     // A stopped process receives the signal only when it continues.
     if (this.#paused) this.resume()
   }

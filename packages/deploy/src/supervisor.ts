@@ -92,8 +92,9 @@ export class Supervisor implements AsyncDisposable {
     this.#process(name).resume()
   }
 
-  stop(name: string): Promise<void> {
-    return this.#process(name).stop()
+  /** @param signal instead of the stop signal of its spec */
+  stop(name: string, signal?: NodeJS.Signals): Promise<void> {
+    return this.#process(name).stop(signal)
   }
 
   /** Stops the process if it runs, starts it and waits until it is ready. Throws as `start` does. */
