@@ -18,12 +18,13 @@ export async function check(context: CommandContext, named: string, options: Run
   const terms = {
     isLab: venue === 'new lab' || (venue === 'running lab' && labs !== undefined),
     acceptLoss: options.acceptLoss === true,
+    isOwnLab: venue === 'new lab',
   }
   const obstacles = refusalsOf(written, terms)
   await using cluster = venue === 'new lab' ? undefined : await Cluster.open(context)
   const drill = await withWorkloadFor(context, written, cluster)
   const isKnown = cluster !== undefined && (terms.isLab || drill.region !== '$follower')
-  const region = isKnown ? await regionUnderTest(drill, cluster, signal) : undefined
+  const region = isKnown ? await regionUnderTest(context, drill, cluster) : undefined
   const predicted = cluster && region && predictionOf(await whatIf(cluster, region, signal))
   if (cluster && region) obstacles.push(...(await obstaclesTo(context, cluster, drill, region, terms)))
   const refusal = cluster && terms.isLab ? await whyNotInLab(cluster, signal) : undefined

@@ -1,14 +1,15 @@
 import { randomInt } from 'node:crypto'
-import { mkdir, mkdtemp, readdir, rm, rmdir } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { EXIT_CODES, printable, tableLines, wholeNumber } from '@meridian/cli'
+import { EXIT_CODES, printable, shellWord, tableLines, wholeNumber } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { makeFolder } from '@meridian/deploy'
 import { codeOf, formatMs, MeridianError, messageOf } from '@meridian/topology'
 import type { Labs } from '../faults/labs.ts'
 import type { Drill } from '../file/drill-file.ts'
 import { catalogue, readDrill } from '../file/read-drill.ts'
+import type { DrillSource } from '../file/read-drill.ts'
 import type { DrillResult } from '../result/drill-result.ts'
 import { resultLines } from '../result/result-lines.ts'
 import { refusalsOf } from '../run/preflight.ts'
@@ -19,6 +20,8 @@ import { check } from './drill-check.ts'
 import { labelOf, venueOf } from './drill-venue.ts'
 
 const SEED_MAX = 2 ** 31 - 1
+/** In the report's folder, for a drill that has no file of its own. */
+const DRILL_FILE = 'drill.yaml'
 
 export interface RunOptions {
   readonly set?: readonly string[]
@@ -40,7 +43,6 @@ interface Outcome {
 }
 
 export async function run(context: CommandContext, given: readonly string[], options: RunOptions, labs?: Labs) {
-  const { terminal, signal } = context
   if ((options.all === true) === given.length > 0)
     throw new MeridianError('INVALID_ARGUMENT', 'name a drill, or use --all; see: meridian drill list')
   const names = options.all === true ? await catalogue() : given
@@ -50,7 +52,22 @@ export async function run(context: CommandContext, given: readonly string[], opt
     return check(context, only, options, labs)
   }
   const drills = await Promise.all(names.map(async (named) => ({ named, ...(await readDrill(named, options.set)) })))
-  const seed = options.seed === undefined ? randomInt(SEED_MAX) : wholeNumber('--seed', options.seed, 0, SEED_MAX)
+  return runDrills(context, drills, options, labs)
+}
+
+export const seedOf = ({ seed }: Pick<RunOptions, 'seed'>): number =>
+  seed === undefined ? randomInt(SEED_MAX) : wholeNumber('--seed', seed, 0, SEED_MAX)
+
+/** Runs drills one after the other, and prints their results. One that is not `named` is saved beside its report. */
+export async function runDrills(
+  context: CommandContext,
+  drills: readonly (DrillSource & { readonly named?: string })[],
+  options: RunOptions,
+  labs?: Labs,
+): Promise<void> {
+  const { terminal, signal } = context
+  const isOnly = drills.length === 1
+  const seed = seedOf(options)
   const basePort =
     options.basePort === undefined ? undefined : wholeNumber('--base-port', options.basePort, 1024, 60_000)
   const venue = options.lab === true || options.all === true ? 'new lab' : await venueOf(context)
@@ -59,13 +76,19 @@ export async function run(context: CommandContext, given: readonly string[], opt
   const inLab = venue === 'running lab' ? labs?.faults(context.options.data) : undefined
   const acceptLoss = options.acceptLoss === true
   const isLab = venue === 'new lab' || inLab !== undefined
-  const refusals = drills.flatMap(({ drill }) => refusalsOf(drill, { isLab, acceptLoss }))
+  const refusals = drills.flatMap(({ drill }) =>
+    refusalsOf(drill, { isLab, acceptLoss, isOwnLab: venue === 'new lab' }),
+  )
   if (refusals.length > 0) throw new MeridianError('INVALID_ARGUMENT', refusals.join('\n'))
 
   const outcomes: Outcome[] = []
-  for (const { named, drill } of drills) {
+  for (const { named, drill, text } of drills) {
     const folder = await reportFolder(options.out, drill, context.now())
-    const command = commandOf(context, named, options, venue === 'new lab', seed)
+    const command = commandOf(context, named ?? join(folder, DRILL_FILE), options, venue === 'new lab', seed)
+    if (named === undefined) {
+      await writeFile(join(folder, DRILL_FILE), text)
+      terminal.note(`to repeat this run: ${command.map(shellWord).join(' ')}`)
+    }
     const order = { drill, folder, acceptLoss, seed, command, label: labelOf(context, venue), inLab, stores: undefined }
     try {
       const result = await (venue === 'new lab' && labs
@@ -80,18 +103,18 @@ export async function run(context: CommandContext, given: readonly string[], opt
           '',
           printable(`Report: ${join(folder, 'report.html')}`),
         )
-      else if (only !== undefined) terminal.document({ ...result, folder })
+      else if (isOnly) terminal.document({ ...result, folder })
       // After one that has not passed, a cluster that stays needs a look first.
       if (verdict !== 'passed' && venue !== 'new lab') break
     } catch (error) {
       if ((await readdir(folder)).length === 0) await rmdir(folder)
-      if (only !== undefined || signal.aborted || venue !== 'new lab') throw error
+      if (isOnly || signal.aborted || venue !== 'new lab') throw error
       for (const line of `${drill.name} did not run: ${messageOf(error)}`.split('\n')) terminal.note(line)
       outcomes.push({ name: drill.name, verdict: 'not run', why: messageOf(error), recoveryMs: null, folder })
     }
     if (signal.aborted) break
   }
-  if (only === undefined) showAll(context, outcomes, drills.length)
+  if (!isOnly) showAll(context, outcomes, drills.length)
   if (signal.aborted && !terminal.json) signal.throwIfAborted()
   if (signal.aborted || outcomes.some(({ verdict }) => verdict !== 'passed')) context.exitWith(EXIT_CODES.findings)
 }

@@ -19,12 +19,19 @@ export interface Link {
 
 /** Made from outside, by signals and proxies. */
 export type LabFault =
-  | ({ readonly kind: 'kill' | 'pause' | 'fill-disk' } & Processes)
+  | ({ readonly kind: 'kill' | 'stop' | 'pause' | 'fill-disk' } & Processes)
   | ({ readonly kind: 'jump-clock'; readonly byMs: number } & Processes)
   /** `in`: the region hears nothing. `out`: nobody hears it. */
   | ({ readonly kind: 'cut'; readonly direction: 'both' | 'in' | 'out' } & Link)
   | ({ readonly kind: 'flap'; readonly everyMs: number } & Link)
   | ({ readonly kind: 'delay'; readonly byMs: number } & Link)
+
+/** A physical standby replaces the database of a region. It lacks the commits of the last `loseMs`. This cannot be undone. */
+export interface Promotion {
+  readonly kind: 'promote'
+  readonly region: RegionId
+  readonly loseMs: number
+}
 
 /** Made by Meridian's own processes, without root. */
 export type DeploymentFault =

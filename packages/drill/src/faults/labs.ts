@@ -1,7 +1,7 @@
 import type { CommandContext } from '@meridian/cli'
 import type { RegionStores } from '@meridian/history/witness'
 import type { Drill } from '../file/drill-file.ts'
-import type { LabFault, StartFault } from './fault.ts'
+import type { LabFault, Promotion, StartFault } from './fault.ts'
 
 export interface LabOrder extends Readonly<Drill['lab']> {
   /** Gets the data and the logs. It is empty. */
@@ -20,5 +20,5 @@ export interface Labs {
   /** Resolves when commands with `--data` of its folder work. */
   start(order: LabOrder, context: CommandContext): Promise<OwnLab>
   /** For the lab that runs in this folder. */
-  faults(dataDir: string): StartFault<LabFault>
+  faults(dataDir: string): StartFault<LabFault | Promotion>
 }

@@ -7,8 +7,8 @@ const RATE_MAX = 2000
 const ARGUMENTS_MAX = 100
 const NOT_EMPTY = 'name one, or leave the key out for the whole region'
 
-/** Regions by their part in a drill. `$region` is the field `region`; `$heir` would take its range over. */
-export const REGION_ROLES = ['$region', '$heir', '$third', '$global-leader'] as const
+/** Regions by their part in a drill. `$region` is the field `region`; `$heir` would take its range over; `$home` has the global rows now. */
+export const REGION_ROLES = ['$region', '$heir', '$third', '$global-leader', '$home'] as const
 
 /** Its error for an unknown key names the known ones. */
 const mapping = <Shape extends z.ZodRawShape>(shape: Shape) =>
@@ -68,6 +68,7 @@ export const PROCESS_ROLES = [
   'server',
   'controller',
   'node',
+  'agent',
   'leader',
   'proxy',
   'postgres',
@@ -79,11 +80,19 @@ const processes = {
   process: z
     .enum(PROCESS_ROLES)
     .optional()
-    .describe("All of a kind. controller: the elected server. leader: the node that leads the drill's range there."),
+    .describe(
+      "All of a kind. agent: the node of a database. controller: the elected server. leader: the node that leads the drill's range there.",
+    ),
   zone: z.string().min(1, NOT_EMPTY).max(100).optional().describe("A zone's name, or $leader for that of the leader."),
   node: z.string().min(1, NOT_EMPTY).max(100).optional().describe("A node's id."),
 }
 const link = { ...lasting, from: region.optional().describe('The other end. Default: all other regions.') }
+
+/** Something that an operator does, and that ends by itself. */
+const operation = {
+  background: z.boolean().default(false).describe('The next step begins at once. until: healed waits for this one.'),
+  repeat: z.boolean().default(false).describe('It is tried again if it is refused. The report lists the refusals.'),
+}
 
 export const CONDITIONS = [
   'taken-over',
@@ -94,6 +103,7 @@ export const CONDITIONS = [
   'standby-again',
   'copies-follow',
   'operations-ended',
+  'healed',
 ] as const
 
 /** What each step takes. */
@@ -106,8 +116,13 @@ export const STEPS = {
   isolate: mapping({ ...lasting, node: processes.node }).describe('Drops the traffic of other regions.'),
   crash: mapping(processes).describe('Processes end at once, and their supervisor starts them again.'),
   evacuate: mapping({ region: lasting.region }).describe('All ranges leave the region by transfers.'),
+  drain: mapping({ region: lasting.region }).describe('The same as evacuate: a database is drained with its region.'),
   return: region.describe('Moves its ranges back to a region.'),
   kill: mapping(processes).describe('SIGKILL. Lab only.'),
+  stop: mapping({
+    ...lasting,
+    process: z.enum(['agent', 'node', 'server', 'controller', 'proxy']).describe('All of this kind in the region.'),
+  }).describe('A planned stop, by SIGTERM. Lab only.'),
   pause: mapping(processes).describe('SIGSTOP. Lab only.'),
   'fill-disk': mapping(processes).describe('Writes to files fail. Lab only.'),
   'jump-clock': mapping({ ...processes, by: duration, backwards: z.boolean().default(false) }).describe(
@@ -122,9 +137,22 @@ export const STEPS = {
   'halt-migration': mapping(lasting).describe(
     'A migration halts at a long transaction in this region. Its end rolls the version back. Lab only.',
   ),
+  promote: mapping({
+    region: lasting.region,
+    lose: duration.optional().describe('The standby lacks the commits of this time, which other regions have.'),
+    ...operation,
+  }).describe("A physical standby replaces the region's database. Lab only."),
+  'move-home': mapping({
+    to: region.optional().describe('Default: the next region without a fault.'),
+    ...operation,
+  }).describe('Runs home move. Lab only.'),
+  migrate: mapping(operation).describe("Adds a column to the workload's table with schema run. Lab only."),
+  'change-password': mapping(operation).describe("Changes the password of the workload's role. Lab only."),
+  'restore-point': mapping(operation).describe('Runs restore-point create. Lab only.'),
   transfer: mapping({
     to: region.default('$heir'),
     until: z.enum(['begun', 'frozen', 'ended']).default('ended'),
+    ...operation,
   }).describe("Transfers the drill's range of the region."),
   split: mapping({}).describe("Splits the drill's range of the region."),
   merge: mapping({}).describe('Merges what split has split.'),
@@ -177,10 +205,14 @@ const count = z.int().min(0)
 export const drillFile = mapping({
   name,
   description: z.string().max(1000).default(''),
-  region: regionOr(['$global-leader', '$follower'])
+  region: regionOr(['$global-leader', '$follower', '$home'])
     .default('$follower')
-    .describe('The region under test: its id, $global-leader, or $follower for one without the global leader.'),
-  lab: mapping({ regions: z.int().min(3).max(5).default(3), etcdMembers: z.literal([1, 3]).default(1) })
+    .describe('The region under test: its id, $home, $global-leader, or $follower for one without the global leader.'),
+  lab: mapping({
+    regions: z.int().min(3).max(5).default(3),
+    etcdMembers: z.literal([1, 3]).default(1),
+    synchronous: z.boolean().default(false).describe('The commits of each database wait for the next region.'),
+  })
     .prefault({})
     .describe('The lab that is started if no cluster is named.'),
   workload: workloadSpec.prefault({}),

@@ -37,6 +37,10 @@ describe('a drill file', () => {
     [withSteps('isolate: { node: "" }'), /node: name one, or leave the key out/],
     [withSteps('kill: { process: leader, node: n1 }'), /cannot narrow down leader/],
     [withSteps('cut: { from: $region }'), /the other end/],
+    [withSteps('promote: {}'), /it needs workload: \{ kind: postgres \}/],
+    [`${withSteps('change-password: {}')}workload: { kind: postgres }`, /it needs .*writes: all/],
+    [withSteps('stop: { process: postgres }'), /steps\[0\].stop.process/],
+    [`${SMALL}lab: { synchronous: true }`, /lab.synchronous: it needs workload/],
     [withSteps('merge: {}'), /put a step split before merge/],
     [`${SMALL}workload: { kind: command }`, /:5:11 workload: kind: command and the field command go together/],
     [`${SMALL}objectives: { rto: 1s }`, /:5:15 objectives.rto: unknown key; use one of: recoveryTime/],
@@ -85,6 +89,8 @@ describe('a step', () => {
     ['crash: {}', 'crash $region', true, /--accept-loss/],
     ['run: { command: [a, 0755, 1.10], undo: [true], cutsOff: false }', 'run a 0755 1.10', false, /--accept-loss/],
     ['cut: { from: b, direction: in }', 'cut $region from b, inbound only', false, /needs a lab/],
+    ['stop: { process: agent, region: $home }', 'stop agent of $home', false, /needs a lab/],
+    ['drain: {}', 'drain $region', false, undefined],
     ['kill: { zone: z }', 'kill zone z of $region', false, /needs a lab/],
   ])('%s', (written, text, whole, refusal) => {
     const drill = parse(withSteps(written), 'region=a')
@@ -93,6 +99,12 @@ describe('a step', () => {
     expect(refusals(false, false)).toEqual(refusal === undefined ? [] : [expect.stringMatching(refusal)])
     expect(refusals(true, false)).toEqual([])
     expect(refusals(false, true).join('')).not.toContain('--accept-loss')
+  })
+
+  it('runs in synchronous mode only in a lab of its own', () => {
+    const drill = parse(SMALL, 'workload.kind=postgres', 'lab.synchronous=true')
+    const refusals = (isOwnLab: boolean) => refusalsOf(drill, { isLab: true, acceptLoss: false, isOwnLab })
+    expect([refusals(true), refusals(false)]).toEqual([[], [expect.stringContaining('use --lab')]])
   })
 
   it('runs on a deployment only in a region that the user has named', () => {

@@ -78,11 +78,15 @@ const refused = (setting: string, why: string): MeridianError =>
 
 /** Steps that need an earlier one, or contradict themselves. */
 function misplacedSteps(raw: unknown): Problem[] {
-  const { steps = [], workload } = drillFile.safeParse(raw).data ?? {}
+  const { steps = [], workload, lab } = drillFile.safeParse(raw).data ?? {}
+  if (lab?.synchronous === true && workload?.kind !== 'postgres')
+    return [{ path: ['lab', 'synchronous'], message: 'it needs workload: { kind: postgres }' }]
   return steps.flatMap((step, at) => {
     const before: StepName[] = steps.slice(0, at).map(({ name }) => name)
     const problem = (message: string): Problem[] => [{ path: ['steps', at], message }]
     if (needsPostgres(step) && workload?.kind !== 'postgres') return problem('it needs workload: { kind: postgres }')
+    if (step.name === 'change-password' && workload?.writes !== 'all')
+      return problem('it needs workload: { kind: postgres, writes: all }')
     if (step.name === 'merge' && !before.includes('split')) return problem('put a step split before merge')
     const target: Readonly<Record<string, unknown>> = typeof step.with === 'object' ? step.with : {}
     const { process, zone, node, from, region } = target

@@ -1,10 +1,14 @@
 import { formatMs } from '@meridian/topology'
 import type { Step, StepName } from './drill-file.ts'
 
-const OF_POSTGRES: readonly StepName[] = ['fill-slot', 'halt-migration']
-const LAB_ONLY: readonly StepName[] = [
-  ...OF_POSTGRES,
+const POSTGRES_FAULTS: readonly StepName[] = ['fill-slot', 'halt-migration']
+/** Each pauses the writes of many ranges, by design. */
+export const POSTGRES_OPERATIONS = ['promote', 'move-home', 'migrate', 'change-password', 'restore-point'] as const
+const OF_POSTGRES: readonly StepName[] = [...POSTGRES_FAULTS, ...POSTGRES_OPERATIONS]
+const LAB_FAULTS: readonly StepName[] = [
+  ...POSTGRES_FAULTS,
   'kill',
+  'stop',
   'pause',
   'fill-disk',
   'jump-clock',
@@ -12,11 +16,16 @@ const LAB_ONLY: readonly StepName[] = [
   'flap',
   'delay',
 ]
-const FAULTS: readonly StepName[] = [...LAB_ONLY, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'run']
+const FAULTS: readonly StepName[] = [...LAB_FAULTS, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'drain', 'run']
+
+/** A step that ends by itself, and that the cluster may refuse. */
+export type OperationStep = Extract<Step, { name: 'transfer' | (typeof POSTGRES_OPERATIONS)[number] }>
+
+export const isOperation = (step: Step): step is OperationStep => typeof step.with === 'object' && 'repeat' in step.with
 
 export const isFault = (name: StepName): boolean => FAULTS.includes(name)
 
-export const needsLab = ({ name }: Step): boolean => LAB_ONLY.includes(name)
+export const needsLab = ({ name }: Step): boolean => LAB_FAULTS.includes(name) || OF_POSTGRES.includes(name)
 
 export const needsPostgres = ({ name }: Step): boolean => OF_POSTGRES.includes(name)
 
@@ -24,7 +33,7 @@ export const needsPostgres = ({ name }: Step): boolean => OF_POSTGRES.includes(n
 export function isWhole(step: Step): boolean {
   if (step.name === 'run') return step.with.cutsOff
   if (typeof step.with !== 'object' || !isFault(step.name)) return false
-  if (['evacuate', 'delay', 'jump-clock', ...OF_POSTGRES].includes(step.name)) return false
+  if (['evacuate', 'drain', 'delay', 'jump-clock', ...OF_POSTGRES].includes(step.name)) return false
   return !['process', 'zone', 'node', 'from'].some((part) => part in step.with)
 }
 
@@ -51,6 +60,18 @@ export function stepText(step: Step, named: (region: string) => string = (region
       return `${step.name} the range of ${named('$region')}`
     case 'transfer':
       return `transfer the range of ${named('$region')} to ${named(step.with.to)}, until ${step.with.until}`
+    case 'promote': {
+      const { region, lose } = step.with
+      return `promote a standby in ${named(region)}${lose === undefined ? '' : `, and lose ${formatMs(lose)}`}`
+    }
+    case 'move-home':
+      return step.with.to === undefined ? 'move the home' : `move the home to ${named(step.with.to)}`
+    case 'migrate':
+      return 'run a migration'
+    case 'change-password':
+      return 'change a password'
+    case 'restore-point':
+      return 'create a restore point'
     case 'run':
       return `run ${step.with.command.map(named).join(' ')}`
     case 'cut':
@@ -65,6 +86,7 @@ export function stepText(step: Step, named: (region: string) => string = (region
     case 'lose':
     case 'silence':
     case 'evacuate':
+    case 'drain':
       return `${step.name} ${named(step.with.region)}`
     case 'fill-slot':
     case 'halt-migration':
@@ -72,6 +94,7 @@ export function stepText(step: Step, named: (region: string) => string = (region
     case 'isolate':
     case 'crash':
     case 'kill':
+    case 'stop':
     case 'pause':
     case 'fill-disk':
     case 'jump-clock': {

@@ -1,6 +1,7 @@
 import { eventsOf } from '@meridian/history'
 import type { EventOf } from '@meridian/history'
 import type { StepName } from '../file/drill-file.ts'
+import { POSTGRES_OPERATIONS } from '../file/step-kinds.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
 import { changesOf, changesSomething, overlap, within } from './drill-timeline.ts'
 import type { DrillTimeline, Interval } from './drill-timeline.ts'
@@ -22,7 +23,9 @@ const SLOWER_MS_MIN = 40
 const SLOWER_SHARE_MIN = 0.1
 const LATENCIES_MIN = 5
 
-const PLANNED: readonly StepName[] = ['transfer', 'evacuate', 'return', 'split', 'merge']
+const PLANNED: readonly StepName[] = ['transfer', 'evacuate', 'drain', 'return', 'split', 'merge']
+/** These have their own proof. The pauses that they cause prove nothing about a fault beside them. */
+const PAUSING: readonly string[] = POSTGRES_OPERATIONS
 
 /** A move that the drill asked for. Its effects on its ranges are not those of a fault. */
 interface Move extends Interval {
@@ -48,8 +51,9 @@ function movesOf(timeline: DrillTimeline, fault: Fault): readonly Move[] {
   const operations = timeline.seen.filter(
     ({ what, subject }) => what === 'operation' && !subject.startsWith('takeover '),
   )
-  return timeline.steps
-    .filter((step) => PLANNED.includes(step.name) && !(step.name === fault.fault && within(fault.t0, step)))
+  const isOwn = ({ name }: { name: StepName }): boolean => (name === 'drain' ? 'evacuate' : name) === fault.fault
+  const moves = timeline.steps
+    .filter((step) => PLANNED.includes(step.name) && !(isOwn(step) && within(fault.t0, step)))
     .map((step) => {
       // The operation may outlast the step that began it.
       const own = new Set(operations.filter(({ t }) => within(t, step)).map(({ subject }) => subject))
@@ -58,6 +62,8 @@ function movesOf(timeline: DrillTimeline, fault: Fault): readonly Move[] {
       const moved = changesOf(timeline, 'owner').filter(({ t }) => within(t, move))
       return { ...move, ranges: [timeline.begun.region, ...moved.map(({ subject }) => subject)] }
     })
+  const others = timeline.faults.filter((other) => other !== fault && PAUSING.includes(other.fault))
+  return [...moves, ...others.map(({ t0, t }) => ({ from: t0, to: t + AFTER_NS, ranges: timeline.begun.regions }))]
 }
 
 /** The first change of each kind. */

@@ -1,4 +1,5 @@
 import { pollUntil } from '@meridian/loop'
+import { TenantServiceDefinition } from '@meridian/protocol'
 import { counted, formatMs, isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import type { CONDITIONS } from '../file/drill-file.ts'
@@ -11,6 +12,8 @@ const LOOK_EVERY_MS = 100
 const ASK_EVERY_MS = 500
 /** Writes have stopped after this time without an acknowledgement, ms. */
 const STOPPED_MS = 2000
+/** A copy that is further behind has not healed, ms. */
+const LAG_MS_MAX = 2000
 /** What a fault causes may be seen this long after its end, ms. */
 const AFTERMATH_MS = 5000
 
@@ -72,10 +75,29 @@ const LACKS: Readonly<Record<Condition, Lack>> = {
     const running = [...observer.operations.values()].find(({ ended }) => !ended)
     return running && `${running.kind} ${running.operation} is in phase ${running.phase}`
   },
+  healed: async (stage, since, signal) => {
+    const { faults, background, cluster, observer } = stage
+    const [step] = background.values()
+    if (step !== undefined) return `the step "${step}" has not ended`
+    if (!faults.isEmpty) return 'a fault is in force'
+    for (const condition of ['operations-ended', 'writes-again'] as const) {
+      const lack = await LACKS[condition](stage, since, signal)
+      if (lack !== undefined) return lack
+    }
+    const lacks = cluster.regions.map(async (region) => {
+      const health = observer.last('health', region)
+      if (health !== 'ok') return `${region} is impaired: ${health}`
+      return (await whyNotBack(stage, region, signal)) ?? whyUnprotected(stage, region, signal)
+    })
+    return (await Promise.all([...lacks, whyHomeUnwell(stage, signal)])).find((lack) => lack !== undefined)
+  },
 }
 
 /** Only a fault makes these true. */
 const CAUSED: readonly Condition[] = ['taken-over', 'writes-stop', 'new-leader', 'new-global-leader']
+
+/** These ask the servers, and not only the observer. */
+const ASKING: readonly Condition[] = ['standby-again', 'copies-follow', 'healed']
 
 /** @throws MeridianError UNAVAILABLE with what is missing: after five minutes, or soon after the last fault has ended */
 export async function until(stage: Stage, condition: Condition, signal: AbortSignal): Promise<void> {
@@ -95,7 +117,7 @@ export async function until(stage: Stage, condition: Condition, signal: AbortSig
     {
       clock,
       signal,
-      everyMs: condition === 'standby-again' || condition === 'copies-follow' ? ASK_EVERY_MS : LOOK_EVERY_MS,
+      everyMs: ASKING.includes(condition) ? ASK_EVERY_MS : LOOK_EVERY_MS,
       onWait: (seen, waitedMs) => terminal.progress(`${formatMs(waitedMs)}: ${seen ?? ''}`),
     },
   )
@@ -120,6 +142,26 @@ async function whyNotBack({ cluster, observer }: Stage, region: RegionId, signal
     if (!isMeridianError(error)) throw error
     return error.message
   }
+}
+
+/** Why a range of the region would not be taken over by a current copy now. A range without standbys never would. */
+async function whyUnprotected({ cluster, drill }: Stage, region: RegionId, signal: AbortSignal) {
+  const { ranges } = await whatIf(cluster, region, signal)
+  const late = ranges.find(
+    ({ range, target, trouble, synchronous, lagMs = range?.pool ? Infinity : 0 }) =>
+      range?.standbys.length !== 0 &&
+      (target === '' || trouble !== undefined || lagMs > LAG_MS_MAX || (drill.lab.synchronous && synchronous !== true)),
+  )
+  return late && (late.trouble?.why ?? `a standby of ${region} has not caught up: ${late.why}`)
+}
+
+/** The first problem that `home show` has. */
+async function whyHomeUnwell({ cluster, drill, workload }: Stage, signal: AbortSignal) {
+  if (drill.workload.kind !== 'postgres') return undefined
+  const { problems } = await cluster.ask(signal, ({ calls }, call) =>
+    calls.of(TenantServiceDefinition, call).getHome({ keyspace: workload.layout.keyspace }),
+  )
+  return problems[0]
 }
 
 /** Why the drill has to stop now: one of its stop conditions, or on a deployment a fault that it did not make. */

@@ -45,7 +45,12 @@ export class OpenFaults {
     return [...this.#open].some((each) => each.whole && each.region === region)
   }
 
-  /** Whether one has done so. Its clients need some time after the end. */
+  /** Whether any fault is in force in the region now. */
+  isHit(region: string): boolean {
+    return [...this.#open].some((each) => each.region === region)
+  }
+
+  /** Whether a fault has taken the whole region away. Its clients need some time after the end. */
   wasAway(region: string): boolean {
     return this.#taken.has(region)
   }

@@ -1,14 +1,18 @@
 import type { DrillEndedEvent } from '@meridian/history'
 import { formatMs, messageOf } from '@meridian/topology'
-import { stepText } from '../file/step-kinds.ts'
+import type { Step } from '../file/drill-file.ts'
+import { isOperation, stepText } from '../file/step-kinds.ts'
 import { until, whyStop } from './conditions.ts'
 import { probeGlobalTier } from './moves.ts'
-import { playStep, roleOf, stepFor } from './play-step.ts'
+import { playStep, stepFor } from './play-step.ts'
+import { roleOf } from './roles.ts'
 import type { Stage } from './stage.ts'
 
 const STOP_LOOK_MS = 100
 const TOLD_MS_MIN = 1000
 const PROBE_EVERY_MS = 200
+
+const isBackground = (step: Step): boolean => isOperation(step) && step.with.background
 
 /**
  * Plays the steps. Whatever happens, it ends every fault and records how the drill has ended.
@@ -17,7 +21,7 @@ const PROBE_EVERY_MS = 200
  * @param gone after Ctrl-C, or when the servers have ended the drill and delete its ranges
  */
 export async function playDrill(stage: Stage, stopping: AbortController, gone: AbortSignal): Promise<DrillEndedEvent> {
-  const { drill, recorder, observer, faults, context } = stage
+  const { drill, recorder, observer, faults, background, context } = stage
   const { signal } = stopping
   const say = (text: string): void => context.terminal.note(text)
   const named = (text: string): string => roleOf(stage, text)
@@ -31,23 +35,35 @@ export async function playDrill(stage: Stage, stopping: AbortController, gone: A
     say(`${signal.aborted ? 'stopping' : 'failed'}: ${why}`)
     ended = { kind: 'drill.end', outcome: signal.aborted ? 'stopped' : 'failed', why }
   }
-  for (const [at, written] of drill.steps.entries()) {
-    const step = stepFor(written, stage.inLab !== undefined)
-    const told = { kind: 'drill.step', number: at + 1, says: stepText(step, named) } as const
+  // The first step that fails ends those that run beside it.
+  const failing = new AbortController()
+  const running = AbortSignal.any([signal, failing.signal])
+  const play = async (step: Step, number: number, says: string): Promise<void> => {
+    const told = { kind: 'drill.step', number, says } as const
     const beganMs = context.clock.nowMs()
-    say(`step ${told.number} of ${drill.steps.length}: ${told.says}`)
+    say(`step ${number} of ${drill.steps.length}: ${says}`)
     recorder.record({ ...told, phase: 'begin' })
     try {
-      signal.throwIfAborted()
-      await playStep(stage, step, signal)
+      running.throwIfAborted()
+      await playStep(stage, step, running)
       recorder.record({ ...told, phase: 'end' })
       const tookMs = context.clock.nowMs() - beganMs
-      if (step.name !== 'wait' && tookMs >= TOLD_MS_MIN) say(`  took ${formatMs(tookMs)}`)
+      if (step.name !== 'wait' && tookMs >= TOLD_MS_MIN)
+        say(`  ${isBackground(step) ? `step ${number} ` : ''}took ${formatMs(tookMs)}`)
     } catch (error) {
+      if (failing.signal.aborted) return
       recorder.record({ ...told, phase: 'failed' })
       fail(error)
-      break
+      failing.abort(error)
     }
+  }
+  for (const [at, written] of drill.steps.entries()) {
+    if (failing.signal.aborted) break
+    const step = stepFor(written, stage.inLab !== undefined)
+    const says = stepText(step, named)
+    const played: Promise<void> = play(step, at + 1, says).finally(() => background.delete(played))
+    if (isBackground(step)) background.set(played, says)
+    else await played
   }
   try {
     if (!faults.isEmpty) say('ending the faults')
@@ -57,6 +73,8 @@ export async function playDrill(stage: Stage, stopping: AbortController, gone: A
     say(why)
     ended = { kind: 'drill.end', outcome: 'failed', why: ended.why === '' ? why : `${ended.why}; and ${why}` }
   }
+  // An operation that is repeated may have waited for the end of a fault.
+  await Promise.all(background.keys())
   // Without this, the last gaps would have no end.
   await until(stage, 'writes-again', gone).catch((error: unknown) => {
     if (ended.outcome === 'completed') fail(error)

@@ -4,30 +4,27 @@ import type { LabFault, Processes, StartedFault } from '../faults/fault.ts'
 import { startHook } from '../faults/hook.ts'
 import { fillSlots } from '../faults/lab-database.ts'
 import type { Step } from '../file/drill-file.ts'
-import { isWhole, needsPostgres, stepText } from '../file/step-kinds.ts'
+import { isOperation, isWhole, needsPostgres, stepText } from '../file/step-kinds.ts'
+import type { OperationStep } from '../file/step-kinds.ts'
 import { until } from './conditions.ts'
-import { changeBounds, moveRegion, transfer } from './moves.ts'
+import { changeBounds, moveRegion } from './moves.ts'
+import { playOperation } from './operations.ts'
+import { regionOf, roleOf } from './roles.ts'
 import type { Stage } from './stage.ts'
 
 type StepOf<Name extends Step['name']> = Extract<Step, { name: Name }>
-type FaultStep = Exclude<Step, StepOf<'wait' | 'until' | 'heal' | 'return' | 'transfer' | 'split' | 'merge'>>
+type FaultStep = Exclude<Step, OperationStep | StepOf<'wait' | 'until' | 'heal' | 'return' | 'split' | 'merge'>>
 
-/** The region that has a role now. Other texts stay as they are. */
-export function roleOf({ regions, observer }: Stage, text: string): string {
-  const roles = new Map(Object.entries({ ...regions, '$global-leader': observer.last('global-leader') }))
-  return roles.get(text) ?? text
-}
-
-const regionOf = (stage: Stage, text: string): RegionId => stage.cluster.known(roleOf(stage, text))
-
-/** In a lab, a region is lost by killing it. */
+/** In a lab, a region is lost by killing it. A database is drained by evacuating its region. */
 export function stepFor(step: Step, isLab: boolean): Step {
+  if (step.name === 'drain') return { name: 'evacuate', with: step.with }
   return step.name === 'lose' ? { name: isLab ? 'kill' : 'silence', with: step.with } : step
 }
 
 /** Resolves when the step is done, or its fault is in force. */
 export async function playStep(stage: Stage, step: Step, signal: AbortSignal): Promise<void> {
   const { faults, observer, before, regions } = stage
+  if (isOperation(step)) return playOperation(stage, step, signal)
   switch (step.name) {
     case 'wait':
       return stage.context.clock.sleep(step.with, signal)
@@ -41,15 +38,13 @@ export async function playStep(stage: Stage, step: Step, signal: AbortSignal): P
       await moveRegion(stage, 'return', region, signal)
       return
     }
-    case 'transfer':
-      return transfer(stage, regionOf(stage, step.with.to), step.with.until, signal)
     case 'split':
     case 'merge':
       return changeBounds(stage, step.name, signal)
     default: {
       const region = regionOf(stage, step.with.region)
       const says = stepText(step, (text) => roleOf(stage, text))
-      const forMs = step.name === 'evacuate' ? undefined : step.with.for
+      const forMs = 'for' in step.with ? step.with.for : undefined
       before.leader = observer.last('leader', regions.$region)
       before.globalLeader = observer.last('global-leader')
       const begin = await faultOf(stage, step, region, signal)
@@ -66,7 +61,7 @@ async function faultOf(
   region: RegionId,
   signal: AbortSignal,
 ): Promise<() => Promise<StartedFault>> {
-  if (step.name === 'evacuate') return () => evacuate(stage, region, signal)
+  if (step.name === 'evacuate' || step.name === 'drain') return () => evacuate(stage, region, signal)
   const forMs = step.with.for
   const inLab = (fault: LabFault) => (): Promise<StartedFault> => {
     if (stage.inLab === undefined) throw new Error(`assertion: ${fault.kind} without a lab`)
@@ -98,6 +93,7 @@ async function faultOf(
       return () => haltMigration(stage.context, stage.cluster, { keyspace, region }, signal)
     }
     case 'kill':
+    case 'stop':
     case 'pause':
     case 'fill-disk':
       return inLab({ kind: step.name, ...(await processesOf(stage, step, region, signal)) })
@@ -122,11 +118,12 @@ async function evacuate(stage: Stage, region: RegionId, signal: AbortSignal): Pr
 
 async function processesOf(
   stage: Stage,
-  step: StepOf<'crash' | 'kill' | 'pause' | 'fill-disk' | 'jump-clock'>,
+  step: StepOf<'crash' | 'kill' | 'stop' | 'pause' | 'fill-disk' | 'jump-clock'>,
   region: RegionId,
   signal: AbortSignal,
 ): Promise<Processes> {
-  const { process, zone, node } = step.with
+  const { zone, node }: { process?: unknown; zone?: string | undefined; node?: string | undefined } = step.with
+  const process = step.with.process === 'agent' ? 'node' : step.with.process
   if (process !== 'leader' && process !== 'controller' && zone !== '$leader') return { region, process, zone, id: node }
   const { nodes, controller } = await stage.cluster.at(region).control.status(undefined, { timeoutMs: 10_000, signal })
   if (process === 'controller') {

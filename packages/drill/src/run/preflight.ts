@@ -2,7 +2,7 @@ import type { CommandContext } from '@meridian/cli'
 import type { PredictedEvent } from '@meridian/history'
 import { pollUntil } from '@meridian/loop'
 import type { PredictRegionLossResponse, RangeLoss } from '@meridian/protocol'
-import { counted, isMeridianError } from '@meridian/topology'
+import { counted, EMPTY_KEY, isMeridianError, MeridianError } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { whyNoDrill } from '../faults/session.ts'
 import type { Drill } from '../file/drill-file.ts'
@@ -10,7 +10,7 @@ import { isFault, isWhole, mayLoseWrites, needsLab, stepText } from '../file/ste
 import { findProxies, PROXIES_ADVICE } from '../workload/postgres/proxies.ts'
 import type { Cluster } from './cluster.ts'
 
-const CRASHING: readonly unknown[] = [undefined, 'server', 'controller', 'node', 'leader']
+const CRASHING: readonly unknown[] = [undefined, 'server', 'controller', 'node', 'agent', 'leader']
 /** A lab that has just started is still making its first copies, and a server may not see its own lease in the map yet, ms. */
 const SETTLE_MS_MAX = 20_000
 
@@ -27,7 +27,8 @@ export interface Terms {
 }
 
 /** What forbids the drill, whatever the state of the cluster is. */
-export function refusalsOf({ steps, region }: Drill, { isLab, acceptLoss }: Terms): string[] {
+export function refusalsOf({ steps, region, lab }: Drill, { isLab, acceptLoss, isOwnLab = false }: Terms): string[] {
+  if (lab.synchronous && !isOwnLab) return ['lab.synchronous cannot change a cluster that runs: use --lab']
   if (isLab) return []
   const refusals = steps.flatMap((step, at) => {
     const which = `step ${at + 1}, ${stepText(step)},`
@@ -43,9 +44,19 @@ export function refusalsOf({ steps, region }: Drill, { isLab, acceptLoss }: Term
 }
 
 /** @throws MeridianError REGION_UNKNOWN, also for a region that a step names */
-export async function regionUnderTest(drill: Drill, cluster: Cluster, signal: AbortSignal): Promise<RegionId> {
+export async function regionUnderTest(context: CommandContext, drill: Drill, cluster: Cluster): Promise<RegionId> {
+  const { signal, options } = context
   for (const region of regionsNamed(drill)) cluster.known(region)
   if (!drill.region.startsWith('$')) return cluster.known(drill.region)
+  if (drill.region === '$home') {
+    const [proxy] = (await findProxies(options)).all
+    if (proxy === undefined)
+      throw new MeridianError('CONFIG_INVALID', `$home needs a known PostgreSQL proxy; name the region by its id`)
+    const first = await cluster.ask(signal, ({ control }, call) =>
+      control.lookup(proxy.keyspace, EMPTY_KEY, false, call),
+    )
+    return cluster.known(first.owner)
+  }
   const leader = await cluster.globalLeader(signal)
   return (
     (drill.region === '$follower' ? cluster.regions.findLast((region) => region !== leader) : undefined) ??
@@ -98,7 +109,11 @@ export async function obstaclesTo(
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)
   for (const each of lost) obstacles.push(...dangersOf(each, await whatIf(cluster, each, signal)))
-  const evacuated = regionsHit({ steps: drill.steps.filter(({ name }) => name === 'evacuate') }, cluster, region)
+  const evacuated = regionsHit(
+    { steps: drill.steps.filter(({ name }) => name === 'evacuate' || name === 'drain') },
+    cluster,
+    region,
+  )
   for (const each of evacuated) obstacles.push(...(await stayingIn(cluster, each, signal)))
   return obstacles
 }

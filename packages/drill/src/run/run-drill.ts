@@ -9,7 +9,7 @@ import type { RegionStores } from '@meridian/history/witness'
 import { keyspaceName, MeridianError, messageOf, RELEASE } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
 import { deploymentFaults } from '../faults/deployment-faults.ts'
-import type { LabFault, StartFault } from '../faults/fault.ts'
+import type { LabFault, Promotion, StartFault } from '../faults/fault.ts'
 import { allowDrills, beginDrill } from '../faults/session.ts'
 import type { Drill } from '../file/drill-file.ts'
 import { isFault } from '../file/step-kinds.ts'
@@ -30,6 +30,7 @@ import { OpenFaults } from './open-faults.ts'
 import { underCheck } from './own-check.ts'
 import { keepProbing, playDrill } from './play-drill.ts'
 import { stepFor } from './play-step.ts'
+import { postgresVersions } from './postgres-versions.ts'
 import { lastingObstaclesTo, predictionOf, regionsHit, regionUnderTest, whatIf } from './preflight.ts'
 import { Pulse } from './pulse.ts'
 import { watchOutages } from './real-tenants.ts'
@@ -52,7 +53,7 @@ export interface DrillOrder {
   /** The cluster, for people. */
   readonly label: string
   /** Undefined on a deployment. */
-  readonly inLab: StartFault<LabFault> | undefined
+  readonly inLab: StartFault<LabFault | Promotion> | undefined
   /** Of a lab that was started for this drill. It ends with the drill, so nothing is removed from it. */
   readonly stores: readonly RegionStores[] | undefined
 }
@@ -66,7 +67,7 @@ export async function runDrill(context: CommandContext, given: DrillOrder): Prom
   await using cluster = await Cluster.open(context)
   const order = { ...given, drill: await withWorkloadFor(context, given.drill, cluster) }
   const { drill, folder, acceptLoss, inLab } = order
-  const region = await regionUnderTest(drill, cluster, context.signal)
+  const region = await regionUnderTest(context, drill, cluster)
   cluster.avoid(region)
   const isLab = inLab !== undefined
   const terms = { isLab, acceptLoss, isOwnLab: order.stores !== undefined }
@@ -133,6 +134,9 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
   const { processes } = await cluster.ask(signal, ({ operations }, call) => operations.upgrade(call))
   const versionsIn = (each: RegionId): string =>
     [...new Set(processes.filter((process) => process.region === each).map(({ version }) => version))].join(', ')
+  const databases = drill.workload.kind === 'postgres' ? await postgresVersions(context) : {}
+  const releases = [...new Set(Object.values(databases))]
+  if (releases.length > 0) terminal.note(`the databases run ${releases.join(' and ')}`)
   recorder.record({
     kind: 'drill.begin',
     id,
@@ -147,6 +151,7 @@ async function record(context: CommandContext, order: DrillOrder, begun: Begun):
     versions: {
       runner: RELEASE.version,
       ...Object.fromEntries(cluster.regions.map((each) => [each, versionsIn(each)])),
+      ...databases,
     },
     seed,
     command: order.command,
@@ -223,6 +228,7 @@ async function underLoad(
     observer,
     pulse: new Pulse(recorder, workload.layout),
     faults: new OpenFaults(recorder, clock, stop),
+    background: new Map(),
     regions: { $region: region, $heir: heir, $third: third },
     inLab,
     fromInside: deploymentFaults(context, cluster.places, id),

@@ -1,7 +1,7 @@
 import type { CommandContext } from '@meridian/cli'
 import type { Recorder } from '@meridian/history'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
-import type { DeploymentFault, LabFault, StartFault } from '../faults/fault.ts'
+import type { DeploymentFault, LabFault, Promotion, StartFault } from '../faults/fault.ts'
 import type { Drill } from '../file/drill-file.ts'
 import type { Workload } from '../workload/workload.ts'
 import type { Cluster } from './cluster.ts'
@@ -20,9 +20,11 @@ export interface Stage {
   readonly observer: Observer
   readonly pulse: Pulse
   readonly faults: OpenFaults
+  /** The steps that still run in the background, with their texts. They never reject. */
+  readonly background: Map<Promise<void>, string>
   readonly regions: { readonly $region: RegionId; readonly $heir: RegionId; readonly $third: RegionId | undefined }
   /** Undefined on a deployment. */
-  readonly inLab: StartFault<LabFault> | undefined
+  readonly inLab: StartFault<LabFault | Promotion> | undefined
   readonly fromInside: StartFault<DeploymentFault>
   /** Who led when the latest fault began. */
   readonly before: { leader?: string | undefined; globalLeader?: string | undefined }

@@ -14,9 +14,9 @@ const BASE_PORTS = [20_000, 16_000, 12_000, 8000, 4000]
 
 /** The lab of one drill: what `meridian up` runs, on ports that are free. */
 export async function startOwnLab(order: LabOrder, context: CommandContext): Promise<World> {
-  const { dataDir, regions, etcdMembers } = order
+  const { dataDir, regions, etcdMembers, synchronous } = order
   const { signal, terminal } = context
-  const postgres = order.postgres ? sampleShop() : undefined
+  const postgres = order.postgres ? { ...sampleShop(), synchronous } : undefined
   let isStarting = true
   // The drill itself tells what happens later.
   const progress = (event: WorldProgress): void => {
@@ -34,7 +34,7 @@ export async function startOwnLab(order: LabOrder, context: CommandContext): Pro
   }
   await using started = new AsyncDisposableStack()
   const world = started.use(await start(order.basePort === undefined ? BASE_PORTS : [order.basePort], false))
-  if (postgres !== undefined) await openPostgresKeyspace(context, world, postgres)
+  if (postgres !== undefined) await openPostgresKeyspace(context, world, { ...postgres, isEverywhere: synchronous })
   isStarting = false
   started.move()
   return world

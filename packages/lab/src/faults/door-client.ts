@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type { LabFault, StartFault } from '@meridian/drill/faults/fault'
+import type { LabFault, Promotion, StartFault } from '@meridian/drill/faults/fault'
 import { unlessAborted } from '@meridian/loop'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import { doorPath } from './orders.ts'
@@ -74,8 +74,12 @@ export class DoorClient implements Disposable {
 
 /** The faults of the lab that runs in a folder. Each holds a connection, so it ends when this process dies. */
 export const doorFaults =
-  (dataDir: string): StartFault<LabFault> =>
+  (dataDir: string): StartFault<LabFault | Promotion> =>
   async (fault, forMs, signal) => {
+    if (fault.kind === 'promote') {
+      using door = await DoorClient.open(dataDir)
+      return { ...(await door.ask({ do: 'promote', promotion: fault }, signal)), end: () => Promise.resolve() }
+    }
     const door = await DoorClient.open(dataDir)
     try {
       const endsAtMs = performance.now() + forMs

@@ -48,8 +48,11 @@ async function serve(socket: Socket, faults: Faults, isOpen: () => boolean): Pro
       case 'begin': {
         const started = await faults.begin(order.fault, order.forMs)
         if (order.held) held.push(started)
-        return { hit: started.hit, note: started.note }
+        const { hit, note, proof } = started
+        return { hit, note, ...(proof !== undefined && { proof }) }
       }
+      case 'promote':
+        return faults.promote(order.promotion)
       case 'end':
         return endHeld().then(() => ({}))
       case 'heal':

@@ -17,6 +17,7 @@ export interface FaultInForce {
 }
 
 export interface ProcessEffect {
+  /** By SIGKILL, or by a planned stop. */
   readonly killed: boolean
   readonly paused: boolean
   readonly full: boolean
@@ -28,7 +29,7 @@ export function processEffect(faults: readonly FaultInForce[], name: string): Pr
   const own = faults.filter(({ targets }) => targets.has(name)).map(({ fault }) => fault)
   const has = (kind: LabFault['kind']): boolean => own.some((fault) => fault.kind === kind)
   const shiftMs = own.reduce((sum, fault) => sum + (fault.kind === 'jump-clock' ? fault.byMs : 0), 0)
-  return { killed: has('kill'), paused: has('pause'), full: has('fill-disk'), shiftMs }
+  return { killed: has('kill') || has('stop'), paused: has('pause'), full: has('fill-disk'), shiftMs }
 }
 
 /** What all faults together do to the bytes from one region to another. */
@@ -117,6 +118,7 @@ export function faultNote(fault: LabFault): string {
   const zone = !isLinkFault(fault) && fault.zone !== undefined ? 'In a lab, only nodes have a zone.' : ''
   const notes: Record<LabFault['kind'], string> = {
     kill: 'Peers see connections close at once, and data that was written without fsync survives.',
+    stop: '',
     pause: '',
     'fill-disk':
       'Every write to a file fails, also one that needs no new space. The error is EFBIG; only SQLite reports a full disk.',

@@ -35,10 +35,12 @@ function rig(): { faults: Faults; state: () => string[] } {
   const faults = new Faults({
     regions: [A, B, C].map((id) => ({ id })),
     note: () => {},
+    promote: () => Promise.reject(new Error('no database')),
     links: { impair: async (a, b, there, back) => (way(`${a}>${b}`, there), way(`${b}>${a}`, back)) },
     processes: {
       list: () => all,
       kill: async (names) => names.forEach((name) => set(name, 'dead')),
+      stop: async (names) => names.map((name) => (set(name, 'stopped'), `${name} has exited`)),
       start: async (names, isWanted) => names.filter(isWanted).forEach((name) => set(name, false)),
       set(name, kind, { paused, full, shiftMs }) {
         const values = { pause: paused && 'on', 'fill-disk': full && 'on', 'jump-clock': shiftMs !== 0 && `${shiftMs}` }
@@ -62,6 +64,7 @@ test.each<[LabFault, LabFault, string[], string[]]>([
     ['aa>bb +51', 'bb>aa +50'],
   ],
   [{ kind: 'kill', ...node }, { kind: 'kill', region: A, zone: 'z1' }, ['aa/n1 dead'], ['aa/n1 dead']],
+  [{ kind: 'kill', ...node }, { kind: 'stop', ...node }, ['aa/n1 stopped'], ['aa/n1 stopped']],
   [{ kind: 'fill-disk', ...node }, { kind: 'kill', ...node }, ['aa/n1 dead', 'aa/n1 fill-disk on'], ['aa/n1 dead']],
   [
     { kind: 'pause', region: A, id: 'aa:20' },

@@ -1,4 +1,4 @@
-import type { LabFault, Link, Processes, StartedFault, StartFault } from '@meridian/drill/faults/fault'
+import type { LabFault, Link, Processes, Promotion, StartedFault, StartFault } from '@meridian/drill/faults/fault'
 import { unlessAborted } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
 import type { Links } from '../links.ts'
@@ -14,11 +14,14 @@ import {
 } from './effects.ts'
 import type { FaultInForce } from './effects.ts'
 import type { LabProcess, ProcessFaults } from './process-faults.ts'
+import type { Promoted } from './promotion.ts'
 
 export interface FaultParts {
   readonly regions: readonly { readonly id: string }[]
   readonly links: Pick<Links, 'impair'>
-  readonly processes: Pick<ProcessFaults, 'list' | 'kill' | 'set' | 'start'>
+  readonly processes: Pick<ProcessFaults, 'list' | 'kill' | 'stop' | 'set' | 'start'>
+  /** Replaces the running database of a region with a physical standby. */
+  readonly promote: (promotion: Promotion) => Promise<Promoted>
   /** Hears of every change. */
   readonly note: (text: string) => void
 }
@@ -48,6 +51,8 @@ export class Faults implements Disposable {
   readonly #parts: FaultParts
   readonly #regions: readonly string[]
   #entries: Entry[] = []
+  /** By region. They never reject. */
+  readonly #promotions = new Map<string, Promise<unknown>>()
   #isClosed = false
 
   constructor(parts: FaultParts) {
@@ -62,6 +67,9 @@ export class Faults implements Disposable {
    * @throws MeridianError REGION_UNKNOWN, INVALID_ARGUMENT, TOOL_MISSING, UNAVAILABLE; nothing stays hit then
    */
   async begin(fault: LabFault, forMs?: number): Promise<StartedFault> {
+    // A promotion changes which process is the database.
+    const promotion = this.#promotions.get(fault.region)
+    if (promotion !== undefined && !isLinkFault(fault) && (fault.process ?? 'postgres') === 'postgres') await promotion
     if (this.#isClosed) throw new MeridianError('UNAVAILABLE', 'the lab has stopped')
     const targets = this.#targets(fault)
     const endsAtMs = forMs === undefined ? undefined : performance.now() + forMs
@@ -77,13 +85,35 @@ export class Faults implements Disposable {
     if (fault.kind === 'flap') entry.timers.push(setInterval(() => this.#unattended(this.#flip(entry)), fault.everyMs))
     this.#entries.push(entry)
     this.#parts.note(`${faultWords(fault)}: ${hit.join(', ')}`)
+    let proof = ''
     try {
-      await (fault.kind === 'kill' ? this.#parts.processes.kill(targets) : this.#apply(fault, targets))
+      if (fault.kind === 'stop') proof = (await this.#parts.processes.stop(targets)).join('; ')
+      else await (fault.kind === 'kill' ? this.#parts.processes.kill(targets) : this.#apply(fault, targets))
     } catch (error) {
       await end().catch(() => {})
       throw error
     }
-    return { hit, note: faultNote(fault), end: (signal) => unlessAborted(end(), signal) }
+    return { hit, note: faultNote(fault), ...(proof && { proof }), end: (signal) => unlessAborted(end(), signal) }
+  }
+
+  /**
+   * Resolves when the promoted standby accepts writes.
+   *
+   * @throws MeridianError REGION_UNKNOWN; INVALID_ARGUMENT without a database; UNAVAILABLE while it has another fault
+   */
+  async promote(promotion: Promotion): Promise<Promoted> {
+    const { region } = promotion
+    const { processes, promote, note } = this.#parts
+    const names = chosenProcesses(processes.list(), { region, process: 'postgres' }).map(({ name }) => name)
+    if (this.#promotions.has(region) || this.#entries.some(({ targets }) => names.some((name) => targets.has(name))))
+      throw new MeridianError('UNAVAILABLE', `the database of ${region} has another fault: let that end first`)
+    note(`promote: ${names.join(', ')}`)
+    const promoted = promote(promotion).finally(() => this.#promotions.delete(region))
+    this.#promotions.set(
+      region,
+      promoted.catch(() => {}),
+    )
+    return promoted
   }
 
   /** Ends the cuts, flaps and delays of these links, or of all. @returns the links that had one */
@@ -102,13 +132,13 @@ export class Faults implements Disposable {
     return [...new Set((await Promise.all(healed)).flat())]
   }
 
-  /** Ends the kills and pauses of these processes, or of all. @returns those that did not run, when they are ready */
+  /** Ends the kills, stops and pauses of these processes, or of all. @returns those that did not run, when they are ready */
   async start(wanted?: Processes): Promise<string[]> {
     const { processes } = this.#parts
     const chosen = wanted === undefined ? processes.list() : chosenProcesses(processes.list(), wanted)
     const names = chosen.map(({ name }) => name)
     const released = this.#entries
-      .filter(({ fault }) => fault.kind === 'kill' || fault.kind === 'pause')
+      .filter(({ fault }) => ['kill', 'stop', 'pause'].includes(fault.kind))
       .map((entry) => this.#release(entry, [...entry.targets.intersection(new Set(names))]))
     await Promise.all([...released, this.#revive(names)])
     return chosen.filter(({ pid, state }) => pid === undefined || state === 'paused').map(({ name }) => name)
@@ -173,7 +203,7 @@ export class Faults implements Disposable {
     }
     await this.#apply(fault, targets)
     // After many crashes on a full disk, the supervisor would wait for up to half a minute.
-    if (fault.kind === 'kill' || fault.kind === 'fill-disk') await this.#revive(targets)
+    if (['kill', 'stop', 'fill-disk'].includes(fault.kind)) await this.#revive(targets)
   }
 
   #revive(names: readonly string[]): Promise<void> {
@@ -192,7 +222,7 @@ export class Faults implements Disposable {
     if (isLinkFault(fault)) {
       const a = fault.region
       await Promise.all(targets.map((b) => links.impair(a, b, linkEffect(all, a, b), linkEffect(all, b, a))))
-    } else if (fault.kind !== 'kill') {
+    } else if (fault.kind !== 'kill' && fault.kind !== 'stop') {
       for (const name of targets) processes.set(name, fault.kind, processEffect(all, name))
     }
   }

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { LabFault, Link, Processes, StartedFault } from '@meridian/drill/faults/fault'
+import type { LabFault, Link, Processes, Promotion, StartedFault } from '@meridian/drill/faults/fault'
 import type { ErrorCode } from '@meridian/topology'
 import type { LabStatus } from './faults.ts'
 
@@ -8,6 +8,7 @@ import type { LabStatus } from './faults.ts'
 export type Order =
   /** `held`: the fault also ends with the connection. */
   | { readonly do: 'begin'; readonly fault: LabFault; readonly forMs?: number | undefined; readonly held: boolean }
+  | { readonly do: 'promote'; readonly promotion: Promotion }
   /** Of the fault that this connection holds. */
   | { readonly do: 'end' }
   | { readonly do: 'heal'; readonly link?: Link | undefined }
@@ -15,7 +16,8 @@ export type Order =
   | { readonly do: 'status' }
 
 export interface Results {
-  readonly begin: Pick<StartedFault, 'hit' | 'note'>
+  readonly begin: Pick<StartedFault, 'hit' | 'note' | 'proof'>
+  readonly promote: Results['begin']
   readonly end: object
   readonly heal: { readonly healed: readonly string[] }
   readonly start: { readonly started: readonly string[] }

@@ -1,6 +1,7 @@
 import { childrenOf, identityOf, isAlive, serverName, signalProcess } from '@meridian/deploy'
 import type { ProcessState, Supervisor } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
+import { MeridianError } from '@meridian/topology'
 import { processName } from '../world/world-processes.ts'
 import type { WorldProcessSpec } from '../world/world-processes.ts'
 import type { WorldRegion } from '../world/world.ts'
@@ -58,6 +59,22 @@ export class ProcessFaults {
     await Promise.all(names.map((name) => this.#supervisor.kill(name)))
     // PostgreSQL refuses to start while one of them has the shared memory.
     while (children.some(isAlive)) await systemClock.sleep(POLL_MS)
+  }
+
+  /**
+   * Sends SIGTERM, and waits for the exits.
+   *
+   * @returns how each process that ran has exited, for people
+   * @throws MeridianError UNAVAILABLE if one has not exited in its time, and was killed
+   */
+  async stop(names: readonly string[]): Promise<string[]> {
+    const running = names.filter((name) => this.#pid(name) !== undefined)
+    await Promise.all(names.map((name) => this.#supervisor.stop(name)))
+    const ended = this.#supervisor.list().filter(({ name }) => running.includes(name))
+    const killed = ended.find(({ lastExit }) => lastExit === 'SIGKILL')
+    if (killed !== undefined)
+      throw new MeridianError('UNAVAILABLE', `${killed.name} did not exit after SIGTERM: see ${killed.logFile}`)
+    return ended.map(({ name, lastExit }) => `${name} has exited with ${lastExit} after SIGTERM`)
   }
 
   /** Sets one effect, for the present run of the process. */

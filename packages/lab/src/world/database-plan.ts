@@ -24,10 +24,12 @@ export interface WorldPostgres {
   readonly create: (db: Database, position: number) => Promise<void>
   /** For `postgresql.conf`. */
   readonly settings?: Readonly<Record<string, string>>
+  /** The commits of each database wait for the next region, and those of the last for the first. */
+  readonly synchronous?: boolean
 }
 
 /** The databases of a world that begins with a copy of another database. */
-export interface CopiedPostgres extends Pick<WorldPostgres, 'programs' | 'tables' | 'settings'> {
+export interface CopiedPostgres extends Pick<WorldPostgres, 'programs' | 'tables' | 'settings' | 'synchronous'> {
   /** Records in the world's folder what it is a copy of. */
   readonly begin: () => Promise<void>
   /** Creates these databases on their running servers, with their tables and the fence. */
@@ -69,12 +71,15 @@ const forwardPort = ({ basePort }: Topology, source: TopologyRegion, target: Top
 export function labDatabase(
   world: Topology,
   region: TopologyRegion,
-  { tables: { keyspace } }: LabPostgres,
+  { tables: { keyspace }, synchronous = false }: LabPostgres,
   dataDir: string,
 ): TopologyDatabase {
   const passwordFile = encodeURIComponent(secretFiles(dataDir).password)
   const others = world.regions.filter(({ id }) => id !== region.id)
+  const candidates = others.filter(({ witness }) => !witness)
+  const next = candidates.find(({ slot }) => slot > region.slot) ?? candidates[0]
   return {
+    ...(synchronous && { synchronousStandby: next?.id }),
     pool: poolName(keyspace),
     url: `postgres://meridian@${LOOPBACK}:${databasePort(world, region)}/${keyspace}?password_file=${passwordFile}`,
     forwards: Object.fromEntries(

@@ -97,8 +97,8 @@ export async function startDatabases(options: DatabasesOptions): Promise<WorldPr
 }
 
 /** Only the major version that made the databases can open them. */
-async function programsFor(
-  { dataDir, topology }: DatabasesOptions,
+export async function programsFor(
+  { dataDir, topology }: Pick<DatabasesOptions, 'dataDir' | 'topology'>,
   preferred: PostgresPrograms,
 ): Promise<PostgresPrograms> {
   const file = regionsWithDatabase(topology)

@@ -17,16 +17,18 @@ import {
   writeRendered,
 } from '@meridian/deploy'
 import type { ExitPolicy, RegionFolder, SupervisorEvent, Topology } from '@meridian/deploy'
+import type { Promotion } from '@meridian/drill/faults/fault'
 import { systemClock } from '@meridian/loop'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 
 import { openDoor } from '../faults/door.ts'
 import { Faults } from '../faults/faults.ts'
 import { ProcessFaults } from '../faults/process-faults.ts'
+import { promoteStandby } from '../faults/promotion.ts'
 import { startLab } from '../lab.ts'
 import type { Lab } from '../lab.ts'
 import { assertSupportedSystem } from '../supported-system.ts'
-import { startDatabases } from './databases.ts'
+import { programsFor, startDatabases } from './databases.ts'
 import { deriveTopology, gatewayForwardUrl, labPorts, worldPortUses } from './derive-topology.ts'
 import type { WorldShape } from './derive-topology.ts'
 import { etcdStatuses, leaderAmong } from './etcd-leader.ts'
@@ -207,9 +209,15 @@ export async function startWorld(options: WorldOptions): Promise<World> {
   })
   const supervisor = started.use(new Supervisor({ onEvent }))
   started.defer(() => stopInOrder(supervisor, processes, () => etcdLeaders(regions)))
-  const faults: Faults = started.use(
-    new Faults({ regions, links: lab.links, processes: new ProcessFaults(supervisor, processes, regions), note }),
-  )
+  const promote = async (promotion: Promotion) => {
+    const database = regions.find(({ id }) => id === promotion.region)?.database
+    if (database === undefined || options.postgres === undefined) throw new Error('assertion: no database to promote')
+    const { bin } = await programsFor({ dataDir, topology }, options.postgres.programs)
+    const folder = join(paths.state(promotion.region), 'postgres')
+    return promoteStandby({ database, folder, bin, supervisor, processes }, promotion)
+  }
+  const processFaults = new ProcessFaults(supervisor, processes, regions)
+  const faults: Faults = started.use(new Faults({ regions, links: lab.links, processes: processFaults, promote, note }))
   const databases = await startDatabases({ ...options, dataDir, topology, supervisor, steps, env: lock.mark, signal })
   await steps.step('regions', 'starting all regions in parallel', async () => {
     const failed = await startSideBySide(supervisor, processes, { linksChecked, tolerant: state === 'kept', signal })
