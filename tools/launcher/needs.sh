@@ -73,6 +73,7 @@ needs_of() {
   case $command-$subcommand in
     bench-map) printf 'packages\n' ;;
     drill-run) if names_cluster "$@"; then printf 'packages\n'; else printf 'servers\n'; fi ;;
+    drill-random) case " $* " in *' --dry-run '*) printf 'packages\n' ;; *) printf 'servers\n' ;; esac ;;
     drill-operations | drill-installation) printf 'servers\n' ;;
     test-* | up-* | demo-* | bench-* | backup-try) printf 'servers\n' ;;
     init-* | join-* | machine-restore | region-up | region-check | global-*) printf 'machine\n' ;;

@@ -16,6 +16,7 @@ needs_postgres() {
   case $command-$subcommand in
     test-* | bench-postgres | bench-price | bench-placement) return 0 ;;
     drill-run) drill_needs_postgres "$@" && return 0 ;;
+    drill-random) return 0 ;;
     demo-*) demo_needs_postgres "$@" && return 0 ;;
   esac
   for word in "$@"; do

@@ -28,6 +28,8 @@ test.each([
   ['drill run lose-region --set workload.kind=postgres', true],
   ['drill run lose-database --lab', true],
   ['drill run "$MERIDIAN_HOME/chaos/drills/fill-slot.yaml"', true],
+  ['drill random --seed 7', true],
+  ['drill random --seed 7 --dry-run', false],
   ['test', true],
   ['postgres check shop', false],
 ])('whether "%s" needs PostgreSQL: %s', (words, needs) => {

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { contextOf, localContextOf, withExamples } from '@meridian/cli'
 import type { Labs } from '../faults/labs.ts'
 import { addJudgeCommands } from './drill-judge.ts'
+import type { RandomOptions } from './drill-random.ts'
 import type { RunOptions } from './drill-run.ts'
 
 const DRILL = 'a name of the catalogue, or the path of a file'
@@ -12,6 +13,8 @@ const SET = [
 ] as const
 const ACCEPT_LOSS = ['--accept-loss', 'allow steps that can lose writes of real users'] as const
 const LAB = ['--lab', 'use a new lab, also if a cluster is named or running'] as const
+const OUT = ['--out <dir>', 'gets a folder with the reports of each drill', 'drill-reports'] as const
+const BASE_PORT = ['--base-port <port>', 'first port of a new lab'] as const
 
 /** @param labs absent in the program that is installed on servers */
 export function addDrillCommand(program: Command, labs?: Labs): Command {
@@ -73,9 +76,9 @@ export function addDrillCommand(program: Command, labs?: Labs): Command {
     .option(...ACCEPT_LOSS)
     .option(...LAB)
     .option('--all', 'run the whole catalogue, each drill in a new lab')
-    .option('--out <dir>', 'gets a folder with the reports of each drill', 'drill-reports')
+    .option(...OUT)
     .option('--seed <n>', "seed of the workload's random choices; default: a new one")
-    .option('--base-port <port>', 'first port of a new lab')
+    .option(...BASE_PORT)
     .option('--dry-run', 'only check, as drill check does')
     .action(async (named: string[], options: RunOptions, self: Command) =>
       (await import('./drill-run.ts')).run(contextOf(self), named, options, labs),
@@ -86,6 +89,7 @@ export function addDrillCommand(program: Command, labs?: Labs): Command {
     'meridian drill run my-drill.yaml --context production --reason "quarterly drill"',
   )
 
+  if (labs !== undefined) addRandom(group, labs)
   addJudgeCommands(group)
 
   const cleanup = group
@@ -101,4 +105,25 @@ export function addDrillCommand(program: Command, labs?: Labs): Command {
     )
   withExamples(cleanup, 'meridian drill cleanup --dry-run', 'meridian drill cleanup')
   return group
+}
+
+function addRandom(group: Command, labs: Labs): void {
+  const random = group
+    .command('random')
+    .summary('Run random events under every kind of write, in a new lab.')
+    .description(
+      'Draws faults and operations from a seed, also two at once, and runs them as a drill on PostgreSQL. The drill is ' +
+        'saved as drill.yaml beside its report, and drill run repeats it. Exits with 6 unless it has passed.',
+    )
+    .option('--seed <n>', "seed of the events, and of the workload's choices; default: a new one")
+    .option('--events <n>', 'how many events, at most 15', '6')
+    .option('--synchronous', 'let the commits of each database wait for the next region')
+    .option(...SET)
+    .option(...OUT)
+    .option(...BASE_PORT)
+    .option('--dry-run', 'only print the file of the drill')
+    .action(async (options: RandomOptions, self: Command) =>
+      (await import('./drill-random.ts')).random(contextOf(self), options, labs),
+    )
+  withExamples(random, 'meridian drill random --seed 7', 'meridian drill random --events 12 --dry-run > my-drill.yaml')
 }
