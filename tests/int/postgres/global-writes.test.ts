@@ -120,6 +120,21 @@ it('ignores the slot that a subscription has left behind', async () => {
   await eu.sql('select pg_drop_replication_slot($1)', [slot])
 })
 
+it('refuses a global write that has read a copy which was sealed without a barrier', async () => {
+  const { us } = regions
+  const key = `convert_to(lpad('57', 19, '0'), 'UTF8')`
+  const visit = (changes: string) =>
+    us
+      .sql(
+        `begin; update meridian.copy set document = (document::jsonb || '${changes}')::json where start_key = ${key};
+         select set_config('meridian.visitor', 'x' || encode(${key}, 'hex'), true);
+         insert into people values (99); select from accounts; select meridian.check_visit()`,
+      )
+      .finally(() => us.sql('rollback'))
+  await visit('{"state": "sealed", "position": {"barrier": "b"}}')
+  await expect(visit('{"state": "sealed"}')).rejects.toThrow('the home has no copy of its tenant')
+})
+
 it.each(['shop', 'shop/57'])('budget: a global write from afar takes 3 round trips in %s', async (name) => {
   await using own = new AsyncDisposableStack()
   const home = own.use(new WireCounter())

@@ -101,6 +101,8 @@ begin
       else
         given_up := given_up || behind.reader;
         continue when behind.is_overdue or patience_ms = 0 or current_setting('transaction_read_only') = 'on';
+        -- In synchronous mode, the commit of this record must not wait for that reader.
+        perform meridian.durable();
         delete from meridian.overdue_reader where ctid = any(array(
           select ctid from meridian.overdue_reader o where o.node = behind.reader for update skip locked));
         insert into meridian.overdue_reader values (behind.reader, home, least(asked, pg_current_wal_insert_lsn()));
