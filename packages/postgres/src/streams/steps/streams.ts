@@ -70,9 +70,10 @@ export async function makeStream(
   const replaces = bringsTenants && (await tableWithRows(db, keys)) !== undefined
   // Connect in parallel, as each login takes five round trips. But a replacement may wait without limit, and must not
   // hold a WAL sender meanwhile.
-  const [sourceDb, earlySender] = await Promise.all([
+  const [sourceDb, earlySender, homeSender] = await Promise.all([
     context.connectTo(source),
     bringsTenants && !replaces ? openSender(context, source) : undefined,
+    isHome ? context.connectTo(source, { replication: true }) : undefined,
   ])
   // A fetch needs every row. Otherwise the trial excludes the tenants whose rows fail, and the next plan copies the rest.
   if (replaces && !(await tryCopy(context, sourceDb, keys, kind === 'fetch'))) return
@@ -92,9 +93,7 @@ export async function makeStream(
   // The rows arrive in one of three ways. The agent loads global rows from the slot's exported `snapshot`. It reads the
   // rows of tenants along with the slot if they are few (`small`). Otherwise PostgreSQL's table synchronization copies
   // them.
-  const snapshot = isHome
-    ? await createSlotWithSnapshot(await context.connectTo(source, { replication: true }), sourceDb, name)
-    : undefined
+  const snapshot = homeSender && (await createSlotWithSnapshot(homeSender, sourceDb, name))
   const { madeMs, small } = sender
     ? await createSlotWithRows(context, sender, sourceDb, name)
     : { madeMs: snapshot?.nowMs ?? (await createSlot(sourceDb, name)), small: undefined }

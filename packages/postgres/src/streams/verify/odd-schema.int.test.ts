@@ -42,14 +42,17 @@ beforeAll(async () => {
 })
 afterAll(() => server[Symbol.asyncDispose]())
 
-/** Copies the rows in the way that the agent copies global (tenantless) rows. */
-async function copy(): Promise<void> {
-  const exporter = await database.connect()
+/** Copies the rows in the way that the agent copies global (tenantless) rows. Returns how many it has fetched. */
+async function copy(source = database, sides = { db: standby, owner }): Promise<number> {
+  const exporter = await source.connect()
   await exporter.query('begin isolation level repeatable read')
   const name = (await value<string>(exporter, 'select pg_export_snapshot()')) ?? ''
-  const staged = await stageRows({ db: standby, owner }, 'p', ALL, { name, at: { n: 0, wallMs: 0 }, nowMs: 0 })
-  await transaction(standby, () => replaceRows(standby, staged), { session_replication_role: 'replica' })
+  const staged = await stageRows(sides, 'p', ALL, { name, at: { n: 0, wallMs: 0 }, nowMs: 0 })
+  let fetched = 0
+  for (const { temporary } of staged) fetched += (await rows(sides.db, `select from ${temporary}`)).length
+  await transaction(sides.db, () => replaceRows(sides.db, staged), { session_replication_role: 'replica' })
   await exporter.end()
+  return fetched
 }
 
 async function differences(): Promise<string[]> {
@@ -76,6 +79,43 @@ it('copies the rows, and names those that differ', async () => {
   ])
   await copy()
   expect(await differences()).toEqual([])
+})
+
+it('fetches only the global rows that may differ, whether the copy is behind or ahead', async () => {
+  const sql = `create table users (id int primary key, mail text unique, about text default repeat('x', 200));
+    create table logins (id int); alter table logins replica identity full; create table notes (tenant bigint primary key)`
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'], global: ['users', 'logins'] })
+  const home = await server.createDatabase('home', sql)
+  const sides = { owner: await home.connect(), db: await (await server.createDatabase('reader', sql)).connect() }
+  const write = (db: Client, changes: string) =>
+    db.query(`begin; set local session_replication_role = replica; set local search_path = public; ${changes}; commit`)
+  const contents = (db: Client) =>
+    value(
+      db,
+      `select md5(array(select u::text from public.users u union all select l::text from public.logins l order by 1)::text)`,
+    )
+  for (const db of Object.values(sides)) await install(db, file, { keyType: 'bigint' })
+  await write(
+    sides.owner,
+    'insert into users select n, n from generate_series(1, 25000) n; insert into logins values (1), (1), (2)',
+  )
+  await sides.owner.query(
+    'create publication p for table public.users, public.logins, public.notes, meridian.tombstone',
+  )
+  expect(await copy(home, sides)).toBe(25_003)
+  expect(await copy(home, sides)).toBe(0)
+
+  await write(
+    sides.owner,
+    `insert into users values (0, 'new'); delete from users where id = 1; insert into logins values (1);
+     update users set mail = null where id = 2; update users set mail = 2 where id = 3; update users set mail = 3 where id = 2`,
+  )
+  await write(
+    sides.db,
+    `insert into users values (-1, 'new'); delete from users where id = 4; insert into logins values (2), (3)`,
+  )
+  expect(await copy(home, sides)).toBeLessThan(30)
+  expect(await contents(sides.db)).toBe(await contents(sides.owner))
 })
 
 it('takes writes, and cascades a delete whatever the session has set', async () => {
