@@ -3,6 +3,7 @@ import type { DrillTimeline } from './drill-timeline.ts'
 import type { DrillResult, Objective } from './drill-result.ts'
 import { tenantMeasures } from './real-tenants.ts'
 import { counted, MEASURE_TITLES, objectiveTexts, sentence, timeText } from './words.ts'
+import { longestKindPauseMs } from './write-kind-lines.ts'
 
 type Findings = Omit<DrillResult, 'verdict' | 'why'>
 type Decision = Pick<DrillResult, 'verdict' | 'why'>
@@ -84,7 +85,7 @@ function missText(objective: Objective): string {
   return `${found}, and the objective is ${limit}`
 }
 
-function passText({ recoveryMs, lost, probed, outages }: Findings): string {
+function passText({ recoveryMs, lost, probed, outages, writeKinds }: Findings): string {
   if (probed) {
     const listed = `the quarantine lists ${counted(tenantMeasures(outages).lost ?? 0, 'lost transaction')}`
     return recoveryMs === null ? listed : `the fence was closed for at most ${timeText(recoveryMs)}, and ${listed}`
@@ -94,5 +95,6 @@ function passText({ recoveryMs, lost, probed, outages }: Findings): string {
     count === 0
       ? 'no acknowledged write was lost'
       : `${counted(count, 'acknowledged write')} ${count === 1 ? 'was' : 'were'} lost, which the quarantine lists`
-  return recoveryMs === null ? loss : `writes paused for at most ${timeText(recoveryMs)}, and ${loss}`
+  if (recoveryMs === null) return loss
+  return `writes paused for at most ${timeText(Math.max(recoveryMs, longestKindPauseMs(writeKinds)))}, and ${loss}`
 }
