@@ -6,6 +6,12 @@ export function sampleShop(): WorldPostgres {
   return {
     programs: findPostgres()[0],
     keyType: 'bigint',
+    settings: {
+      // After a takeover, one database may serve all sessions of a drill with every kind of write.
+      max_connections: '200',
+      // The first copy of each table takes seconds over the WAN, however small it is.
+      max_sync_workers_per_subscription: '8',
+    },
     tables: tablesFile.parse({
       keyspace: 'shop',
       column: 'tenant_id',
