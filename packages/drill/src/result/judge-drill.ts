@@ -141,15 +141,19 @@ function countWrites({ writes, faults }: DrillTimeline, { pairs }: Pauses): Dril
 function lostOf(timeline: DrillTimeline, lost: readonly LostWrite[]): readonly LostWriteResult[] {
   const moves = changesOf(timeline, 'owner')
   const moveAfter = ({ range, t }: LostWrite) => moves.find((move) => move.subject === range && move.t > t)
-  // The writes are in the order of time, so the last of each takeover stays.
-  const newest = new Map(lost.map((write) => [moveAfter(write), write.t]))
+  // The owners of global rows and of the restricted tenant are not watched, and a promotion changes no owner.
+  const faultAfter = ({ t }: LostWrite) => timeline.faults.find((fault) => fault.t > t)
+  const causeOf = (write: LostWrite) => moveAfter(write) ?? faultAfter(write)
+  // The writes are in the order of time, so the last of each cause stays.
+  const newest = new Map(lost.map((write) => [causeOf(write), write.t]))
   return lost.map((write) => {
     const { key, client, range, t, declared } = write
     const moved = moveAfter(write)
     const before = timeline.faults.filter(({ t0 }) => t0 < (moved?.t ?? Infinity))
     // The fault that took its owner away, rather than one that only made the standby lag.
-    const fault = before.findLast(({ whole, region }) => whole && region === moved?.from) ?? before.at(-1)
-    const end = Math.max(fault?.on ?? timeline.measured.from, newest.get(moved) ?? t)
+    const taking = moved ? before.findLast(({ whole, region }) => whole && region === moved.from) : faultAfter(write)
+    const fault = taking ?? before.at(-1)
+    const end = Math.max(fault?.on ?? timeline.measured.from, newest.get(causeOf(write)) ?? t)
     return { key, client, range, atMs: timeline.msAt(t), ageMs: timeline.msAt(end) - timeline.msAt(t), declared }
   })
 }
@@ -184,8 +188,14 @@ function loadOf({ writes, baseline, measured, msAt }: DrillTimeline, { pairs, no
     .map(({ t0, t }) => (t - t0) / NS_PER_MS)
   const promptMs = Math.max(1, Math.ceil((quantile(usual, 0.99) ?? 0) / PROMPT_MS_MIN)) * PROMPT_MS_MIN
   const durationMs = Math.max(1, msAt(measured.to))
-  const intervalMs = Math.ceil(durationMs / INTERVALS_MAX / INTERVAL_MS_MIN) * INTERVAL_MS_MIN
-  const due = Math.max(1, Math.round(intervalMs / (sendingIntervalMs(writes) || intervalMs)))
+  const sendingMs = sendingIntervalMs(writes)
+  // Intervals that are shorter than the time between two writes would alternate between full and empty.
+  const steps = Math.max(
+    Math.ceil(durationMs / INTERVALS_MAX / INTERVAL_MS_MIN),
+    Math.round(sendingMs / INTERVAL_MS_MIN),
+  )
+  const intervalMs = steps * INTERVAL_MS_MIN
+  const due = Math.max(1, Math.round(intervalMs / (sendingMs || intervalMs)))
   const clients = [...Map.groupBy(writes, ({ client }) => client)].map(([region, own]) => {
     const sentIn = Map.groupBy(own, ({ t0 }) => Math.floor(msAt(t0) / intervalMs))
     const intervals = Array.from({ length: Math.ceil(durationMs / intervalMs) }, (_, at) => sentIn.get(at) ?? [])

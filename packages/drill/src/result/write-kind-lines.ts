@@ -37,6 +37,10 @@ export const errorsText = ({ errors }: WriteKindResult): string =>
 export const pauseText = (pause: Pause | null): string =>
   pause === null ? '-' : `${pause.open ? 'over ' : ''}${timeText(pause.ms)}`
 
+/** The longest pause of any kind of write that counts. 0 for another workload. */
+export const longestKindPauseMs = (kinds: readonly WriteKindResult[]): number =>
+  Math.max(0, ...kinds.flatMap(({ pause, distantPause }) => [pause?.ms ?? 0, distantPause?.ms ?? 0]))
+
 /** The table of every kind of write, for a terminal. No lines for another workload. */
 export function writeKindLines(kinds: readonly WriteKindResult[], layout: Layout): string[] {
   if (kinds.length === 0) return []

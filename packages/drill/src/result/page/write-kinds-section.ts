@@ -5,13 +5,13 @@ import { balanceText, errorsText, isBalanced, pauseText, totalOf } from '../writ
 import { figures, longSection, mark, note, words } from './parts.ts'
 
 const TITLES: Readonly<Record<WriteKindResult['kind'], string>> = {
-  insert: 'Insert, tenant named',
-  'routed-insert': 'Insert, no tenant named',
+  insert: 'Insert',
+  'routed-insert': 'Routed insert',
   transfer: 'Transfer',
   unique: 'Unique value',
   mixed: 'Mixed transaction',
   global: 'Global row',
-  counter: 'Counter under a lock',
+  counter: 'Locked counter',
   register: 'Register',
   restricted: 'Restricted tenant',
 }
@@ -23,23 +23,32 @@ const balance = (counts: Parameters<typeof balanceText>[0]): MarkupPart =>
 export function writeKindsSection({ writeKinds: kinds }: DrillResult): Markup | null {
   if (kinds.length === 0) return null
   const hasExcused = kinds.some(({ excusedPause }) => excusedPause !== null)
-  const rows = kinds.map((each, at) => [
-    kinds[at - 1]?.kind === each.kind ? '' : markup`<b>${TITLES[each.kind]}</b>`,
-    each.region,
-    ...[each.pause, each.distantPause, ...(hasExcused ? [each.excusedPause] : [])].map((pause) =>
-      pause === null ? '–' : pauseText(pause),
-    ),
-    balance(each),
-    errorsText(each).replaceAll(' ×', '\u00a0×'),
-  ])
   const pauses = ['Pause', 'Distant', ...(hasExcused ? ['While lost'] : [])]
+  const heading = (title: string, sum: MarkupPart = ''): MarkupPart[] => [
+    markup`<b>${title}</b>`,
+    ...pauses.map(() => ''),
+    sum,
+    '',
+  ]
+  const rows = [...Map.groupBy(kinds, ({ kind }) => kind)].flatMap(([kind, own]) => [
+    heading(TITLES[kind]),
+    ...own.map((each) => [
+      `\u2003from ${each.region}`,
+      ...[each.pause, each.distantPause, ...(hasExcused ? [each.excusedPause] : [])].map((pause) =>
+        pause === null ? '–' : pauseText(pause),
+      ),
+      balance(each),
+      errorsText(each).replaceAll(' ×', '\u00a0×'),
+    ]),
+  ])
   return longSection(
     'Every kind of write',
     table(
-      [words('Write'), figures('Client'), ...pauses.map(figures), figures('Acked = present + listed'), words('Errors')],
-      [...rows, [markup`<b>All</b>`, '', ...pauses.map(() => ''), markup`<b>${balance(totalOf(kinds))}</b>`, '']],
+      [words('Write'), ...pauses.map(figures), figures('Acked = present + listed'), words('Errors')],
+      [...rows, heading('All', markup`<b>${balance(totalOf(kinds))}</b>`)],
     ),
     note([
+      'A routed insert names no tenant. ',
       'A pause is the longest time from an attempt to the next success. ',
       '"Distant" is the pause of writes to the tenant of another region. ',
       hasExcused ? '"While lost" does not count: the region of that client was lost. ' : '',
