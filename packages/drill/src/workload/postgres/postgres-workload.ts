@@ -9,6 +9,8 @@ import { inAnyRegion } from '../region-places.ts'
 import { seededRandom } from '../seeded-random.ts'
 import type { Workload, WorkloadOptions } from '../workload.ts'
 import { AllWrites } from './all/all-writes.ts'
+import { inspectDatabases } from './all/inspect.ts'
+import { recordFinalRows } from './all/lane-rows.ts'
 import { prepareSite } from './all/site.ts'
 import { removeAllRows } from './all/tables.ts'
 import { atOwner } from './at-owner.ts'
@@ -142,7 +144,10 @@ export async function openPostgres(options: WorkloadOptions): Promise<Workload> 
       if (hasLedger) {
         const lost = await readLostRows(ending, first.keyspace)
         await recordLedgers(ending, proxies, lost)
-        await all?.recordFinalState(ending, lost)
+        if (site !== undefined && all !== undefined) {
+          await recordFinalRows(ending, site, all.lanes, lost)
+          await inspectDatabases(ending, site)
+        }
       }
       await programs?.settled(signal)
       await owned.disposeAsync()

@@ -1,31 +1,29 @@
-import { setMaxListeners } from 'node:events'
-import type { SqlOperationEvent, SqlTable } from '@meridian/history'
+import type { SqlOperationEvent } from '@meridian/history'
 import { pollUntil, withTimeLimit } from '@meridian/loop'
-import { homeTenant } from '@meridian/postgres'
 import { untilDone } from '../../../wait-until.ts'
-import { ifReadable, QUARANTINE_WAIT_MS } from '../../final-reads.ts'
+import { QUARANTINE_WAIT_MS } from '../../final-reads.ts'
 import { clientName } from '../../layout.ts'
 import { seededRandom } from '../../seeded-random.ts'
 import type { WorkloadOptions } from '../../workload.ts'
-import { atOwner } from '../at-owner.ts'
-import { openAccounts, TOTAL } from '../ledger.ts'
-import type { LostRow } from '../ledger.ts'
+import { TOTAL } from '../ledger.ts'
 import { addressOf } from '../proxies.ts'
 import type { RegionProxy } from '../proxies.ts'
 import { SqlSessions } from '../sql-sessions.ts'
-import { awaitClaims, inspectDatabases, recordResidency } from './inspect.ts'
-import { laneName, planLanes, RANGES } from './lanes.ts'
+import { awaitClaims, recordResidency } from './inspect.ts'
+import { laneName, planLanes } from './lanes.ts'
 import type { Lane } from './lanes.ts'
+import { createRows } from './lane-rows.ts'
 import type { Site } from './site.ts'
-import { createCells, STATEMENTS } from './statements.ts'
+import { STATEMENTS } from './statements.ts'
 import type { Attempt } from './statements.ts'
-import { listedRows, readRows } from './tables.ts'
 
 /** A lane tries again so soon after a failure, so that its pause ends with the outage. */
 const AGAIN_AFTER_MS = 300
 /** The racers for a unique value begin within this time, so that each can win. */
 const RACE_MS = 300
 const RESIDENCY_EVERY_MS = 10_000
+/** The sessions of a region that has just returned must log in again, and then take turns at each counter. */
+const HEALING_MS_MIN = 30_000
 const WARM_UP_MS_MAX = 120_000
 /** At the end, unfinished operations get this long. */
 const GRACE_MS = 5000
@@ -50,15 +48,19 @@ interface Reader {
 
 /** Makes every kind of write beside the transfers, and records what the clients see. */
 export class AllWrites implements AsyncDisposable {
+  readonly lanes: readonly Lane[]
   readonly #options: WorkloadOptions
   readonly #site: Site
   readonly #hasTwoPhaseCommit: boolean
   readonly #runners: readonly Runner[]
   readonly #readers: ReadonlyMap<string, Reader>
   readonly #random: () => number
+  /** From then on, each lane makes its last successful operation at once. */
+  readonly #ending = new AbortController()
   readonly #stopping = new AbortController()
   readonly #running = new Set<Promise<unknown>>()
   #operations = 0
+  #endedAt = Infinity
 
   private constructor(
     options: WorkloadOptions,
@@ -70,10 +72,9 @@ export class AllWrites implements AsyncDisposable {
     this.#site = site
     this.#hasTwoPhaseCommit = hasTwoPhaseCommit
     this.#random = seededRandom(options.seed + 1)
-    setMaxListeners(0, this.#stopping.signal)
     const sessionsAt = (proxy: RegionProxy, tenant?: string): SqlSessions =>
       new SqlSessions(addressOf(proxy, tenant), clientName(options.id, proxy.region), { plain: true })
-    const lanes = planLanes({
+    this.lanes = planLanes({
       proxies: site.proxies,
       clients,
       restricted: site.restricted?.tenant,
@@ -81,7 +82,7 @@ export class AllWrites implements AsyncDisposable {
       rate: options.spec.rate,
     })
     this.#runners = clients.flatMap((proxy) =>
-      lanes
+      this.lanes
         .filter(({ region }) => region === proxy.region)
         .map((lane) => {
           const named = lane.operation === 'insert' ? lane.tenant : undefined
@@ -100,7 +101,7 @@ export class AllWrites implements AsyncDisposable {
       )
     await using opened = new AsyncDisposableStack()
     const all = opened.use(new AllWrites(options, site, clients, obstacle === undefined))
-    await all.#createRows()
+    await createRows(options, site, all.lanes)
     await all.#warmUp()
     opened.move()
     return all
@@ -111,7 +112,7 @@ export class AllWrites implements AsyncDisposable {
     const { proxies, restricted = null } = this.#site
     recorder.record({
       kind: 'sql.workload',
-      lanes: this.#runners.map(({ lane: { operation, region, range } }) => ({ operation, region, range })),
+      lanes: this.lanes.map(({ operation, region, range }) => ({ operation, region, range })),
       regions: proxies.map(({ region }) => region),
       total: TOTAL * (proxies.length + (restricted === null ? 0 : 1)),
       restricted,
@@ -137,6 +138,8 @@ export class AllWrites implements AsyncDisposable {
   async awaitHealing({ context, recorder, quarantineWaitMs = QUARANTINE_WAIT_MS }: WorkloadOptions): Promise<void> {
     const { clock, signal, terminal } = context
     const { t } = recorder.record({ kind: 'sql.end' })
+    this.#endedAt = t
+    this.#ending.abort(new Error('ended'))
     await pollUntil(
       () => this.#runners.find(({ succeededAt }) => succeededAt < t),
       (late) => late === undefined,
@@ -144,7 +147,7 @@ export class AllWrites implements AsyncDisposable {
         clock,
         signal,
         everyMs: 100,
-        limitMs: this.#runners.reduce((most, { lane }) => Math.max(most, lane.everyMs), 0) * 2 + quarantineWaitMs,
+        limitMs: Math.max(quarantineWaitMs, HEALING_MS_MIN),
         onWait: (late) => terminal.progress(`waiting for ${late && laneName(late.lane)}`),
       },
     )
@@ -160,26 +163,6 @@ export class AllWrites implements AsyncDisposable {
     this.#close()
   }
 
-  /** Records the rows at their owners, and what the databases have left. @param lost undefined if the quarantine is not complete */
-  async recordFinalState(options: WorkloadOptions, lost: readonly LostRow[] | undefined): Promise<void> {
-    const { context, recorder, id: run } = options
-    const { proxies, keyType } = this.#site
-    recorder.record({ kind: 'sql.listed', rows: listedRows(lost ?? []), complete: lost !== undefined })
-    const record = async (table: SqlTable, range: string, tenant: string): Promise<void> => {
-      const read = () => atOwner(context, proxies, tenant, (db) => readRows(db, table, run, tenant))
-      const rows = await ifReadable(context, range === RANGES.global ? range : `tenant ${tenant}`, read)
-      if (rows !== undefined) recorder.record({ kind: 'sql.stored', table, range, rows })
-    }
-    const tenants = new Map(
-      this.#runners.flatMap(({ lane }) => (lane.tenant === '' ? [] : [[lane.range, lane.tenant]])),
-    )
-    await Promise.all([
-      record('users', RANGES.global, homeTenant(keyType)),
-      ...[...tenants].flatMap(([range, tenant]) => [record('entries', range, tenant), record('values', range, tenant)]),
-    ])
-    await inspectDatabases(options, this.#site)
-  }
-
   async [Symbol.asyncDispose](): Promise<void> {
     this.#close()
     await this.stop()
@@ -192,22 +175,6 @@ export class AllWrites implements AsyncDisposable {
   #track(work: Promise<unknown>): void {
     const tracked = work.finally(() => this.#running.delete(tracked))
     this.#running.add(tracked)
-  }
-
-  async #createRows(): Promise<void> {
-    const { context, id: run } = this.#options
-    const { proxies, keyType, restricted } = this.#site
-    const withCells = this.#runners.flatMap(({ lane }) => (lane.subject === '' ? [] : [lane]))
-    await Promise.all(
-      [...Map.groupBy(withCells, ({ tenant }) => tenant)].map(([tenant, lanes]) =>
-        atOwner(context, proxies, tenant || homeTenant(keyType), (db) =>
-          createCells(db, run, tenant, [...new Set(lanes.map(({ subject }) => subject))]),
-        ),
-      ),
-    )
-    // A sum that is not forwarded lacks these accounts.
-    if (restricted !== undefined)
-      await atOwner(context, proxies, restricted.tenant, (db) => openAccounts(db, { tenant: restricted.tenant, run }))
   }
 
   /** A session's first visit to a database takes several round trips, which would look like a pause. */
@@ -231,15 +198,19 @@ export class AllWrites implements AsyncDisposable {
     const { signal } = this.#stopping
     const { everyMs, operation } = runner.lane
     const isRacer = operation === 'unique' && this.#hasTwoPhaseCommit
-    for (let hasFailed = false; ;) {
+    const stoppingOrEnding = AbortSignal.any([signal, this.#ending.signal])
+    for (let hasFailed = false; runner.succeededAt < this.#endedAt;) {
       const round = Math.floor(clock.nowMs() / everyMs) + 1
       const dueMs = round * everyMs + this.#random() * Math.min(everyMs, isRacer ? RACE_MS : Infinity)
-      await clock.sleep(hasFailed ? AGAIN_AFTER_MS : dueMs - clock.nowMs(), signal).catch(() => {})
+      await (
+        hasFailed ? clock.sleep(AGAIN_AFTER_MS, signal) : clock.sleep(dueMs - clock.nowMs(), stoppingOrEnding)
+      ).catch(() => {})
       if (signal.aborted) return
       // In every third round each takes a value of its own, so that the losers show that they can write too.
-      const race: number | undefined = isRacer && !hasFailed && round % 3 !== 0 ? round : undefined
+      const race: number | undefined =
+        isRacer && !hasFailed && !stoppingOrEnding.aborted && round % 3 !== 0 ? round : undefined
       const { status, code } = await this.#step(runner, race)
-      hasFailed = status !== 'ok' && code !== '23505'
+      hasFailed = status !== 'ok' && (race === undefined || code !== '23505')
     }
   }
 

@@ -4,22 +4,13 @@ import type { Verdict } from '@meridian/history/checkers'
 import { laneName } from './lanes.ts'
 import type { Operation, WriteLedger } from './write-ledger.ts'
 
-/** The table of errors in docs/postgres/proxy.md. */
-export const DOCUMENTED_SQLSTATES: readonly string[] = [
-  '08006',
-  '08007',
-  '0A000',
-  '22023',
-  '25001',
-  '28P01',
-  '3D000',
-  '40001',
-  '53300',
-  '54000',
-  '57014',
-  '57P01',
-  '57P03',
-]
+/** After these, the manual tells an application to try again, or to connect again. */
+const PASSING = ['08006', '08007', '28P01', '40001', '40P01', '53300', '57014', '57P01', '57P03']
+/** These say that the application is wrong. */
+const FINAL = '08P01 0A000 22023 23502 23503 23505 23514 23P01 25001 25P02 28000 3D000 42501 54000 55000'.split(' ')
+
+/** The table of errors in docs/postgres/proxy.md, without the warning 01000, and without XX000, which it calls a bug. */
+export const DOCUMENTED_SQLSTATES: readonly string[] = [...PASSING, ...FINAL]
 
 /** PostgreSQL's own answer to the loser of a race. It shows that the cluster works, and so is no failure. */
 export const hasLostRace = ({ operation, code }: Pick<Operation, 'operation' | 'code'>): boolean =>
@@ -53,11 +44,11 @@ export function checkErrors(ledger: WriteLedger): Verdict {
   })
 }
 
-/** 0A000 tells an application that a statement would fail each time. All of the workload's have worked before. */
+/** An application does not try again after an error such as 0A000. But each statement of the workload has worked before. */
 export function checkSupported(ledger: WriteLedger): Verdict {
   const findings = new Findings()
-  for (const { code, text } of failuresOf(ledger)) if (code === '0A000') findings.violation(`0A000 for ${text}`)
-  return findings.verdict('no statement got 0A000', {})
+  for (const { code, text } of failuresOf(ledger)) if (FINAL.includes(code)) findings.violation(`${code} for ${text}`)
+  return findings.verdict('each error was one after which an application tries again', {})
 }
 
 export function checkHealed(ledger: WriteLedger): Verdict {

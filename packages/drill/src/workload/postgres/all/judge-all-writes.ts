@@ -21,7 +21,7 @@ const CLAIMS: readonly (readonly [string, string, (ledger: WriteLedger) => Verdi
   ['locks', 'no lock of an ended session is left', checkLocks],
   ['verify', 'postgres verify finds the copies equal', checkCopies],
   ['errors', "every SQLSTATE is in the manual's table of errors", checkErrors],
-  ['supported', 'no statement that has worked is refused as unsupported', checkSupported],
+  ['supported', 'no statement that has worked gets a final error, such as 0A000', checkSupported],
   ['heals', 'every kind of write works in every region in the end', checkHealed],
 ]
 

@@ -11,7 +11,7 @@ import { scramSecret } from '@meridian/postgres/adopt'
 import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { TenantServiceDefinition } from '@meridian/protocol'
 import { EMPTY_KEY, operationId } from '@meridian/topology'
-import type { KeyspaceName, OperationId, RegionId } from '@meridian/topology'
+import type { KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
 import { labDatabase } from '../../../faults/lab-database.ts'
 import { untilDone } from '../../../wait-until.ts'
 import type { Waiting } from '../../../wait-until.ts'
@@ -19,7 +19,7 @@ import { inAnyRegion } from '../../region-places.ts'
 import type { WorkloadOptions } from '../../workload.ts'
 import { addressOf, LAB_RESTRICTED_TENANT } from '../proxies.ts'
 import type { RegionProxy } from '../proxies.ts'
-import { isCopied } from '../tenant-ranges.ts'
+import { arrangeRanges, isCopied } from '../tenant-ranges.ts'
 import type { Site } from './site.ts'
 import { hasAllTables, TABLE_NAMES, TABLES_SQL, USERS } from './tables.ts'
 
@@ -31,6 +31,8 @@ const ROLE = 'drill'
 const AGENT_ROLE = 'meridian'
 /** How long a new password may take to reach a proxy. That of a lost region learns it later. */
 const PASSWORD_MS_MAX = 20_000
+
+type Restricted = NonNullable<Site['restricted']>
 
 const newId = (): OperationId => operationId(`workload-${randomBytes(8).toString('hex')}`)
 const waitingIn = ({ clock, signal, terminal }: CommandContext): Waiting => ({ clock, signal, printer: terminal })
@@ -74,9 +76,15 @@ export async function prepareLab(
   )
   if (!existsSync(passwordFile)) await setPassword(context)
   await inAnyRegion(context, places, async (client) => {
-    // In a new lab only these two have a copy. Any other would take half a minute to delete its own.
-    await restrict(context, client, keyspace, restricted)
-    await spreadGlobalRows(context, client, keyspace, regions)
+    // In a new lab only the allowed regions have a copy yet. Any other would take half a minute to delete its own.
+    const job = await beginRestriction(context, client, keyspace, restricted)
+    // The first copy to a distant region takes longest, so all ranges share it.
+    const tenants = proxies.map((proxy) => ({ ...proxy, key: keyOfTenant('bigint', proxy.tenant) }))
+    await Promise.all([
+      awaitRestriction(context, client, keyspace, restricted, job),
+      spreadGlobalRows(context, client, keyspace, regions),
+      arrangeRanges(context, client, tenants),
+    ])
   })
   await Promise.all(awaitLogins(waitingIn(context)))
   return {
@@ -137,34 +145,61 @@ function spreadGlobalRows(
   })
 }
 
-/** Does what `meridian tenant restrict --force` does, and makes the first of the regions the owner. */
-function restrict(
+const hasRule = ({ residency = [] }: RangeDescriptor, regions: readonly RegionId[]): boolean =>
+  residency.length === regions.length && regions.every((region) => residency.includes(region))
+
+/**
+ * Does what `meridian tenant restrict --force` does, and makes the first of the regions the owner. Resolves when the
+ * tenant has a range of its own.
+ *
+ * @returns the job, unless the tenant is restricted already
+ */
+async function beginRestriction(
   context: CommandContext,
-  client: MeridianClient,
+  { calls, control }: MeridianClient,
   keyspace: KeyspaceName,
-  { tenant, regions }: NonNullable<Site['restricted']>,
-): Promise<void> {
+  { tenant, regions }: Restricted,
+): Promise<OperationId | undefined> {
   const call = { signal: context.signal }
   const key = keyOfTenant('bigint', tenant)
-  let job: OperationId | undefined
-  return untilDone(waitingIn(context), `the restricted tenant ${tenant}`, async () => {
-    const running = job && (await client.operations.get(job, call))
-    if (running?.ended === false) throw new Error(`its job is in phase ${running.phase}: ${running.note}`)
-    const { owner, residency = [] } = await client.control.lookup(keyspace, key, false, call)
-    if (residency.length === regions.length && regions.every((region) => residency.includes(region))) {
-      if (await isCopied(context, client, { keyspace, key, region: owner }, regions.length - 1)) return
-      throw new Error('its standby is not ready')
-    }
-    const { operation } = await client.calls.of(TenantServiceDefinition, call).placeTenants({
-      operation: newId(),
+  if (hasRule(await control.lookup(keyspace, key, false, call), regions)) return undefined
+  const job = newId()
+  await untilDone(waitingIn(context), `the restriction of tenant ${tenant}`, () =>
+    calls.of(TenantServiceDefinition, call).placeTenants({
+      operation: job,
       validateOnly: false,
       keyspace,
       tenants: [{ tenant, owner: regions[0] ?? '', standbys: [], residency: [...regions], line: 0 }],
       force: true,
       reason: 'for a workload',
       requester: requester(),
-    })
-    job = operation && operationId(operation.operation)
-    throw new Error('its job has begun')
+    }),
+  )
+  await untilDone(waitingIn(context), `a range for tenant ${tenant}`, async () => {
+    if ((await control.lookup(keyspace, key, false, call)).start !== key)
+      throw new Error(`see: meridian ops show ${job}`)
+  })
+  return job
+}
+
+/** On a busy machine the job's transfer can be aborted. Another job then continues. */
+function awaitRestriction(
+  context: CommandContext,
+  client: MeridianClient,
+  keyspace: KeyspaceName,
+  restricted: Restricted,
+  begun: OperationId | undefined,
+): Promise<void> {
+  const { tenant, regions } = restricted
+  const call = { signal: context.signal }
+  const key = keyOfTenant('bigint', tenant)
+  let job = begun
+  return untilDone(waitingIn(context), `the restricted tenant ${tenant}`, async () => {
+    const running = job && (await client.operations.get(job, call))
+    if (running?.ended === false) throw new Error(`its job is in phase ${running.phase}: ${running.note}`)
+    job = await beginRestriction(context, client, keyspace, restricted)
+    const { owner } = await client.control.lookup(keyspace, key, false, call)
+    if (job !== undefined || !(await isCopied(context, client, { keyspace, key, region: owner }, regions.length - 1)))
+      throw new Error('its standby is not ready')
   })
 }

@@ -1,4 +1,3 @@
-import { eventsOf } from '@meridian/history'
 import { Findings, NS_PER_MS } from '@meridian/history/checkers'
 import type { Verdict } from '@meridian/history/checkers'
 import { registerOf } from './lanes.ts'
@@ -8,11 +7,6 @@ import type { Operation, WriteLedger } from './write-ledger.ts'
 
 /** The default of `meridian.max_age`. */
 const AGE_NS_MAX = 2000 * NS_PER_MS
-/** The steps after which a region is unreachable. A commit does not wait for such a region, and gives no warning. */
-const DISCONNECTING = ['kill', 'pause', 'crash', 'silence', 'isolate', 'fill-disk', 'fill-slot', 'run']
-const BETWEEN_REGIONS = ['cut', 'flap']
-/** How long replication may need to connect again after such a fault. */
-const RECONNECT_NS_MAX = 15_000 * NS_PER_MS
 
 const answered = (ledger: WriteLedger, wanted: Operation['operation']): Operation[] =>
   ledger.measured.filter(({ operation, status }) => operation === wanted && status === 'ok')
@@ -33,32 +27,18 @@ export function checkTotal(ledger: WriteLedger): Verdict {
 
 export function checkNextRequests(ledger: WriteLedger): Verdict {
   const findings = new Findings()
-  const faults = eventsOf(ledger.history, 'drill.fault')
-  const wasUnreachable = (write: Operation, read: Operation): boolean =>
-    faults.some(
-      ({ fault, region, whole, t0, t }) =>
-        t0 <= read.t &&
-        write.t0 <= t + RECONNECT_NS_MAX &&
-        (region === read.region || region === write.region
-          ? whole || [...DISCONNECTING, ...BETWEEN_REGIONS].includes(fault)
-          : !whole && BETWEEN_REGIONS.includes(fault)),
-    )
-  const counts = { seen: 0, warned: 0, unreachable: 0 }
+  const counts = { seen: 0, warned: 0 }
   for (const read of answered(ledger, 'next-request')) {
     const write = ledger.write(read.subject)
     const fate = write && ledger.fateOf(write)
     if (read.value === 1) counts.seen += 1
     else if (write?.warned === true) counts.warned += 1
     else if (write === undefined || fate === 'unread') findings.gap(`it is not known whether ${read.subject} was kept`)
-    else if (fate !== 'present') continue
-    else if (wasUnreachable(write, read)) counts.unreachable += 1
-    else findings.violation(`${ledger.describe(read)} missed ${ledger.describe(write)}, whose commit had no warning`)
+    else if (fate === 'present')
+      findings.violation(`${ledger.describe(read)} missed ${ledger.describe(write)}, whose commit had no warning`)
   }
   if (counts.seen === 0) findings.gap('no request saw a row')
-  return findings.verdict(
-    `${counts.seen} requests saw the row; ${counts.warned} missed it after a warning, and ${counts.unreachable} while a region was unreachable`,
-    counts,
-  )
+  return findings.verdict(`${counts.seen} requests saw the row, and ${counts.warned} missed it after a warning`, counts)
 }
 
 /** The highest value among the operations that had ended by a time. @param operations in the order in which they ended */
