@@ -18,6 +18,15 @@ it('commits at the home if the agent of the origin dies after the decision', asy
   expect(await shop.expectAtomic()).toEqual([id])
 })
 
+it('fails no commit if the agent of the origin stops after the home has prepared it', async () => {
+  const { answer } = await shop.signUpUntil('prepared', async () => {
+    await shop.eu.stopAgent('planned')
+    await shop.eu.startAgent()
+  })
+  expect(await answer).toBe('committed')
+  await shop.settled()
+})
+
 it('lists exactly the missing halves after a takeover of the origin, also those that were only prepared', async () => {
   const { us, eu, faults, until, command } = shop
   faults.failing = FINISHING

@@ -10,8 +10,10 @@ import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
 import { claimFactsSql } from '../stored/claims/facts-sql.ts'
 import { readClaimSettings } from '../stored/claims/settings.ts'
+import { STORE_HAS_SYNCHRONOUS } from '../stored/claims/synchronous.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
+import { isSynchronous } from '../streams/plan/synchronous.ts'
 import type { Session } from '../streams/session.ts'
 import { repairClaims } from './repair.ts'
 import type { Repaired } from './repair.ts'
@@ -32,13 +34,13 @@ const PATIENCE_MS = 30_000
 interface Facts {
   /** Changes with the tables, their unique indexes and the settings of claims. */
   readonly schema: string
-  /** Changes with the ranges of this database, the owner of the global rows, and the key of the hashes. */
+  /** Changes with the ranges of this database, the owner and the stream of the global rows, and the key of the hashes. */
   readonly ownership: string
   /** Null if claims were never switched on or off. */
   readonly wasOn: boolean | null
   readonly commitObstacle: string | null
   readonly isPaused: boolean
-  /** Whether the database owns tenants, and has a running lease for all of them. */
+  /** Whether the database owns tenants, and all of them are open under a running lease. */
   readonly isOwner: boolean
   readonly isHome: boolean
   readonly home: NodeId | null
@@ -58,7 +60,7 @@ ${claimFactsSql('array(select name from meridian.claimed_index c where exists (s
 /** A transaction that stays prepared at the home may yet commit claims, also for rows that a takeover has lost. */
 const IN_DOUBT = `select exists (select from pg_prepared_xacts
   where database = current_database() and starts_with(gid, '${GID_PREFIX}') and prepared < now() - interval '2 s')`
-const OBSTACLE = 'select meridian.mixed_obstacle(null)'
+const OBSTACLE = `select meridian.mixed_obstacle('meridian.claim')`
 const STORE_OBSTACLE = 'update meridian.claim_settings set commit_obstacle = $1'
 
 /** The indexes that have claims, found without reading all claims. */
@@ -97,10 +99,15 @@ export class ClaimKeeper {
     return [...this.#duplicates.values(), ...this.#unprotected, isLasting ? text : undefined]
   }
 
+  get #hasSynchronous(): boolean {
+    const { session, peers } = this.#options
+    return [session, ...peers.values()].some(({ state }) => typeof state === 'object' && isSynchronous(state))
+  }
+
   readonly watch: Watch = {
     name: 'the claims',
     inputs: ['claims'],
-    // A home can begin to refuse mixed transactions only by a restart, or by synchronous mode.
+    // A home can begin to refuse claims only by a restart, or with the schema of 0.7.0 by synchronous mode.
     memory: () =>
       [...this.#options.peers.values()]
         .map(
@@ -108,7 +115,7 @@ export class ClaimKeeper {
             typeof state === 'object' &&
             `${state.standing} ${state.boots.find(({ endedMs }) => endedMs === null)?.id} ${state.synchronousNames}`,
         )
-        .join(),
+        .join() + this.#hasSynchronous,
     pauseMs: (tookMs) => Math.max(POLL_EVERY_MS, this.#failure === undefined ? REST_PER_WORK * tookMs : 0),
     poll: (signal) => this.#attempt(signal),
   }
@@ -135,6 +142,7 @@ export class ClaimKeeper {
     if (facts === undefined) return false
     for (const index of facts.written) this.#due.add(index)
     if (facts.isPaused) return false
+    await db.query(STORE_HAS_SYNCHRONOUS, [this.#hasSynchronous])
     if (facts.wasOn === null) await this.#inheritSettings(db, signal)
     if (facts.schema !== this.#schema || facts.written.length > 0) {
       if (facts.wasOn) await refreshClaimed(db)

@@ -1,10 +1,13 @@
+import { rangeId, shardId, spanOfTenant, token } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { rows, value } from '../db/connection.ts'
 import { tablesFile } from '../db/tables-file.ts'
 import { refreshClaimed } from '../setup/install/claims.ts'
 import { install } from '../setup/install/install.ts'
 import { uninstall } from '../setup/install/uninstall.ts'
+import { doubtClaimsAfter, readClaimDoubts } from '../stored/claims/doubts.ts'
 import { CLAIMS_ON } from '../stored/claims/settings.ts'
+import { closeShard, freezeShard, openShard } from '../stored/fence/fence.ts'
 import { startPostgres } from '../testing/index.ts'
 import { repairClaims } from './repair.ts'
 import { readClaimStates } from './states.ts'
@@ -123,6 +126,47 @@ it.each(['text', 'uuid'])('claims for %s tenants, and forgets a dropped index', 
   await own.query('alter table public.t drop v; delete from public.t')
   await refreshClaimed(own)
   expect((await repairClaims(own, own, 'once')).changes).toBe(3)
+})
+
+const SHARD = shardId(rangeId(1), 0)
+const open = (tenant: number) =>
+  openShard(db, { id: SHARD, range: spanOfTenant('bigint', String(tenant)), token: token(1, 1) }, () => 600_000)
+
+it('leaves the claims of a frozen tenant alone, because its next owner may have made them', async () => {
+  await open(20)
+  await app.query(`insert into events (tenant, slug) values (20, 'moved')`)
+  await db.query(
+    `alter table public.events disable trigger "Meridian_claim"; delete from public.events where tenant = 20;`,
+  )
+  await db.query('alter table public.events enable trigger "Meridian_claim"')
+  await freezeShard(db, SHARD)
+  expect((await repairClaims(db, db, 'events_slug_key')).changes).toBe(0)
+  await expect(app.query(`insert into events (tenant, slug) values (6, 'moved')`)).rejects.toMatchObject({
+    code: '40001',
+  })
+  await open(20)
+  await app.query(`insert into events (tenant, slug) values (6, 'moved')`)
+  expect(await claimants('events_slug_key')).toEqual([5, 6])
+})
+
+it('claims for a running writer whose shard is closed', async () => {
+  await app.query(`begin; insert into events (tenant) values (20)`)
+  await closeShard(db, SHARD)
+  await app.query(`insert into events (tenant, slug) values (20, 'closed')`)
+  const locked = `select true from pg_locks where relation = 'meridian.claim'::regclass and mode = 'RowExclusiveLock'`
+  expect(await value(db, locked)).toBe(true)
+  await app.query('rollback')
+})
+
+it('accepts no new claim after a promotion, but does after a restart', async () => {
+  await db.query(`insert into meridian.boot (id, standing, timeline, ended_ms)
+    values ('restarted', 'resumed', meridian.timeline(), 1), ('promoted', 'resumed', 'earlier', 2)`)
+  for (const boot of ['restarted', 'promoted']) await doubtClaimsAfter(db, { boot }, true)
+  expect(await readClaimDoubts(db)).toMatchObject([{ sinceMs: 2 }])
+  const refused = app.query(`insert into events (tenant, slug) values (7, 'new')`)
+  await expect(refused).rejects.toMatchObject({ code: '40001', message: 'meridian: CLAIMS_IN_DOUBT' })
+  await app.query('delete from events where tenant = 6')
+  await db.query('delete from meridian.claim_doubt')
 })
 
 it('hides the key from a role that owns no table, and can be uninstalled', async () => {

@@ -27,7 +27,10 @@ interface Difference {
   readonly stamp: string | null
 }
 
-/** Generates the query for each {@link Difference} of the index $1. An index that is no longer claimed has no values. */
+/**
+ * Generates the query for each {@link Difference} of the index $1. An index that is no longer claimed has no values. It finds
+ * none while a shard is frozen, because the next owner may already have claimed values that this database lacks.
+ */
 const DIFFERENCES = `select format($sql$
   select hash, r.tenant::text, c.tenant::text as claimant, stamp, case when r.hash is null then 'delete' when c.hash is null then 'insert'
     when meridian.claims_for(c.tenant) then 'update' else 'duplicate' end as action
@@ -35,7 +38,8 @@ const DIFFERENCES = `select format($sql$
         where value is not null and meridian.claims_for(tenant::%2$s)) r
     full join (select * from meridian.claim where index_name = %1$L) c using (hash)
   where case when r.hash is null then meridian.claims_for(c.tenant)
-    else c.hash is null or r.tenant::text is distinct from c.tenant::text collate "C" end and ${HASH_KEY} is not null$sql$,
+    else c.hash is null or r.tenant::text is distinct from c.tenant::text collate "C" end and ${HASH_KEY} is not null
+    and not exists (select from meridian.shard where state = 'frozen')$sql$,
   $1::text, key_type, coalesce((select format('select %s, %I from %s', value_sql, tenant_column, relation)
     from meridian.claimed_index join meridian.listed_table using (relation) where name = $1), 'select null, null'))
 from meridian.installation`
@@ -51,8 +55,11 @@ select count(*)::int from (table deleted union all table updated union all selec
   union all select 1 from given g where action = 'insert' and hash not in (select hash from inserted) and not exists (
     select from meridian.claim c where (c.index_name, c.hash) = ($1, g.hash) and c.tenant is not distinct from g.tenant)) changed`
 
-/** Shorter than `deadlock_timeout`, so that the repair gives way to the application. */
-const BRIEF = { lock_timeout: '500ms' }
+/**
+ * The lock timeout is shorter than `deadlock_timeout`, so that the repair gives way to the application. The other ends a
+ * transaction at the home if this region falls silent.
+ */
+const BRIEF = { lock_timeout: '500ms', idle_in_transaction_session_timeout: '10s' }
 
 /** @param home may be `own` itself */
 export async function repairClaims(own: Database, home: Database, index: string): Promise<Repaired> {

@@ -1,15 +1,16 @@
 import { InterruptibleSleep } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { counted, getOrInsert, messageOf } from '@meridian/topology'
+import { codeOf, counted, getOrInsert, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections } from '../db/connections.ts'
 import { HOME_NODE, MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedRefusal } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
+import { findHome } from '../streams/home/home-copy.ts'
 import type { Session } from '../streams/session.ts'
 import { connectForCommits, finishAt, prepareAt } from './home-calls.ts'
-import { newGid } from './prepared.ts'
+import { findPrepared, newGid } from './prepared.ts'
 import { awaitDecision, createSecret, readRequest, storeOutcome, storeVote } from './requests.ts'
 import type { Request } from './requests.ts'
 import { coordinate } from './two-phase.ts'
@@ -20,7 +21,7 @@ const RUNNING_MAX = 8
 const RETRY_MS = 200
 /** The attempts to prepare end this long before the transaction would stop waiting, so that it gets the reason. */
 const VOTE_MARGIN_MS = 1_000
-/** A request is kept this long after its outcome, for the proxy to read it. */
+/** A request is kept this long after its outcome, for the proxy to read it, and for a new home to fetch its claims. */
 const KEPT_MS = 30_000
 const REPORT_AFTER_MS = 5_000
 /** How long a commit waits for this database to follow a new home. A move of its tenant waits only a little longer for it. */
@@ -59,10 +60,12 @@ export class Coordinator {
   readonly #running = new Set<string>()
   readonly #failures = new Map<string, Failure>()
   readonly #work: InterruptibleSleep
+  readonly #startedMs: number
   #mayHaveRows = true
 
   constructor(parts: MixedParts) {
     this.#parts = parts
+    this.#startedMs = parts.clock.nowMs()
     this.#local = parts.session.forSteps
     this.#work = new InterruptibleSleep(parts.clock)
     parts.session.onMixedRequest(() => this.#work.interrupt())
@@ -124,27 +127,35 @@ export class Coordinator {
       // A former home that has been removed will never answer.
       finish: async ({ home, gid }, decision) =>
         peers.has(home)
-          ? await this.#at(home, (db) => finishAt(db, { gid, request: id, origin: self }, decision), signal)
+          ? await this.#at(
+              home,
+              (db) => finishAt(db, { gid, request: id, origin: self }, decision, request.hasOnlyClaims),
+              signal,
+            )
           : 'aborted',
       storeOutcome: (outcome) => local.use((db) => storeOutcome(db, session.state.keyType, id, outcome)),
     })
   }
 
   /** Tries to prepare for as long as the transaction waits, so that a move of the home does not fail it. */
-  async #prepare(
-    id: string,
-    { ageMs, document, tenant }: Request,
-    signal: AbortSignal,
-  ): Promise<Prepared | MixedRefusal> {
-    const { self, peers, clock } = this.#parts
+  async #prepare(id: string, request: Request, signal: AbortSignal): Promise<Prepared | MixedRefusal> {
+    const [{ self, peers, clock }, { ageMs, tenant }] = [this.#parts, request]
+    // An earlier agent or attempt may have prepared the request without storing a vote. Another attempt would wait for its locks.
+    let mayBePrepared = this.#failures.has(id) || ageMs >= clock.nowMs() - this.#startedMs
+    const prepare = async (db: Database, home: string): Promise<Prepared | MixedRefusal> => {
+      const earlier = mayBePrepared ? await findPrepared(db, self, id) : undefined
+      if (earlier !== undefined) return { home, gid: earlier }
+      const gid = newGid({ origin: self, request: id, tenant })
+      return (await prepareAt(db, gid, id, request)) ?? { home, gid }
+    }
     let why = 'the agent was busy, or not running'
     for (const endMs = clock.nowMs() + VOTE_MS_MAX - VOTE_MARGIN_MS - ageMs; clock.nowMs() < endMs;) {
-      const home = await this.#findHome(Math.min(endMs, clock.nowMs() + NEW_HOME_MS), signal)
+      const home = await this.#findHome(request, Math.min(endMs, clock.nowMs() + NEW_HOME_MS), signal)
       if (home === undefined) return HOME_IS_MOVING
-      const gid = newGid({ origin: self, request: id, tenant })
       try {
-        return (await this.#at(home, (db) => prepareAt(db, gid, id, document), signal)) ?? { home, gid }
+        return await this.#at(home, (db) => prepare(db, home), signal)
       } catch (error) {
+        mayBePrepared ||= codeOf(error) !== '40001'
         why = messageOf(error)
         if (typeof peers.get(home)?.state === 'string') break
       }
@@ -155,15 +166,22 @@ export class Coordinator {
   }
 
   /**
-   * Returns the node of the home. During a move, this database follows none for a moment. Returns undefined if that lasts
-   * until `endMs`, or if this database has become the home, where the transaction has to begin again as an ordinary one.
+   * Returns the node of the home. During a move, there is none for a moment. Returns undefined if that lasts until
+   * `endMs`, or if this database has become the home, where the transaction has to begin again as an ordinary one.
    */
-  async #findHome(endMs: number, signal: AbortSignal): Promise<string | undefined> {
-    const { clock } = this.#parts
-    const sql = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere"`
+  async #findHome({ hasOnlyClaims }: Request, endMs: number, signal: AbortSignal): Promise<string | undefined> {
+    const { peers, clock } = this.#parts
+    const sql = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere",
+      exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere"`
     for (;;) {
-      const [found] = await this.#local.use((db) => rows<{ home: string | null; isHere: boolean }>(db, sql))
-      if (found?.home !== null || found.isHere || clock.nowMs() >= endMs) return found?.home ?? undefined
+      const [found] = await this.#local.use((db) =>
+        rows<{ home: string | null; isHere: boolean; wasHere: boolean }>(db, sql),
+      )
+      if (found === undefined || (found.home === null && found.isHere)) return undefined
+      // This database follows no home while it copies the global rows again. A former home would list withdrawn rows as lost.
+      const states = found.wasHere && !hasOnlyClaims ? [] : [...peers.values()].map(({ state }) => state)
+      const home = found.home ?? findHome(states)
+      if (home !== undefined || clock.nowMs() >= endMs) return home
       await clock.sleep(NEW_HOME_EVERY_MS, signal)
     }
   }
@@ -183,9 +201,10 @@ export class Coordinator {
     const remove = async (home: string | null, ids: readonly string[]): Promise<void> => {
       const from = (table: string): string => `delete from meridian.${table} where id = any($1::uuid[])`
       if (home !== null && peers.has(home)) await this.#at(home, (db) => db.query(from('mixed_receipt'), [ids]), signal)
-      await this.#local.use((db) =>
-        db.query(`with gone as (${from('mixed_decision')}) ${from('mixed_request')}`, [ids]),
-      )
+      await this.#local.use(async (db) => {
+        if (home !== null) await db.query(`select setval('meridian.mixed_forgotten', meridian.now_ms() - ${KEPT_MS})`)
+        await db.query(`with gone as (${from('mixed_decision')}) ${from('mixed_request')}`, [ids])
+      })
     }
     for (;;) {
       await clock.sleep(KEPT_MS, signal)

@@ -5,9 +5,10 @@ import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
-import { VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
+import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import { endPrepared } from './prepared.ts'
+import type { Request } from './requests.ts'
 import type { Decision } from './two-phase.ts'
 
 // What the agent of a mixed transaction's origin runs in the home's database. Each function takes one round trip.
@@ -20,11 +21,16 @@ const UNDEFINED_FUNCTION = '42883'
 const HAS_LEASE = `select state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()
   from meridian.shard where start_key = '' and id is not null`
 
-/** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
+const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
+/** Unlike AND, this also waits for the other regions if the origin is too slow. */
+const AWAIT_ALL = `${AWAIT_ORIGIN}::integer + meridian.await_readers()::integer = 2`
+
+/** Opens a connection whose commits wait for the database's synchronous standbys. */
 export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
   const options = { applicationName: 'meridian peer', statementTimeoutMs: VOTE_MS_MAX, pipeline: true }
   const client = await connectUntil(address, options, signal)
-  await client.query('set synchronous_commit = on')
+  // If this region falls silent, its open transaction must not keep its locks at the home.
+  await client.query(`set synchronous_commit = on; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`)
   return client
 }
 
@@ -38,7 +44,7 @@ export async function prepareAt(
   db: Database,
   gid: string,
   request: string,
-  document: string,
+  { document, hasOnlyClaims }: Pick<Request, 'document' | 'hasOnlyClaims'>,
 ): Promise<MixedRefusal | undefined> {
   // After an error, PREPARE TRANSACTION rolls back.
   const results = await Promise.allSettled([
@@ -47,10 +53,10 @@ export async function prepareAt(
     db.query(`prepare transaction ${quoteText(gid)}`),
   ])
   const failure = results.find((result) => result.status === 'rejected')
-  return failure && refusalOf(failure.reason)
+  return failure && refusalOf(failure.reason, hasOnlyClaims)
 }
 
-function refusalOf(error: unknown): MixedRefusal {
+function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (!(error instanceof pg.DatabaseError)) throw error
   const { code = '', message, hint, schema, table, constraint } = error
   // The fence's refusals are codes such as RANGE_FROZEN. 53200 means that all max_prepared_transactions are in use.
@@ -60,6 +66,8 @@ function refusalOf(error: unknown): MixedRefusal {
       code: '40001',
       message: 'meridian: another transaction holds a lock on the global rows of this transaction',
       hint: 'Run the transaction again.',
+      // The writer of a unique value should learn whether the other transaction has taken it, so the proxy tries again.
+      schema: hasOnlyClaims ? MIXED.homeIsMoving : undefined,
     }
   if (code === UNDEFINED_FUNCTION && error.where === undefined)
     return {
@@ -71,11 +79,15 @@ function refusalOf(error: unknown): MixedRefusal {
   return { code, message, hint, schema, table, constraint }
 }
 
-/** Ends the prepared transaction. After a commit, it waits until the origin and all reachable regions have the rows. */
+/**
+ * Ends the prepared transaction. After a commit, it waits until the origin and all reachable regions have the rows. No
+ * application reads claims, so only the origin needs those, and a delay causes no warning.
+ */
 export async function finishAt(
   db: Database,
   { gid, request, origin }: Readonly<Record<'gid' | 'request' | 'origin', string>>,
   decision: Decision,
+  hasOnlyClaims: boolean,
 ): Promise<Exclude<MixedOutcome, 'lost'>> {
   if (decision === 'rollback') return endPrepared(db, gid, decision).then(() => 'aborted')
   const [hasLease, , hasCommitted, , isReplicated] = await Promise.all([
@@ -83,10 +95,10 @@ export async function finishAt(
     endPrepared(db, gid, decision),
     value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request]),
     db.query('select meridian.ask_readers()'),
-    value<boolean>(db, 'select meridian.await_readers($1) and meridian.await_readers()', [origin]),
+    value<boolean>(db, hasOnlyClaims ? AWAIT_ORIGIN : AWAIT_ALL, [origin]),
   ])
   if (hasCommitted !== true) return 'aborted'
   // No trigger fences COMMIT PREPARED. Another region may have taken the global rows over without these.
   if (hasLease !== true) return 'unsure'
-  return isReplicated === true ? 'replicated' : 'committed'
+  return hasOnlyClaims || isReplicated === true ? 'replicated' : 'committed'
 }

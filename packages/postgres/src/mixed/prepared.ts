@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { codeOf } from '@meridian/topology'
+import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { quoteText } from '../db/quoting.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
@@ -18,9 +19,17 @@ export interface Gid {
   readonly tenant: string | null
 }
 
+const prefixOf = (origin: string, request: string): string => `${GID_PREFIX}${origin}/${request}/`
+
+/** Returns the identifier under which an earlier attempt has prepared the request in this database. */
+export function findPrepared(db: Database, origin: string, request: string): Promise<string | undefined> {
+  const sql = 'select gid from pg_prepared_xacts where database = current_database() and starts_with(gid, $1)'
+  return value(db, sql, [prefixOf(origin, request)])
+}
+
 /** Returns an identifier that no other attempt has. */
 export function newGid({ origin, request, tenant }: Gid): string {
-  const head = `${GID_PREFIX}${origin}/${request}/${randomBytes(4).toString('hex')}`
+  const head = `${prefixOf(origin, request)}${randomBytes(4).toString('hex')}`
   const whole = tenant === null ? head : `${head}/${encodeURIComponent(tenant)}`
   return whole.length > GID_LENGTH_MAX ? head : whole
 }

@@ -4,7 +4,7 @@ import type { Database } from '../db/connection.ts'
 import { homeTenant, keySql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
 import { durably } from '../stored/durably.ts'
-import { runningLock } from '../stored/mixed/protocol.ts'
+import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, runningLock } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import { DROPPED, tableFacts } from '../streams/lost/changes.ts'
 import type { Change, TableFacts } from '../streams/lost/changes.ts'
@@ -18,6 +18,7 @@ export interface Request {
   /** The JSON that `meridian.prepare_mixed` takes. */
   readonly document: string
   readonly tenant: string | null
+  readonly hasOnlyClaims: boolean
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
   readonly refusal: MixedRefusal | null
@@ -37,7 +38,7 @@ export async function readRequest(db: Database, id: string): Promise<Request | u
   const [request] = await rows<Request>(
     db,
     `select (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
-       refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
+       ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
      from meridian.mixed_request where id = $1 and outcome is null`,
     [id],
   )
@@ -71,9 +72,13 @@ export async function awaitDecision(db: Database, id: string, gid: string): Prom
 export function storeOutcome(db: Database, type: KeyType, id: string, outcome: MixedOutcome): Promise<void> {
   return durably(db, async () => {
     if (outcome === 'lost') await listAsLost(db, type, id)
-    const sql =
-      'update meridian.mixed_request set outcome = $2, document = null, at_ms = meridian.now_ms() where id = $1'
-    await db.query(`${sql} and outcome is null`, [id, outcome])
+    // The claims stay, because a failover of the home may lose them: see `claims/lost-claims.ts`.
+    await db.query(
+      `update meridian.mixed_request set outcome = $2, at_ms = meridian.now_ms(),
+         document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}))
+       where id = $1 and outcome is null`,
+      [id, outcome],
+    )
   })
 }
 

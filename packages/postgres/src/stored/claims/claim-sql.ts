@@ -4,8 +4,11 @@ import { quoteText } from '../../db/quoting.ts'
 import { exactly } from '../fence/admit-sql.ts'
 import { IS_RUNNING } from '../fence/forced-sql.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
-import { IS_TENTATIVE } from '../mixed/protocol.ts'
+import { IS_RELAYED, IS_TENTATIVE } from '../mixed/protocol.ts'
+import { CLAIM_DOUBT_SQL } from './doubts.ts'
 import { CLAIMED_INDEX_SQL, SAME_TEXT } from './index-sql.ts'
+import { SYNCHRONOUS_CLAIMS_SQL } from './synchronous.ts'
+import { claimWriteSql } from './write-sql.ts'
 
 // Keeps a unique value unique in all regions. Example: tenant 7 in us-east and tenant 8 in eu-west both insert the slug
 // `summit`. Each local index accepts it, and neither region can then apply the other's row. So a trigger also writes a claim:
@@ -19,11 +22,7 @@ import { CLAIMED_INDEX_SQL, SAME_TEXT } from './index-sql.ts'
 export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`
 
 /** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
-const TENTATIVE_MAX = 500
-
-/** SQL: this transaction decides about the tenant's claims. One that writes global rows away from the home decides about theirs. */
-const decidesSql = (tenant: string): string =>
-  `(meridian.claims_for(${tenant}) or ${tenant} is null and (${IS_TENTATIVE}) is true)`
+const PENDING_MAX = 500
 
 /** The table of claims, and the trigger function that maintains it. The script is idempotent. */
 export const claimSql = (type: KeyType): string => `
@@ -37,7 +36,7 @@ create table if not exists meridian.claim (
 );
 -- The tables that were written without their claims, or 0 for any table. It has no key, so writers never block each other.
 create unlogged table if not exists meridian.unclaimed_write (relation oid not null) with (vacuum_truncate = false);
-${CLAIMED_INDEX_SQL}
+${CLAIMED_INDEX_SQL}${SYNCHRONOUS_CLAIMS_SQL}${CLAIM_DOUBT_SQL}
 create or replace function meridian.note_unclaimed(part oid) returns void language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare
   entry text := concat(' ', part, ';');
@@ -74,44 +73,50 @@ begin
     hint = 'A row in another region has this value. ON CONFLICT does not see that row.';
 end $$;
 
--- Whether this transaction can write one more claim for the tenant.
+-- Whether this transaction can send one more claim to the home. The answer must not depend on where the home is, or on its
+-- state: a write that cannot claim is accepted without its claim.
 create or replace function meridian.can_claim(tenant ${type}) returns boolean language plpgsql as $$
 declare
   written integer := coalesce(nullif(current_setting('meridian.claims', true), ''), '0');
 begin
-  if tenant is null or meridian.claims_for(null) then return true; end if;
-  if written >= ${TENTATIVE_MAX} or not meridian.stays_for_tenant('meridian.claim') then return false; end if;
+  if tenant is null then return true; end if;
+  if written >= ${PENDING_MAX} or (${IS_RELAYED}) is not true or meridian.mixed_obstacle('meridian.claim') is not null then return false; end if;
   perform set_config('meridian.claims', (written + 1)::text, true);
   return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ${IS_RUNNING});
 end $$;
-
+${claimWriteSql(type)}
 -- Gives the claim of one value to the tenant that has the value now, or deletes it. It reads the table, because nested triggers
 -- and deferrable constraints can report the changes of a value out of order. "image" is a row of "writer" with that value.
 create or replace function meridian.settle_claim(i meridian.claimed_index, value text, writer ${type}, image anyelement) returns void language plpgsql as $$
 declare
   hashed uuid := meridian.claim_hash(${HASH_KEY}, i.name, value);
+  is_tentative boolean := (${IS_TENTATIVE}) is true;
+  -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
+  is_home boolean := not is_tentative and meridian.claims_for(null);
+  can_claim boolean;
   holder ${type};
   is_held boolean;
 begin
-  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back.
-  if not ${decidesSql('writer')} then return; end if;
-  execute format($sql$select tenant, true from (%s offset 0) h where ${decidesSql(`tenant::${type}`)}
+  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
+  -- does not count as another region's, because it may open again before the commit.
+  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
+  execute format($sql$select tenant, true from (%s offset 0) h
+      where tenant::${type} is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::${type})
       order by tenant::${type} is distinct from $2 limit 1$sql$, i.holders_sql)
-    into holder, is_held using image, writer;
-  if hashed is null or not meridian.can_claim(writer) then
+    into holder, is_held using image, writer, is_tentative;
+  is_held := is_held is true;
+  can_claim := is_home or meridian.can_claim(writer);
+  if can_claim and hashed is not null then
+    if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
+    if is_held then perform meridian.refuse_duplicate(i.name); end if;
+  elsif can_claim and is_held and i.is_filled then
+    perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
+  else
     perform meridian.refuse_duplicate(i.name) from meridian.claim
       where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
-    perform meridian.note_unclaimed(i.relation);
-  elsif is_held then
-    -- Between tenants of this database, the application's own index decides.
-    insert into meridian.claim as c values (i.name, hashed, holder) on conflict (index_name, hash)
-      do update set tenant = excluded.tenant, stamp = excluded.stamp where ${decidesSql('c.tenant')};
-    if not found then perform meridian.refuse_duplicate(i.name); end if;
-  else
-    delete from meridian.claim where index_name = i.name and hash = hashed and ${decidesSql('tenant')};
-    -- The claim may still be on its way from the home.
-    if not found then perform meridian.note_unclaimed(i.relation); end if;
   end if;
+  -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
+  perform meridian.note_unclaimed(i.relation);
 end $$;
 
 -- Inserts a claim that a transaction has written away from the home.

@@ -53,6 +53,13 @@ create unlogged table if not exists meridian.mixed_count (
 -- counts.
 create unlogged table if not exists meridian.mixed_since (single boolean primary key default true check (single), since_ms bigint not null);
 
+-- Refuses a write that the home will take in a moment. A proxy holds the transaction, and replays it.
+create or replace function meridian.refuse_for_now(code text, detail text) returns void language plpgsql as $$
+begin
+  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail, schema = '${MIXED.homeIsMoving}',
+    hint = 'Run the transaction again. If that fails too, see: meridian status';
+end $$;
+
 -- Raises the error for a refused tenant. If the transaction has written no other tenant, it could run at the owner of this
 -- one, and the error field "column" names the tenant. Otherwise the field "datatype" does. If it could run there
 -- although it has written global rows, the field "constraint" has the value of meridian.replay_value.
@@ -68,6 +75,11 @@ begin
     replay := meridian.replay_value();
   end if;
   if ${IS_TENTATIVE} then relation := ''; end if;
+  -- This database is the home, or was until a moment ago, and the transaction has to stay here for its tenant.
+  if tenant = ${quoteText(homeTenant(type))} and (has_written or current_setting('${MIXED.replayed}', true) <> '')
+      and (meridian.owns(null) or relation <> '' and meridian.transaction_obstacle() is null) then
+    perform meridian.refuse_for_now(code, detail);
+  end if;
   if replay is not null then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
       hint = ${hintSql('code')};
@@ -82,9 +94,6 @@ begin
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
-  elsif has_written and code = 'RANGE_FROZEN' and tenant = ${quoteText(homeTenant(type))} then
-    raise exception using errcode = '40001', message = 'meridian: RANGE_FROZEN', detail = detail, schema = '${MIXED.homeIsMoving}',
-      hint = ${hintSql('code')};
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
@@ -168,5 +177,5 @@ begin
   raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
     hint = 'Do that in a transaction of its own.';
 end $$;
-grant execute on function meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
+grant execute on function meridian.refuse_for_now, meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
 `

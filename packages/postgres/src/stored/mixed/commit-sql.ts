@@ -1,7 +1,17 @@
 import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
-import { FIXED_SETTINGS, MIXED, MIXED_CHANNEL, runningLock, TENTATIVE, VOTE_MS_MAX } from './protocol.ts'
+import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous.ts'
+import {
+  CLAIM_CHANGES,
+  FIXED_SETTINGS,
+  HAS_ONLY_CLAIMS,
+  MIXED,
+  MIXED_CHANNEL,
+  runningLock,
+  TENTATIVE,
+  VOTE_MS_MAX,
+} from './protocol.ts'
 
 // The two-phase commit of a mixed transaction, as far as it runs inside the databases. `protocol.ts` has its steps.
 
@@ -37,6 +47,8 @@ create table if not exists meridian.mixed_request (
 create table if not exists meridian.mixed_decision (id uuid primary key, tenant text);
 -- The mixed transactions of other databases whose global rows have committed here. The origin's agent deletes the row.
 create table if not exists meridian.mixed_receipt (id uuid primary key);
+-- No request that the agent has deleted, and that a home had prepared, ended after this time.
+create sequence if not exists meridian.mixed_forgotten;
 -- Rises after each vote.
 create unlogged sequence if not exists meridian.mixed_votes;
 -- An insert schedules at_commit_turn. No row is ever committed.
@@ -122,12 +134,13 @@ declare
   id uuid := gen_random_uuid();
   tenant text := ${firstTenantSql(type)};
   changes jsonb := meridian.net_changes();
+  claims jsonb := meridian.take_pending_claims();
   body bytea;
   request bytea;
 begin
   delete from meridian.tentative_image;
   perform set_config('${TENTATIVE}', 'withdrawn', true);
-  if changes = '[]' then return; end if;
+  if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
     raise exception using errcode = '0A000', hint = 'End it with COMMIT, or move the tenant to the home.',
@@ -140,7 +153,7 @@ begin
     if found then perform meridian.admit(tenant::${type}); end if;
   end if;
   body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
-    'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+    'changes', changes || claims, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
   if length(body) > ${MIXED.bytesMax} then
     raise exception using errcode = '0A000', hint = '${SPLIT}',
       message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
@@ -198,7 +211,7 @@ end $$;
 -- home waits for its end, and so does the list of lost transactions after a takeover.
 create or replace function meridian.prepare_mixed(id uuid, document jsonb) returns void language plpgsql ${FIXED_SETTINGS} as $$
 declare
-  obstacle text := meridian.mixed_obstacle(null);
+  obstacle text := meridian.mixed_obstacle(case when ${HAS_ONLY_CLAIMS} then to_regclass('meridian.claim') end);
   removed jsonb := meridian.removed_keys(document -> 'changes');
   query text;
   is_there boolean;
@@ -212,7 +225,11 @@ begin
   end if;
   perform meridian.admit(${quoteText(homeTenant(type))}::${type});
   insert into meridian.mixed_receipt values (id);
+  if ${HAS_SYNCHRONOUS} then set local lock_timeout = '${SYNCHRONOUS_LOCK_TIMEOUT}'; end if;
   perform meridian.apply_changes(document -> 'changes', false);
+  if jsonb_path_exists(document, ${CLAIM_CHANGES}) then perform meridian.check_claim_doubts(); end if;
+  -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
+  perform meridian.durable();
   for query in select jsonb_array_elements_text(document -> 'parents') loop
     execute query into is_there;
     if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;

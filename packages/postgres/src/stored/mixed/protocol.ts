@@ -31,7 +31,7 @@ export const MIXED = {
    * table name a table of the application that has changed, if there is one.
    */
   notice: 'MD003',
-  /** The schema name in an error 40001 whose cause is a move of the home. */
+  /** The schema name in an error 40001 that lasts only a moment, as during a move of the home. The proxy waits, and replays. */
   homeIsMoving: 'meridian home',
   /** The limit for the changed global rows of one transaction, as JSON. A request is twice as long, because it is in hex. */
   bytesMax: 4 * 1024 * 1024,
@@ -67,6 +67,11 @@ export const IS_RELAYED = `current_setting('${MIXED.relayed}', true) = 'on'`
 
 /** The trigger that records tentative writes. By its name it fires after `meridian_write`, which makes a write tentative. */
 export const RECORD_TRIGGER = 'meridian_written'
+
+/** A JSON path from the document of a request to those of its changes that are claims of unique values. */
+export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table == "claim")'`
+/** SQL: the document of a request changes nothing but claims. */
+export const HAS_ONLY_CLAIMS = `jsonb_path_query_array(document, ${CLAIM_CHANGES}) = document -> 'changes'`
 
 /** How the identifiers of Meridian's prepared transactions begin. */
 export const GID_PREFIX = 'meridian/'

@@ -1,0 +1,189 @@
+import { InterruptibleSleep } from '@meridian/loop'
+import { MeridianError, messageOf, spanOfTenant } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
+import { askPeer } from '../assumptions/ask-peer.ts'
+import { rows, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { common, minus, union } from '../db/key-sets.ts'
+import { rangesCondition } from '../db/keys.ts'
+import { quoteName } from '../db/quoting.ts'
+import type { MixedParts } from '../mixed/coordinator.ts'
+import { HASH_KEY } from '../stored/claims/claim-sql.ts'
+import { readClaimDoubts } from '../stored/claims/doubts.ts'
+import type { ClaimDoubt } from '../stored/claims/doubts.ts'
+import { CLAIM_CHANGES } from '../stored/mixed/protocol.ts'
+import type { Peer } from '../stored/peers.ts'
+import { isBefore, positionOf } from '../stored/state-queries.ts'
+import type { DatabaseState, FilledCopy, Position } from '../stored/state.ts'
+import { atHome } from '../streams/home/home-copy.ts'
+
+// Brings back the claims that a failover of the home has lost, while their rows survive in other databases. The home accepts no
+// new claim meanwhile (`stored/claims/doubts.ts`), so this avoids reading whole tables where it can:
+//
+// - A database that has claimed a value from afar still has the request of that commit.
+// - Only a database that may have rows without such a request is asked for the hashes of these rows.
+//
+// A claim too many is harmless. The owner of its tenant deletes it in its next repair.
+
+const RETRY_MS = 100
+const REPORT_AFTER_MS = 5_000
+const PEER_MS_MAX = 30_000
+const LOGIN_MS_MAX = 3_000
+const BATCH = 5_000
+/** More than the clocks of two databases may differ. */
+const CLOCK_MARGIN_MS = 2_000
+
+/** The claims that the retained requests of a database have written last. */
+const REQUESTED = `select claim from (
+    select distinct on (key ->> 'index_name', key ->> 'hash') change -> 'new' as claim
+    from meridian.mixed_request, jsonb_path_query(document, ${CLAIM_CHANGES}) change,
+      coalesce(nullif(change -> 'new', 'null'), change -> 'old') key
+    where vote = 'yes' and outcome is distinct from 'aborted' order by key ->> 'index_name', key ->> 'hash', at_ms desc) latest
+  where claim <> 'null'`
+/** Whether a database has deleted a request that ended after $1. An agent of 0.7.0 deletes its claims at once. */
+const HAS_FORGOTTEN = `select pg_sequence_last_value(to_regclass('meridian.mixed_forgotten')) > $1
+  or exists (select from meridian.mixed_request where vote = 'yes' and document is null and at_ms > $1)`
+const INDEXES = `select name, relation::text, tenant_column as column, value_sql as sql
+  from meridian.claimed_index join meridian.listed_table using (relation)`
+const INSERT = `insert into meridian.claim (index_name, hash, tenant)
+  select index_name, hash, tenant from jsonb_populate_recordset(null::meridian.claim, $1) on conflict do nothing`
+
+type ClaimedIndex = Readonly<Record<'name' | 'relation' | 'column' | 'sql', string>>
+
+/** The agent's job that ends the doubts of the home about its claims. */
+export class LostClaims {
+  readonly #parts: MixedParts
+  readonly #sleep: InterruptibleSleep
+  #failure: { readonly why: string; readonly sinceMs: number } | undefined
+
+  constructor(parts: MixedParts) {
+    this.#parts = parts
+    this.#sleep = new InterruptibleSleep(parts.clock)
+    parts.session.onNews(() => this.#sleep.interrupt())
+  }
+
+  get note(): string | undefined {
+    const { why, sinceMs = Infinity } = this.#failure ?? {}
+    if (this.#parts.clock.nowMs() - sinceMs < REPORT_AFTER_MS) return undefined
+    return `the home accepts no new unique values until it has fetched the claims that a failover may have lost: ${why}`
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { session, clock } = this.#parts
+    for (;;) {
+      try {
+        for (const doubt of await session.forSteps.use(readClaimDoubts)) {
+          this.#failure ??= { why: 'it reads the tables of other regions', sinceMs: clock.nowMs() }
+          await this.#end(doubt, signal)
+        }
+        this.#failure = undefined
+      } catch (error) {
+        signal.throwIfAborted()
+        this.#failure &&= { ...this.#failure, why: messageOf(error) }
+        await clock.sleep(RETRY_MS, signal)
+        continue
+      }
+      await this.#sleep.wait(Infinity, signal)
+    }
+  }
+
+  async #end(doubt: ClaimDoubt, signal: AbortSignal): Promise<void> {
+    const { self, session, peers, log } = this.#parts
+    const local = await session.observe()
+    // The doubt is recorded just before the ownership. It is obsolete once another database is the home.
+    const state = atHome(local, local.copies)?.state
+    if (state !== 'leading' && state !== 'following') throw new MeridianError('UNAVAILABLE', 'it is not the home yet')
+    if (state === 'leading') {
+      const answers = await Promise.all([...peers].map(([node, peer]) => this.#answers(node, peer, doubt, signal)))
+      const asked = [...peers].filter((_, at) => answers[at])
+      const results = await Promise.allSettled([
+        session.forSteps.use((db) => this.#fetchFrom(self, db, doubt)),
+        ...asked.map(([node, { address, silence }]) =>
+          askPeer(address, (db) => this.#fetchFrom(node, db, doubt), PEER_MS_MAX, AbortSignal.any([signal, silence])),
+        ),
+      ])
+      const claims = results.reduce((sum, result) => {
+        if (result.status === 'rejected') throw result.reason
+        return sum + result.value
+      }, 0)
+      log.info({ claims, databases: results.length }, 'the home has fetched the claims that it lacked')
+    }
+    await session.forSteps.use((db) => db.query('delete from meridian.claim_doubt where id = $1', [doubt.id]))
+  }
+
+  /** Whether to ask a database. One failed poll does not prove that it is down, unless it has just been taken over. */
+  async #answers(node: string, peer: Peer, { sinceMs, takenAt }: ClaimDoubt, signal: AbortSignal): Promise<boolean> {
+    if (typeof peer.state !== 'string') return true
+    if (sinceMs === null || node === takenAt?.node) return false
+    peer.wake()
+    return await askPeer(peer.address, () => Promise.resolve(true), LOGIN_MS_MAX, signal).catch(() => false)
+  }
+
+  /** Inserts the claims that the database of `node` knows of, and the home lacks. Returns their number. */
+  async #fetchFrom(node: string, db: Database, doubt: ClaimDoubt): Promise<number> {
+    const home = this.#parts.session.forSteps
+    let inserted = 0
+    const insert = async (found: readonly { claim: unknown }[]): Promise<void> => {
+      const claims = JSON.stringify(found.map(({ claim }) => claim))
+      if (found.length > 0) inserted += (await home.use((own) => own.query(INSERT, [claims]))).rowCount ?? 0
+    }
+    let hasForgotten = false
+    if (doubt.sinceMs !== null) {
+      await insert(await rows(db, REQUESTED))
+      hasForgotten = (await value<boolean>(db, HAS_FORGOTTEN, [doubt.sinceMs - CLOCK_MARGIN_MS])) === true
+    }
+    const keysToRead = (): KeyRange[] => this.#keysToRead(node, doubt, hasForgotten)
+    const keys = keysToRead()
+    const hashKey = await home.use((own) => value<string>(own, `select ${HASH_KEY}`))
+    for (const index of keys.length > 0 && hashKey !== undefined ? await rows<ClaimedIndex>(db, INDEXES) : []) {
+      const condition = rangesCondition(this.#parts.session.state.keyType, index.column, keys)
+      await db.query(
+        `begin; set local intervalstyle = postgres; set local idle_in_transaction_session_timeout = ${PEER_MS_MAX}`,
+      )
+      await db.query(
+        `declare claims cursor for
+         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash($2, $1, value), 'tenant', tenant::text) as claim
+         from (select ${index.sql}, ${quoteName(index.column)} from ${index.relation} where ${condition} offset 0) v (value, tenant)
+         where value is not null and tenant is not null`,
+        [index.name, hashKey],
+      )
+      // The other ranges of the former home are taken over at about the same time, which can make their rows irrelevant.
+      while (keysToRead().length > 0) {
+        const batch = await rows<{ claim: unknown }>(db, `fetch ${BATCH} from claims`)
+        await insert(batch)
+        if (batch.length < BATCH) break
+      }
+      await db.query('commit')
+    }
+    // The agent there then deletes the claims whose rows are gone.
+    await db.query('select meridian.note_unclaimed(0)')
+    return inserted
+  }
+
+  /** The keys whose rows in the database of `node` may lack a claim, although no request of that database has it. */
+  #keysToRead(node: string, { tenant, takenAt }: ClaimDoubt, hasForgotten: boolean): KeyRange[] {
+    const { self, session, peers } = this.#parts
+    const state = node === self ? session.state : peers.get(node)?.state
+    if (typeof state !== 'object') throw new MeridianError('UNAVAILABLE', `the state of ${node} is not known yet`)
+    const copies = state.copies.filter((copy) => copy.state !== 'void')
+    const owned = (some: DatabaseState): KeyRange[] => union(some.copies.filter((copy) => copy.state === 'leading'))
+    if (tenant !== null) return common([spanOfTenant(state.keyType, tenant)], owned(state))
+
+    // The home has the claims of the former home's rows up to `takenAt`. It cannot see the requests of a silent database.
+    // All ranges of a database share its marks, so their generations do not matter.
+    const mayBeUnclaimed = (at: Position | undefined): boolean =>
+      at !== undefined &&
+      (at.node === takenAt?.node
+        ? isBefore(takenAt, { ...at, generation: takenAt.generation })
+        : at.barrier === undefined && typeof peers.get(at.node)?.state === 'string')
+    const isSuspect = (copy: FilledCopy): boolean =>
+      copy.state === 'leading' &&
+      (hasForgotten || node === takenAt?.node || Object.values(copy.history).some(mayBeUnclaimed))
+    // A standby may yet take over. While it follows the former home, it has rows beyond its last mark.
+    const maySurvive = (copy: FilledCopy): boolean =>
+      copy.state !== 'leading' &&
+      ((copy.state === 'following' && copy.source === takenAt?.node && node !== self) ||
+        mayBeUnclaimed(positionOf(state, copy)))
+    return union([...copies.filter(isSuspect), ...minus(copies.filter(maySurvive), owned(session.state))])
+  }
+}
