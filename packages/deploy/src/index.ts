@@ -131,7 +131,7 @@ export { poolSizeComplaints, siteName } from './sites.ts'
 /** @internal */
 export { pairKey } from './wan/wan-matrix.ts'
 /** @internal */
-export { dismissSpare, isSpare, waitForPromotion } from './spare.ts'
+export { dismissSpare, installedProgram, isSpare, waitForPromotion } from './spare.ts'
 /** @internal */
 export { respawnAfterCrash } from './respawn.ts'
 /** @internal */

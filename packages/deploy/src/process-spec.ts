@@ -34,7 +34,7 @@ export interface ProcessSpec {
   readonly onExit?: ExitPolicy
   /** Exit codes after which a restart is useless, because the process would end the same way. Default: none. */
   readonly finalExits?: readonly number[]
-  /** A loaded spare replaces it after a crash. The program must call `waitForPromotion`. Default: no. */
+  /** A loaded spare replaces it when it exits. The program must call `waitForPromotion`. Default: no. */
   readonly hasSpare?: boolean
 }
 

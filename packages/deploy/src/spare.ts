@@ -3,6 +3,7 @@
 // loaded the same program, and waits for a line on its standard input. Until then it has no port, connection or lease, so
 // the cluster sees nothing but a quick restart.
 import type { ChildProcess } from 'node:child_process'
+import { statSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -104,9 +105,15 @@ export async function waitForPromotion(id: string, dataDir: string, signal: Abor
 export const loadedSpare = (dataDir: string): Promise<number | undefined> =>
   processNamedIn(spareFile(dataDir)).catch(() => undefined)
 
+/** Returns a text that changes when another release of this program, or of Node, is installed in its place. */
+export function installedProgram(): string {
+  const files = [process.execPath, process.argv[1] ?? ''].map((file) => statSync(file, { throwIfNoEntry: false }))
+  return files.map((file) => `${file?.ino} ${file?.ctimeMs}`).join()
+}
+
 /**
- * Ends the spare before a planned stop, because a restart is meant to load the program that is installed now. A supervisor
- * that has adopted the process gets no exit code, and would take the stop for a crash.
+ * Ends the spare before a planned stop, because a restart is meant to load the program that is installed now. Otherwise the
+ * supervisor puts the spare in the place of the stopped process, as after a crash.
  */
 export async function dismissSpare(dataDir: string): Promise<void> {
   const pid = await loadedSpare(dataDir)

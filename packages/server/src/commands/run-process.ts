@@ -1,6 +1,14 @@
 import { flushCompileCache } from 'node:module'
 import nodeTls from 'node:tls'
-import { dismissSpare, isSpare, loadProcessConfig, privateFolder, tlsFolder, waitForPromotion } from '@meridian/deploy'
+import {
+  dismissSpare,
+  installedProgram,
+  isSpare,
+  loadProcessConfig,
+  privateFolder,
+  tlsFolder,
+  waitForPromotion,
+} from '@meridian/deploy'
 import type { ProcessConfig } from '@meridian/deploy'
 import { aborted, isDiskFull, systemClock } from '@meridian/loop'
 import type { Logger, TlsIdentity } from '@meridian/loop'
@@ -55,6 +63,7 @@ export async function runProcess<Place extends { readonly id: string }>(
 ): Promise<void> {
   // Node writes it only at an orderly exit. The processes that start next need the same modules.
   flushCompileCache()
+  const program = installedProgram()
   if (isSpare() && options.data !== undefined) {
     // The first use of the parser is slow. The file is read again below, because it may change while the spare waits.
     await loadProcessConfig(options.config)
@@ -109,7 +118,8 @@ export async function runProcess<Place extends { readonly id: string }>(
   })
   await aborted(AbortSignal.any([signal, failed.signal, asked.signal]))
   log.info({}, 'draining')
-  if (isStopPlanned()) await dismissSpare(dataDir)
+  // Commits with global rows wait for an agent, so its spare takes over, unless the stop is meant to load another release.
+  if (isStopPlanned() && (kind !== 'agent' || installedProgram() !== program)) await dismissSpare(dataDir)
   // Closing may hang after a failure. The process must end anyway, so that the supervisor can restart it.
   const overdue = failed.signal.aborted ? setTimeout(() => process.exit(1), FAILED_DRAIN_MS_MAX) : undefined
   await running[Symbol.asyncDispose]()
