@@ -6,6 +6,7 @@ import { SequenceWatch } from '../assumptions/sequences.ts'
 import { UncopyableRowWatch } from '../assumptions/uncopyable-rows.ts'
 import { AssumptionWatch } from '../assumptions/watch.ts'
 import { ClaimKeeper } from '../claims/claim-keeper.ts'
+import { LostClaims } from '../claims/lost-claims.ts'
 import { NewTenants } from '../global/new-tenants.ts'
 import { Sweeper } from '../global/sweeper.ts'
 import { Coordinator } from '../mixed/coordinator.ts'
@@ -95,9 +96,14 @@ const mixedTransactions: Open = ({ session, reconciler: { peers } }, { config: {
 }
 
 /** Keeps unique values unique in all regions. */
-const claims: Open = ({ session, reconciler: { peers } }, { config: { clock, log } }) => {
-  const keeper = new ClaimKeeper({ session, peers, clock, log })
-  return { watches: [keeper.watch], breaches: () => keeper.notes }
+const claims: Open = ({ session, reconciler: { peers } }, { config: { nodeId: self, clock, log } }) => {
+  const parts = { self, session, peers, clock, log }
+  const [keeper, lost] = [new ClaimKeeper(parts), new LostClaims(parts)]
+  return {
+    loops: [(signal) => lost.run(signal)],
+    watches: [keeper.watch],
+    breaches: () => [...keeper.notes, lost.note],
+  }
 }
 
 /** Detects manual changes to tables, triggers, sequences and other objects, and repairs those that it can. */

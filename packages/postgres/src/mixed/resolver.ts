@@ -3,6 +3,7 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
+import { doubtClaimsOf } from '../stored/claims/doubts.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { MixedParts } from './coordinator.ts'
 import { endPrepared, parseGid } from './prepared.ts'
@@ -71,17 +72,19 @@ export class Resolver {
   async #resolve(gid: string): Promise<string | undefined> {
     const { self, session, log } = this.#parts
     const { origin, request, tenant } = parseGid(gid)
+    let isTakenOver = false
     const decision = await resolve({
       askOrigin: () =>
         this.#ask<Decision>(origin, 'select meridian.decision_for($1, $2)', [request, gid]).then(
           (answer) => answer ?? 'running',
           () => 'unreachable',
         ),
-      hasOriginLostTenant: async () => tenant !== null && (await this.#isOpenOutside(origin, tenant)),
+      hasOriginLostTenant: async () => (isTakenOver = tenant !== null && (await this.#isOpenOutside(origin, tenant))),
     })
     if (decision === undefined)
       return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
     const end = async (db: Database): Promise<void> => {
+      if (isTakenOver && tenant !== null) await doubtClaimsOf(db, tenant)
       await db.query('set synchronous_commit = on')
       await endPrepared(db, gid, decision)
       await db.query('set synchronous_commit = local')

@@ -2,15 +2,18 @@ import { token } from '@meridian/topology'
 import type { KeyRange, ShardId } from '@meridian/topology'
 import { transaction } from '../../db/connection.ts'
 import { holds, keysOf, overlapping } from '../../db/key-sets.ts'
+import { assertNoClaimDoubts, doubtClaimsAfter } from '../../stored/claims/doubts.ts'
 import { durably } from '../../stored/durably.ts'
 import { freezeShards, openShards, readFenceRows, removeShards } from '../../stored/fence/fence.ts'
+import { hasHome } from '../../stored/home-keys.ts'
 import { awaitMixedCommits } from '../../stored/mixed/unfinished.ts'
 import { newId } from '../../stored/names.ts'
 import { observe } from '../../stored/observe.ts'
 import { newPauseBarrier } from '../../stored/pause.ts'
 import { isOwnership, ownMark } from '../../stored/state-queries.ts'
-import type { Ownership } from '../../stored/state.ts'
+import type { Ownership, StillCopy } from '../../stored/state.ts'
 import { withHomeLsns } from '../home/applied-lsn.ts'
+import { atHome } from '../home/home-copy.ts'
 import { homeProgressOf } from '../home/home-progress.ts'
 import { passIds } from '../ids/pass-ids.ts'
 import { noteTaken } from '../lost/taken-keys.ts'
@@ -82,6 +85,8 @@ export async function lead(
     context,
     changing.flatMap(({ parts }) => parts.flatMap((part) => (isOwnership(part) ? [] : [part.position]))),
   )
+  const home = changing.flatMap(({ parts }) => atHome<Ownership | StillCopy>(local, parts) ?? [])[0]
+  if (home !== undefined) await doubtClaimsAfter(db, home.position, isOwnership(home))
   if (changing.length > 0 || resumes)
     await announce(
       context,
@@ -127,6 +132,7 @@ async function drain(
 }
 
 export async function freeze(context: StepContext, steps: readonly ActionOf<'freeze-fence'>[]): Promise<void> {
+  if (steps.some(({ assignment }) => hasHome(context.local.keyType, assignment))) await assertNoClaimDoubts(context.db)
   await drain(
     context,
     fenceRowsOver(

@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { FINISHING, interceptQueries, STEPS } from '../../support/postgres-mixed.ts'
+import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { nodeOf, sharedServers } from '../../support/postgres-regions.ts'
+import type { RegionsOptions, Site } from '../../support/postgres-regions.ts'
+
+// Tenant 57 is in `eu`. The home and all other tenants begin in `us`.
+
+const DUPLICATE = { code: '23505', constraint: 'one_slug' }
+/** The query of the agents' regular repair, which would sooner or later claim every value. */
+const REPAIR = /declare differences/
+const take = (tenant: number, slug: string) => `insert into events values (${tenant}, '${slug}')`
+const claimants = async (site: Site) =>
+  (await site.sql(`select tenant::int from meridian.claim where index_name = 'one_slug' order by 1`)).map(
+    ({ tenant }) => tenant,
+  )
+
+let databases = 0
+
+async function start(stack: AsyncDisposableStack, { servers, ...options }: Pick<RegionsOptions, 'servers' | 'agent'>) {
+  const schema = `${SCHEMA}; create table events (tenant bigint, slug text constraint one_slug unique, primary key (tenant, slug))`
+  const tables = ['accounts', 'members', 'events']
+  const started = await startReading(stack, servers, { ...options, database: `claims_${++databases}`, schema, tables })
+  const { until, command, sites, settled } = started.regions
+  await until('the move', () => command('tenant move shop/57 --to eu'), MOVE_ABORTED)
+  const claims = `postgres claims ${sites.map(({ database }) => database.url()).join(' ')}`
+  await command(`${claims} --on`)
+  await until(
+    'the claims are filled',
+    async () => (await command(claims)).match(/one_slug is claimed/g)?.length === sites.length,
+  )
+  await settled()
+  return { ...started, faults: interceptQueries(stack), eu: await (await started.startProxy('eu')).connect('shop/57') }
+}
+
+describe('a takeover', () => {
+  const servers = sharedServers(3)
+
+  it.each(['its requests', 'its rows'])(
+    'of the home gets a lost claim back from %s, and waits for that',
+    async (source) => {
+      await using stack = new AsyncDisposableStack()
+      const { regions, startProxy, faults, eu } = await start(stack, { servers })
+      const { until, command } = regions
+      const [, , ap] = regions.sites
+      await until('the restriction', () => command('tenant restrict shop/57 --to eu --force'), MOVE_ABORTED)
+      await until(
+        'the copy is deleted',
+        async () => (await ap.sql('select from accounts where tenant = 57')).length === 0,
+      )
+      regions.cutStreams('ap', true)
+      await eu.query(take(57, 'summit'))
+      if (source === 'its rows')
+        await regions.eu.sql(
+          `delete from meridian.mixed_request; select setval('meridian.mixed_forgotten', meridian.now_ms())`,
+        )
+      regions.cutOff('us', true)
+      regions.cutStreams('ap', false)
+
+      faults.failing = new RegExp(`${REPAIR.source}|jsonb_populate_recordset\\(null::meridian.claim`)
+      await regions.failOver('us', 'ap')
+      for (const tenant of [0, 1]) await regions.fenceOpen(ap, tenant)
+      expect(await claimants(ap)).toEqual([])
+      await expect(ap.sql(take(1, 'summit'))).rejects.toThrow('CLAIMS_IN_DOUBT')
+      const held = (await (await startProxy('ap')).connect('shop/1'))
+        .query(take(1, 'summit'))
+        .catch((error: unknown) => error)
+      await regions.noted(ap, /accepts no new unique values until/)
+      faults.failing = source === 'its rows' ? REPAIR : new RegExp(`${REPAIR.source}|declare claims`)
+      expect(await held).toMatchObject(DUPLICATE)
+      await eu.query(take(57, 'next'))
+      expect(await claimants(ap)).toEqual([57, 57])
+    },
+  )
+
+  it('of the origin keeps the claim of a row that has survived, although its prepared transaction is rolled back', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { regions, faults, eu } = await start(stack, { servers: servers.slice(0, 2) })
+    const { us, until } = regions
+    faults.failing = new RegExp(`${REPAIR.source}|${FINISHING.source}`)
+    eu.query(take(57, 'summit')).catch(() => {})
+    await until('the row has arrived', async () => (await us.sql('select from events')).length === 1)
+    regions.cutOff('eu', true)
+    await regions.failOver('eu')
+    await until('the value is claimed', async () => (await claimants(us)).join() === '57')
+  })
+})
+
+describe('synchronous mode', () => {
+  const servers = sharedServers(2)
+
+  it('gives a value to one of two regions that wait for each other, in either order', async () => {
+    await using stack = new AsyncDisposableStack()
+    for (const server of servers) {
+      const admin = await server.database('template1').connect('postgres')
+      await admin.query(`grant alter system on parameter synchronous_standby_names to meridian;
+        grant execute on function pg_reload_conf to meridian`)
+      await admin.end()
+    }
+    const agent = (name: string) => ({ synchronousStandby: nodeOf(name === 'us' ? 'eu' : 'us') })
+    const { regions, connect, faults, eu } = await start(stack, { servers, agent })
+    const { until, sites } = regions
+    const us = await connect('shop/1')
+    const isWaiting = async (site: Site) =>
+      (await site.sql(`select where current_setting('synchronous_standby_names') <> ''`)).length > 0
+    for (const site of sites) await until(`commits of ${site.name} wait`, () => isWaiting(site))
+    await until(
+      'the home knows',
+      async () => (await regions.us.sql('table meridian.has_synchronous'))[0].last_value === '1',
+    )
+    faults.failing = REPAIR
+
+    await eu.query(take(57, 'plain'))
+    expect(await claimants(regions.us)).toEqual([57])
+
+    // The commit at the home waits for the apply worker of eu, and that for the open transaction.
+    await eu.query(`begin; ${take(57, 'first')}`)
+    const first = us.query(take(1, 'first'))
+    const blocked = `select from pg_stat_subscription where pg_blocking_pids(pid) <> '{}'`
+    await until('the apply worker waits', async () => (await regions.eu.sql(blocked)).length > 0)
+    await expect(eu.query('commit')).rejects.toMatchObject({ code: expect.stringMatching(/23505|40001/) })
+    await first
+
+    // The commit in eu waits for the apply worker of the home, and that for a writer who waits for the prepared claim.
+    let second: Promise<unknown> | undefined
+    const action = async () => {
+      second = us.query(take(1, 'second')).catch((error: unknown) => error)
+      const waiting = `select from pg_locks where not granted and 0 = any(pg_blocking_pids(pid))`
+      await until('the writer waits', async () => (await regions.us.sql(waiting)).length > 0)
+    }
+    faults.held = { query: STEPS.prepared, earlier: [], action }
+    await eu.query(take(57, 'second'))
+    expect(await second).toMatchObject(DUPLICATE)
+
+    for (let round = 0; round < 10; round++) {
+      const results = await Promise.allSettled([
+        us.query(take(1, `race ${round}`)),
+        eu.query(take(57, `race ${round}`)),
+      ])
+      expect(results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))).toMatchObject([
+        DUPLICATE,
+      ])
+    }
+    expect(regions.log.filter((line) => line.includes('has held up a stream'))).toEqual([])
+  })
+})
