@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
+import { interceptQueries } from '../../support/postgres-mixed.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -82,11 +83,64 @@ it('gives a value to the first of two regions that commits it, and frees it with
   await eu.query(`delete from events where tenant = 57 and slug = 'race'`)
   await claimed([1, 2, 57])
 
+  // Only the last of several changes of a value goes to the home.
+  const rename = (from: string, to: string) => `update events set slug = '${to}' where tenant = 57 and slug = '${from}'`
+  await eu.query(`begin; ${rename('summit', 'a')}; ${rename('a', 'b')}; ${rename('b', 'summit')}; commit`)
+  await claimed([1, 2, 57])
+
   // One request to the home could not carry the claims of a large statement.
   await eu.query(`insert into events (tenant, slug) select 57, 'bulk' || n from generate_series(1, 600) n`)
   await claimed([1, 2, ...Array(601).fill(57)])
   await eu.query(`delete from events where tenant = 57 and slug like 'bulk%'`)
   await claimed([1, 2, 57])
+})
+
+it('holds transactions while the home moves, and claims at a former home that still lists the global rows', async () => {
+  const { us, eu, until } = regions
+  await using faulty = new AsyncDisposableStack()
+  const faults = interceptQueries(faulty)
+  const app = await connect('shop/1')
+  const moveHome = (to: string) =>
+    until('the move', () => regions.command(`home move shop --to ${to} --force`), MOVE_ABORTED)
+  const begin = async (): Promise<string> => {
+    await app.query('begin; update accounts set balance = balance + 1 where tenant = 1')
+    return (await us.sql('select xmax::text from accounts where tenant = 1'))[0].xmax
+  }
+  const rolledBack = (xid: string) =>
+    until('the refusal', async () => (await us.sql(`select where pg_xact_status($1) = 'aborted'`, [xid])).length > 0)
+
+  let first: Promise<unknown> | undefined
+  const whileFrozen = async () => {
+    faults.failing = /delete from meridian.shard/
+    const xid = await begin()
+    first = app.query(take(1, 'frozen')).then(() => app.query('commit'))
+    await rolledBack(xid)
+  }
+  faults.held = { query: /set state = 'frozen'/, earlier: [], action: whileFrozen }
+  await moveHome('eu')
+  expect(await first).toMatchObject({ command: 'COMMIT' })
+
+  const closed = `select from meridian.shard where start_key = '' and state = 'closed'`
+  await until('the shard is closed', async () => (await us.sql(closed)).length > 0)
+  await app.query(take(1, 'closed'))
+  expect(await eu.sql(`select from meridian.claim where index_name = 'one_slug' and tenant = 1`)).toHaveLength(3)
+  const xid = await begin()
+  const second = app.query('insert into people values (3)').then(() => app.query('commit'))
+  await Promise.race([second, rolledBack(xid)])
+  faults.failing = undefined
+  expect(await second).toMatchObject({ command: 'COMMIT' })
+  expect(await one(app, 'select balance from accounts where tenant = 1')).toBe(2)
+
+  // The home returns between a claim and its commit.
+  await regions.settled()
+  await begin()
+  await app.query(take(1, 'returned'))
+  await moveHome('us')
+  expect(await app.query('commit')).toMatchObject({ command: 'COMMIT' })
+  await claimed([1, 1, 1, 1, 2, 57])
+  await app.query(`delete from events where tenant = 1 and slug <> 'other'`)
+  await claimed([1, 2, 57])
+  await regions.settled()
 })
 
 it('refuses the value of a tenant whose rows may not be in this region', async () => {

@@ -24,6 +24,7 @@ import { checkResponse } from './known-state.ts'
 import { lostId } from './lost-id.ts'
 import { isPrepared } from './missing-statements.ts'
 import { submit } from './mixed-commit.ts'
+import { mayAwaitHome } from './moving-home.ts'
 import { holdsResponsesBack, PASSING } from './phase.ts'
 import { giveUp, permanentRefusal, repeat, REROUTES_MAX } from './replay/relocation.ts'
 import { isAftermath } from './replay/replay.ts'
@@ -163,7 +164,12 @@ function onRefusal(
   if (!isForClient || session.phase.name !== 'passing') return undefined
   const { reader } = session.server.peer
   const error = reader.peek(reader.size)
-  // The four outcomes, in order:
+  if (error !== undefined && mayAwaitHome(session)) {
+    const own = destinations.routedKey(upstream.key)
+    session.enter({ name: 'rerouting', reroute: { key: own, isGlobal: false, awaitsHome: true, error } })
+    return undefined
+  }
+  // The four other outcomes, in order:
   // 1. The transaction can be replayed at the row's owner.
   // 2. It has no recording, because it was pipelined behind another (`isShared`). The client gets the fence's retryable
   // error, and from now on the proxy sends such transactions one at a time.

@@ -70,7 +70,7 @@ export class GlobalWrite {
     return this.#isFlushEarly
   }
 
-  /** Whether the last error came because the home was moving. */
+  /** Whether the last error came because the home could not take the write just then, as during its move. */
   get isHomeMoving(): boolean {
     return this.#isHomeMoving
   }

@@ -7,10 +7,12 @@ import type { AbortedTransaction } from './aborted-transaction.ts'
 import type { Recording } from './replay/recording.ts'
 import type { Replay } from './replay/replay.ts'
 
-/** The fence has refused a transaction's first write, which belongs to the owner of this key. */
+/** The fence has refused a write, and the transaction is to run again at the owner of this key. */
 export interface Reroute {
   readonly key: Key
   readonly isGlobal: boolean
+  /** The transaction stays where it is, and waits until the home takes writes. */
+  readonly awaitsHome?: true
   /** The whole ErrorResponse. */
   readonly error: Buffer
 }

@@ -33,6 +33,10 @@ export class Recorder {
   reroutes = 0
   /** The transaction was replayed in the same database, to write global rows there. */
   hasStayed = false
+  /** The value of the setting `MIXED.replayed` in the last replay. */
+  replayedWith: string | undefined
+  /** The time after which the transaction no longer waits for the home. */
+  awaitsHomeUntilMs: number | undefined
   /** The tenant keys to whose owners the transaction was sent. */
   visited: Key[] | undefined
   /** The transaction is a retry after a refusal. There is only one retry, because the refusal may be for another tenant's row. */
@@ -58,9 +62,10 @@ export class Recorder {
 
   begin(unnamed: Buffer | undefined): void {
     this.reroutes = 0
-    this.visited = undefined
+    this.visited = this.replayedWith = undefined
     this.hasStayed = false
     this.isRepeat = this.#willRepeat
+    if (!this.isRepeat) this.awaitsHomeUntilMs = undefined
     this.#willRepeat = false
     this.restart(unnamed, NOTHING)
   }

@@ -19,7 +19,7 @@ import { AbortedTransaction } from '../aborted-transaction.ts'
 import { CANCELED, unlessCanceled } from '../cancel.ts'
 import type { SessionContext } from '../context.ts'
 import { countRefusal } from '../count-refusal.ts'
-import { holdForHome, mayAwaitHome } from '../moving-home.ts'
+import { awaitOpenHome } from '../moving-home.ts'
 import { askOwn, DISCARD_SEQUENCES, ROLLBACK } from '../own-queries.ts'
 import { PASSING } from '../phase.ts'
 import type { Reroute, Resumed } from '../phase.ts'
@@ -65,23 +65,21 @@ export function play(session: SessionContext, { sent, received }: Recording): vo
 export function repeat(session: SessionContext): void {
   const { recorder, client } = session
   session.enter(PASSING)
-  const awaitsHome = mayAwaitHome(session)
-  const taken =
-    session.isIdle && client.reader.unread === 0 && (awaitsHome || !recorder.isRepeat) ? recorder.take() : undefined
+  const taken = session.isIdle && client.reader.unread === 0 && !recorder.isRepeat ? recorder.take() : undefined
   if (session.exchange.status === IDLE) recorder.forget()
   if (taken === undefined || session.locks.hasRun || !mayRepeat(taken, session.watch.statementOf)) return
   recorder.willRepeat()
   session.toClient.clear()
   client.reader.push(Buffer.concat(taken.sent))
   session.block()
-  if (awaitsHome) holdForHome(session)
 }
 
 /**
  * Sends the transaction to the owner of the refused row. If it cannot go, the client gets the fence's refusal, or the reason
  * if a retry would fail too. No response may be outstanding.
  */
-export function reroute(session: SessionContext, { key, isGlobal, error }: Reroute): void {
+export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, error }: Reroute): void {
+  if (awaitsHome) return replayAfterHome(session, key, error)
   session.enter(PASSING)
   session.recorder.reroutes++
   completeAnswer(session, error)
@@ -93,6 +91,13 @@ export function reroute(session: SessionContext, { key, isGlobal, error }: Rerou
   if (obstacle === undefined || !session.upstream.isOwnedElsewhere(key)) return
   countRefusal(session, obstacle, session.refusals.suspect)
   session.toClient.add(replaced(session.toClient.take(), error, obstacle))
+}
+
+/** If no replay is possible, the client gets the refusal, which asks for a retry. */
+function replayAfterHome(session: SessionContext, key: Key, error: Buffer): void {
+  session.enter(PASSING)
+  completeAnswer(session, error)
+  relocate(session, key, 'home', error)
 }
 
 /** A replay compares whole responses. If the client has only the start of one, it gets all that came before the refusal. */
@@ -110,10 +115,16 @@ function completeAnswer({ recorder, toClient, client }: SessionContext, refusal:
 /**
  * Rolls the transaction back, to play it again at the owner of `target`. No response may be outstanding.
  *
+ * @param cause with `home`, the transaction keeps its route, and waits for the home before the replay
  * @param refusal the fence's error among the responses that the client has not got
  * @returns the error that says why it cannot be done, or undefined if the replay has begun
  */
-export function relocate(session: SessionContext, target: Key, cause: Reason, refusal?: Buffer): SqlError | undefined {
+export function relocate(
+  session: SessionContext,
+  target: Key,
+  cause: Reason | 'home',
+  refusal?: Buffer,
+): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = session
   const { unnamed } = recorder
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
@@ -165,7 +176,7 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
   session.transaction.endPermit()
   session.transaction.globalWrite.forget()
   if (reason === 'named') tenancy.divert(key)
-  else tenancy.visit(key)
+  else if (reason !== 'home') tenancy.visit(key)
   if (stays) recorder.noteStay()
   session.meter?.replays()
 
@@ -197,7 +208,12 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
     const closes = preparedBy(taken.sent).map(closeStatement)
     if (closes.length > 0) await session.step((signal) => server.ask(closes, signal))
     watch.unnamed = needsUnnamed(taken.sent) ? unnamed : undefined
-    if ((await unlessCanceled(session, () => session.settle().then(() => true))) === undefined) {
+    const settle = async (): Promise<true> => {
+      if (cause === 'home') await awaitOpenHome(session)
+      await session.settle()
+      return true
+    }
+    if ((await unlessCanceled(session, settle)) === undefined) {
       keepPrepared(session, taken)
       return failWith(CANCELED)
     }
@@ -209,14 +225,16 @@ export function relocate(session: SessionContext, target: Key, cause: Reason, re
     const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined)
     // Rows that keep the ids of the first attempt would not match currval.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
-    const value = stays ? MIXED.mayStay : replayValue && kept
+    const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
+    recorder.replayedWith = value
     const recording = (value && withSetting(checked, MIXED.replayed, value)) || checked
     play(session, recording)
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
     replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
-    if (replay.isChecking) replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
+    // A transaction that differs after a wait for the home needs no replay at its next attempt, so it is not counted.
+    if (replay.isChecking && cause !== 'home') replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }
   }
   void session.aside(work, { name: 'replaying', replay: provisional })
@@ -237,7 +255,10 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
   const why = 'the transaction had to go to another database, and got other answers there'
   // If such transactions have differed several times and never matched, the error does not ask the client to retry.
   const alwaysDiffers =
-    wasChecking && replay.refusal === undefined && session.replayStatistics.noteReplay(replay.kind, true)
+    wasChecking &&
+    replay.kind !== '' &&
+    replay.refusal === undefined &&
+    session.replayStatistics.noteReplay(replay.kind, true)
   const error = alwaysDiffers
     ? cannotReplay(
         'it gets other answers there each time, as from now(), nextval(), or a write that ROLLBACK TO has undone',
