@@ -267,7 +267,7 @@ export class SupervisedProcess {
     // A spare may be of an older release than the files, so its refusal to start says nothing about a new process.
     const isFailedSpare = child === this.#promoted && !wasReady
     this.#isFinal = !isFailedSpare && code !== null && this.spec.finalExits?.includes(code) === true
-    if (this.#isFinal || code === 0) this.#spare.discard()
+    if (this.#isFinal) this.#spare.discard()
     if (this.#intent === 'stop') {
       this.#phase = 'stopped'
       this.#around.onEvent({ kind: 'stopped', name, exit })

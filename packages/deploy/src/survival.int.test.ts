@@ -17,6 +17,7 @@ import { isSpare, waitForPromotion } from ${source('./spare.ts')}
 setInterval(() => {}, 1000)
 if (existsSync('slow')) await new Promise(() => {})
 if (isSpare() && !(await waitForPromotion('worker', '.', new AbortController().signal))) process.exit(0)
+process.once('SIGTERM', () => process.exit(0))
 appendFileSync('../workers', process.pid + ' ')
 `
 const SUPERVISOR = `
@@ -78,6 +79,14 @@ it('adopts the process of a killed supervisor, and replaces it by its spare alth
   const all = [next, ...childrenOf(next)].map(identityOf)
   process.kill(next, 'SIGTERM')
   await waitFor('an orderly stop, after which nothing starts again', () => !all.some(isAlive), PATIENCE)
+})
+
+it('replaces a process by its spare after a planned stop too', async () => {
+  await using machine = await startMachine()
+  const { data, workers } = machine
+  const spare = await waitFor('the spare', () => loadedSpare(data), PATIENCE)
+  process.kill(workers()[0], 'SIGTERM')
+  expect(await waitFor('the next worker', () => workers()[1], PATIENCE)).toBe(spare)
 })
 
 it('stops a process whose data folder has been replaced, and does not adopt it', async () => {
