@@ -3,16 +3,12 @@ import { startPostgres } from '@meridian/postgres/testing'
 import type { PostgresServer } from '@meridian/postgres/testing'
 import { expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { leaveBehind, runAsAdmin as run } from '../../support/physical-standby.ts'
 import { startBank } from '../../support/postgres-bank.ts'
 import { sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
 
 const others = sharedServers(2)
-
-const run = async (server: PostgresServer, sql: string): Promise<Record<string, unknown>[]> => {
-  const admin = await server.database('postgres').connect('postgres')
-  return (await admin.query(sql).finally(() => void admin.end())).rows
-}
 
 /** A primary with a synchronous standby. */
 async function startPair(
@@ -136,12 +132,7 @@ it('after a lossy promotion, the standbys list exactly what they had received, a
   await us.sql(
     `insert into users values (1, 'kept'); insert into notes select 7, n, 'old' from generate_series(1, 4) n`,
   )
-  const [{ lsn }] = await us.sql('select pg_current_wal_insert_lsn() as lsn')
-  const has = async (sql: string): Promise<boolean> => (await run(second, sql)).length > 0
-  await until('the physical standby has these rows', () => has(`select where pg_last_wal_replay_lsn() >= '${lsn}'`))
-  await run(second, `alter system set primary_conninfo = ''`)
-  await run(second, 'select pg_reload_conf()')
-  await until('it receives no more', () => has('select where not exists (select from pg_stat_wal_receiver)'))
+  await leaveBehind(first, second, until)
 
   await us.sql(`insert into users values (2, 'lost'); insert into notes values (7, 5, 'lost')`)
   await us.sql(`update notes set body = 'lost' where id = 1`)

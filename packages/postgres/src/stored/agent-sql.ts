@@ -4,6 +4,7 @@ import { deletesSql } from './global/global-triggers.ts'
 import { mixedCommitSql } from './mixed/commit-sql.ts'
 import { GENERATED_SQL } from './mixed/generated-sql.ts'
 import { ROW_CHANGES_SQL } from './mixed/row-changes-sql.ts'
+import { APPLIED_MIXED_SQL } from './sql/applied-mixed-sql.ts'
 import { COPY_LEASE_SQL } from './sql/copy-lease-sql.ts'
 import { COPY_SQL } from './sql/copy-sql.ts'
 import { ERASURE_SQL } from './sql/erasure-sql.ts'
@@ -71,7 +72,7 @@ exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
 revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${claimSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${claimSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was

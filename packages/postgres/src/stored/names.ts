@@ -37,7 +37,7 @@ export const ALL_ROWS = 'meridian_all'
 /** The publication of the marks (heartbeat rows). Every stream subscribes to it, beside the publication of its rows. */
 export const MARKS = 'meridian_marks'
 
-/** The publication of the marks that this database has applied. Nobody subscribes to it: the agent decodes its own WAL with it. */
+/** The publication of the marks and mixed transactions that this database has applied. Nobody subscribes to it: the agent decodes its own WAL with it. */
 export const APPLIED_MARKS = 'meridian_applied'
 
 const steadyPublications = new Map<NodeId, string>()

@@ -40,6 +40,15 @@ test('a transaction that two standbys list after a promotion is in the script on
   ])
 })
 
+test("the global rows of a mixed transaction come once, if its tenant's database lists them as a standby too", () => {
+  const own = entry('7', 1, { ...of('0'), ofTenant: '1', request: 'r' }, '-- head\nA;')
+  const received = entry('7', 2, { ...of('0'), places: [1], source: 'us', request: 'r' }, '-- head\nA;')
+  const all = whole(node('eu', own, received))
+  expect(all.map(({ sql, keepers }) => [sql, keepers.flatMap(({ indexes }) => indexes).length])).toEqual([
+    ['-- head\nA;', 2],
+  ])
+})
+
 test('a change that every shard lists is in the script once, at its place', () => {
   const [lost, ...others] = whole(
     node(

@@ -45,6 +45,8 @@ interface Document {
   readonly ofTenant?: string
   /** Set by a standby: the database that has committed the transaction, and has lost it in a promotion. */
   readonly source?: string
+  /** Identifies the global rows of a mixed transaction, which the database of its tenant may list as well as the standbys. */
+  readonly request?: string
   readonly lsn?: number
   readonly places?: readonly number[]
   readonly unlisted?: string
@@ -64,7 +66,8 @@ export function wholeTransactions(nodes: readonly NodeEntries[], type: KeyType):
   const groups = Map.groupBy(nodes.flatMap(partsOf), ({ region, node, index, transaction, document }) =>
     transaction.id === UNLISTED
       ? `${region} ${node} ${index}`
-      : `${document.source ?? `${region} ${node}`} ${transaction.id} ${transaction.committedWallMs}`,
+      : (document.request ??
+        `${document.source ?? `${region} ${node}`} ${transaction.id} ${transaction.committedWallMs}`),
   )
   const whole = [...groups.values()].flatMap((parts) => wholeOf(parts, type))
   const ofNodes = [...Map.groupBy(whole, ({ region, node }) => `${region} ${node}`).values()]
@@ -97,7 +100,10 @@ function wholeOf(parts: readonly Part[], type: KeyType): WholeTransaction[] {
   const [first] = parts
   if (first === undefined) return []
   const { region, node, transaction, document } = first
-  const ofNodes = [...Map.groupBy(parts, (part) => `${part.region} ${part.node}`).values()] as [Part, ...Part[]][]
+  const ofNodes = [...Map.groupBy(parts, (part) => `${part.region} ${part.node} ${part.document.source}`).values()] as [
+    Part,
+    ...Part[],
+  ][]
   const distinct = withoutRepeats(ofNodes)
   return [
     {

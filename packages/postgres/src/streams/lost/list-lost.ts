@@ -128,15 +128,21 @@ export function listed({ copy, successor, unchanged, gap, savesRows }: List, has
 /** A key range, and how much of its transactions the new owner has applied. */
 type Part = KeyRange & Applied
 
+/** What is the same in every database that lists a transaction. All but the id goes into its document. */
+export interface Identity {
+  readonly id: string
+  readonly source?: NodeId
+  /** The id of a mixed transaction's request, if these are its global rows. */
+  readonly request?: string
+}
+
 /** The apply worker of one subscription. */
 export interface Applier {
   /** The name of its replication origin. */
   readonly origin: string
-  readonly source: NodeId
+  /** Names the transaction whose commit ends at this LSN of the source. Undefined if it is not lost after all. */
+  readonly identify: (lsn: number) => Identity | undefined
 }
-
-const formatLsn = (lsn: number): string =>
-  [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32].map((half) => half.toString(16).toUpperCase()).join('/')
 
 /**
  * Decodes the transactions that changed rows of these parts, in commit order. Call it in a transaction. Each document
@@ -144,7 +150,6 @@ const formatLsn = (lsn: number): string =>
  * shards.
  *
  * @param applier if set, only the transactions that it has applied count, and the LSNs of the parts are the source's.
- *   The id of such a transaction is its LSN at the source, so it is the same at every standby.
  */
 export async function* decode<P extends Part>(
   db: Database,
@@ -182,22 +187,14 @@ export async function* decode<P extends Part>(
     }
     // Yield at each commit, and inside a transaction that is too large for one entry.
     if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
+    const identity = applier ? applier.identify(lsn ?? 0) : { id: String(head.xid) }
     for (const [part, byPlace] of found) {
+      if (identity === undefined) break
+      const { id, ...named } = identity
       const changes = [...byPlace.values()]
-      const document = JSON.stringify({
-        changes,
-        lsn: head.commitLsn,
-        places: [...byPlace.keys()],
-        source: applier?.source,
-      })
+      const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()], ...named })
       const statements = scriptOf(changes, [...tables.values()])
-      yield {
-        part,
-        id: applier ? formatLsn(lsn ?? 0) : String(head.xid),
-        committedMs: head.committedMs,
-        document,
-        statements,
-      }
+      yield { part, id, committedMs: head.committedMs, document, statements }
     }
     found.clear()
     chars = 0

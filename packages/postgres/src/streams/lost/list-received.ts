@@ -1,10 +1,9 @@
 import { messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { transaction } from '../../db/connection.ts'
-import type { Database } from '../../db/connection.ts'
 import { keysOf } from '../../db/key-sets.ts'
 import { durably } from '../../stored/durably.ts'
-import { APPLIED_MARKS, idOfStream, isReadBy, newId } from '../../stored/names.ts'
+import { APPLIED_MARKS, isReadBy, newId } from '../../stored/names.ts'
 import { readOverview } from '../../stored/observe.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
 import type { Mark, Position, StillCopy, Stream, StreamCopy } from '../../stored/state.ts'
@@ -15,6 +14,8 @@ import { isOutdatedPlan, storeCopies } from '../steps/copies.ts'
 import { progressOf, reachedBy, sealed } from '../steps/detach.ts'
 import { copySlot } from '../steps/slots.ts'
 import { decode, OUTPUT, UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
+import type { Identity } from './list-lost.ts'
+import { committedAgain } from './lost-mixed.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
 
@@ -68,7 +69,7 @@ export const sealedAsListed = (
  * is exact. The others stay on the stream, and their differing rows are saved before they are replaced.
  */
 export async function listReceived(context: StepContext, stream: Stream, promotion: Promotion): Promise<void> {
-  const { db, self, local, log, signal } = context
+  const { db, local, log, signal } = context
   const oid = await stopSubscription(db, stream.name)
   const progress = await progressOf(db, stream.name)
   if (oid === undefined || (progress.lsn ?? 0) <= promotion.endedLsn) return
@@ -79,6 +80,7 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     .map((copy) => ({ ...keysOf(copy), lsn: promotion.endedLsn + 1, copy, at: reachedBy(state, copy, progress) }))
     .filter(({ at }) => !at.doubted)
   const followers = copiesOn(local, stream.name).length
+  const origin = `pg_${oid}`
   const slots = [`meridian_list_${newId()}`, `meridian_list_${newId()}`] as const
 
   /** Returns the number of entries, or undefined if no exact list is possible. */
@@ -87,16 +89,19 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     if (parts.length === 0 || spare === null || spare.confirmed === null) return undefined
     // The marks alone are decoded first, because most of the slot's WAL precedes the loss.
     await copySlot(db, slots[0], { slot: spare.name, lsn: spare.confirmed })
-    const start = await transaction(db, async () => {
-      let found: AppliedMark | undefined
-      for await (const mark of appliedMarks(db, slots[0], stream)) found = startOfList(found, mark, promotion, self)
-      return found
-    })
+    const { start, mixed } = await transaction(db, () => findLoss(context, slots[0], origin, promotion))
     if (start === undefined) return undefined
+    const { source } = stream
+    const requests = [...mixed.values()].map(({ request }) => request)
+    const notLost = await committedAgain(context, source, requests)
+    const identify = (lsn: number): Identity | undefined => {
+      const named = mixed.get(lsn)
+      return named && notLost.has(named.request) ? undefined : { id: formatLsn(lsn), source, ...named }
+    }
     await copySlot(db, slots[1], { slot: slots[0], lsn: start.localLsn })
     const storeAll = async (): Promise<number> => {
       let entries = 0
-      for await (const entry of decode(db, slots[1], parts, { origin: `pg_${oid}`, source: stream.source })) {
+      for await (const entry of decode(db, slots[1], parts, { origin, identify })) {
         const { shard, position } = entry.part.copy
         await db.query(
           `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
@@ -128,22 +133,41 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
   else log.warn({ source: stream.source, entries }, 'transactions that a promotion has lost put into quarantine')
 }
 
-/** The marks of a stream that the slot has, in their order. Call it in a transaction. */
-async function* appliedMarks(db: Database, slot: string, stream: Stream): AsyncGenerator<AppliedMark> {
-  let columns: Relation['columns'] = []
+const formatLsn = (lsn: number): string =>
+  [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32].map((half) => half.toString(16).toUpperCase()).join('/')
+
+interface Loss {
+  readonly start: AppliedMark | undefined
+  /**
+   * The mixed transactions whose commit the source has lost, by its LSN. The database of the tenant may list such a
+   * transaction too, under the same id.
+   */
+  readonly mixed: ReadonlyMap<number, Required<Pick<Identity, 'id' | 'request'>>>
+}
+
+/** Decodes the marks and the names of mixed transactions that the stream has brought. Call it in a transaction. */
+async function findLoss({ db, self }: StepContext, slot: string, origin: string, promotion: Promotion): Promise<Loss> {
+  const relations = new Map<number, Relation>()
+  const mixed = new Map<number, { id: string; request: string }>()
+  let start: AppliedMark | undefined
   let localLsn = 0
   let sourceLsn: number | undefined
   for await (const message of peekMessages(db, slot, undefined, APPLIED_MARKS)) {
     if (message.kind === 'begin') [localLsn, sourceLsn] = [message.commitLsn, undefined]
-    else if (message.kind === 'origin') sourceLsn = message.lsn
-    else if (message.kind === 'relation') columns = message.relation.columns
+    else if (message.kind === 'origin' && message.name === origin) sourceLsn = message.lsn
+    else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
     else if ('after' in message && sourceLsn !== undefined) {
+      const { name: table, columns = [] } = relations.get(message.oid) ?? {}
       const row = Object.fromEntries(columns.map(({ name }, at) => [name, message.after?.[at]]))
-      if (row.term !== idOfStream(stream.name)) continue
-      const handover = JSON.parse(row.handover ?? 'null') as Mark['handover']
-      yield { n: Number(row.n), wallMs: Number(row.wall_ms), handover, sourceLsn, localLsn }
+      if (table === 'mark' && row.term !== '') {
+        const handover = JSON.parse(row.handover ?? 'null') as Mark['handover']
+        const mark = { n: Number(row.n), wallMs: Number(row.wall_ms), handover, sourceLsn, localLsn }
+        start = startOfList(start, mark, promotion, self)
+      } else if (row.request && sourceLsn > promotion.endedLsn)
+        mixed.set(sourceLsn, { id: row.xid ?? row.request, request: row.request })
     }
   }
+  return { start, mixed }
 }
 
 /**

@@ -209,8 +209,15 @@ export type Action =
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
-  // With `promotion`, it first lists the transactions that the stream has brought and the source has lost.
-  | { readonly kind: 'drop-stream'; readonly stream: Stream; readonly why: string; readonly promotion?: Promotion }
+  // With `promotion`, it first lists the transactions that the stream has brought and the source has lost. It
+  // may have to ask the source, which is then the `peer`.
+  | {
+      readonly kind: 'drop-stream'
+      readonly stream: Stream
+      readonly why: string
+      readonly promotion?: Promotion
+      readonly peer?: NodeId
+    }
   // Steps for rows that may be the last copy.
   //
   // Reports lost writes that cannot be listed in the quarantine. With `keeps`, the rows stay until the operator drops

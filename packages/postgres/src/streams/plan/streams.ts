@@ -114,7 +114,7 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
   const damage = source && damageOf(local, stream, source)
   if (damage !== undefined) {
     const promotion = promotionAt(facts, stream)
-    return [{ kind: 'drop-stream', on, stream, why: damage, ...(promotion && { promotion }) }]
+    return [{ kind: 'drop-stream', on, stream, why: damage, ...(promotion && { promotion, peer: stream.source }) }]
   }
   if (mark?.hasHole)
     return [

@@ -21,7 +21,9 @@ export async function createSlot(db: Database, name: string): Promise<number> {
 /** A slot can decode with a publication only from the point at which that was created, so this comes before the spare slot. */
 async function publishAppliedMarks(db: Database): Promise<void> {
   if (await value(db, 'select true from pg_publication where pubname = $1', [APPLIED_MARKS])) return
-  await db.query(`create publication ${APPLIED_MARKS} for table meridian.mark with (publish = 'insert, update')`)
+  await db.query(
+    `create publication ${APPLIED_MARKS} for table meridian.mark, meridian.applied_mixed with (publish = 'insert, update')`,
+  )
 }
 
 export async function createSpare(db: Database): Promise<void> {
