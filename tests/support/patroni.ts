@@ -36,20 +36,31 @@ export interface PatroniOptions {
   /** `host:port` */
   readonly etcd: string
   readonly programs: PostgresPrograms
+  /** Patroni's defaults: asynchronous replication, no failover slots, and 30 s until a failover. */
+  readonly hasDefaults?: boolean
 }
 
 export interface Patroni extends AsyncDisposable {
   logs(): string
+  /** Asks this member, which must lead, to hand over to the other one. */
+  switchOver(): Promise<void>
   /** SIGKILL for Patroni and all processes of its server. */
   kill(): void
 }
 
-/** One of two members, with synchronous replication and the settings that the agent's page asks for. */
+/** One of two members, with the settings that the agent's page asks for. Unless `hasDefaults`, they replicate synchronously. */
 export async function startPatroni(options: PatroniOptions): Promise<Patroni> {
-  const { name, other, port, dataFolder, folder, etcd, programs } = options
+  const { name, other, port, dataFolder, folder, etcd, programs, hasDefaults = false } = options
   const [api, listen] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${port}`]
   const login = { username: 'postgres', password: TEST_PASSWORD }
-  const parameters = { wal_level: 'logical', max_replication_slots: 64, max_wal_senders: 64, max_worker_processes: 48 }
+  const parameters = {
+    wal_level: 'logical',
+    max_replication_slots: 64,
+    max_wal_senders: 64,
+    max_worker_processes: 48,
+    max_connections: 200,
+    max_prepared_transactions: 64,
+  }
   const failoverSlots = { sync_replication_slots: 'on', hot_standby_feedback: 'on', synchronized_standby_slots: other }
   const config = {
     scope: 'shop',
@@ -58,12 +69,9 @@ export async function startPatroni(options: PatroniOptions): Promise<Patroni> {
     etcd3: { host: etcd },
     bootstrap: {
       dcs: {
-        ttl: 20,
-        loop_wait: 2,
-        retry_timeout: 9,
-        synchronous_mode: true,
+        ...(!hasDefaults && { ttl: 20, loop_wait: 2, retry_timeout: 9, synchronous_mode: true }),
         ignore_slots: [{ type: 'logical', plugin: 'pgoutput' }],
-        postgresql: { use_pg_rewind: true, parameters },
+        postgresql: { use_pg_rewind: !hasDefaults, parameters },
       },
     },
     postgresql: {
@@ -74,7 +82,7 @@ export async function startPatroni(options: PatroniOptions): Promise<Patroni> {
       pgpass: join(folder, `${name}.pgpass`),
       basebackup: { checkpoint: 'fast' },
       authentication: { superuser: login, replication: login, rewind: login },
-      parameters: programs.major >= 17 ? failoverSlots : {},
+      parameters: programs.major >= 17 && !hasDefaults ? failoverSlots : {},
     },
   }
   const file = join(folder, `${name}.yaml`)
@@ -95,5 +103,10 @@ export async function startPatroni(options: PatroniOptions): Promise<Patroni> {
     for (const each of [...(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []), pid])
       process.kill(Number(each), 'SIGKILL')
   }
-  return { logs: () => logs, kill, [Symbol.asyncDispose]: async () => void (kill(), await ended) }
+  const switchOver = async (): Promise<void> => {
+    const body = JSON.stringify({ leader: name, candidate: other })
+    const response = await fetch(`http://${api}/switchover`, { method: 'POST', body })
+    if (!response.ok) throw new Error(`Patroni refuses the switchover: ${await response.text()}`)
+  }
+  return { logs: () => logs, kill, switchOver, [Symbol.asyncDispose]: async () => void (kill(), await ended) }
 }
