@@ -102,7 +102,7 @@ async function listAsLost(db: Database, type: KeyType, id: string): Promise<void
        (select coalesce(document #>> '{position,generation}', '1')::bigint as generation from meridian.copy
         where start_key <= ${keySql(type, '$4::text')} order by start_key desc limit 1) owned
      where id = $1`,
-    [id, JSON.stringify({ changes, ofTenant: tenant }), scriptOf(changes, tables), tenant],
+    [id, JSON.stringify({ changes, ofTenant: tenant, request: id }), scriptOf(changes, tables), tenant],
   )
   if (rowCount === 0)
     throw new Error('its global rows are lost, and this database has no range under which to list them')

@@ -243,6 +243,7 @@ begin
       perform meridian.raise_conflict(format('the global rows of %s', r.child));
     end if;
   end loop;
+  perform meridian.name_mixed(id, document);
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
 end $$;
 
