@@ -89,6 +89,24 @@ describe('the loss of a region', () => {
     expect(objectives.find(({ name }) => name === 'lostAge')?.measured).toBe(3000)
   })
 
+  test('counts the ages of what a promotion has lost within that promotion, whatever happens later', () => {
+    const promotion = [3, 4.8, { fault: 'promote', whole: false, proof: 'promoted' }] as const
+    const { lost } = judged(losing('declared', { faults: [promotion, ...(LOSS.faults ?? [])] }))
+    expect(lost?.map(({ ageMs }) => ageMs)).toEqual([500, 0])
+  })
+
+  test('takes no pause beside a migration for the effect of a fault', () => {
+    const paused: Sample = {
+      steps: [[{ cut: { from: 'us' } }, 10]],
+      faults: [[5, 10]],
+      fate: ({ at }) => (at > 6 && at < 9 ? 9.02 : undefined),
+    }
+    const migration = [6, 9, { fault: 'migrate', proof: 'migrated' }] as const
+    expect(judged(paused).verdict).toBe('passed')
+    expect(judged({ ...paused, faults: [migration] }).verdict).toBe('passed')
+    expect(judged({ ...paused, faults: [[5, 10], migration] }).verdict).toBe('void')
+  })
+
   test('shows writes that wait out the outage as not served', () => {
     const { intervalMs, clients } = result.load
     expect(

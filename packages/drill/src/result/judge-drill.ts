@@ -143,7 +143,9 @@ function lostOf(timeline: DrillTimeline, lost: readonly LostWrite[]): readonly L
   const moveAfter = ({ range, t }: LostWrite) => moves.find((move) => move.subject === range && move.t > t)
   // The owners of global rows and of the restricted tenant are not watched, and a promotion changes no owner.
   const faultAfter = ({ t }: LostWrite) => timeline.faults.find((fault) => fault.t > t)
-  const causeOf = (write: LostWrite) => moveAfter(write) ?? faultAfter(write)
+  const promotionAt = ({ t }: LostWrite) =>
+    timeline.faults.find((each) => each.fault === 'promote' && each.t0 <= t && t <= each.t)
+  const causeOf = (write: LostWrite) => promotionAt(write) ?? moveAfter(write) ?? faultAfter(write)
   // The writes are in the order of time, so the last of each cause stays.
   const newest = new Map(lost.map((write) => [causeOf(write), write.t]))
   return lost.map((write) => {
@@ -152,7 +154,7 @@ function lostOf(timeline: DrillTimeline, lost: readonly LostWrite[]): readonly L
     const before = timeline.faults.filter(({ t0 }) => t0 < (moved?.t ?? Infinity))
     // The fault that took its owner away, rather than one that only made the standby lag.
     const taking = moved ? before.findLast(({ whole, region }) => whole && region === moved.from) : faultAfter(write)
-    const fault = taking ?? before.at(-1)
+    const fault = promotionAt(write) ?? taking ?? before.at(-1)
     const end = Math.max(fault?.on ?? timeline.measured.from, newest.get(causeOf(write)) ?? t)
     return { key, client, range, atMs: timeline.msAt(t), ageMs: timeline.msAt(end) - timeline.msAt(t), declared }
   })
