@@ -5,6 +5,7 @@
 // each. A token orders the successive owners of a shard. A freeze stops a shard before a move, and waits until the proxies
 // have given their leases up.
 
+import { randomInt } from 'node:crypto'
 import { systemClock } from '@meridian/loop'
 import { homeTenant, keyOfTenant } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/statements'
@@ -60,6 +61,8 @@ export interface Reading {
 /** Where the tenants of one keyspace are, and the read leases there. Shared by its sessions. */
 export class Destinations implements Disposable {
   readonly keyspace: ServedKeyspace
+  /** Identifies this process in the databases. See `PROXY_SESSIONS`. */
+  readonly proxyId: number = randomInt(2 ** 31)
   /** Rises whenever the routes change. */
   version = 0
   /** How many statements were sent ahead to a new owner, and wait there for its fence to open. */
@@ -221,7 +224,7 @@ export class Destinations implements Disposable {
     if (known?.isSpent === false && !mayDoBetter) return known
     const link = this.link(address)
     link.restart()
-    const watch = new FenceWatch(address, login, this.keyspace, {
+    const watch = new FenceWatch(address, login, this.keyspace, this.proxyId, {
       onPing: this.#measuredFrom === undefined ? undefined : (...ping) => link.note(...ping),
       onChange: () => {
         if (this.#isUnmapped) this.version++
@@ -254,6 +257,13 @@ export class Destinations implements Disposable {
       return typeof found === 'string' ? undefined : this.#watches.get(found.clientAddress)
     }
     this.unused.release(this.#routes.moving?.(this.keyspace.name) ?? [], sourceOf)
+  }
+
+  /** Reopens the failed monitoring connections to databases with sessions, whose agents would take this proxy for lost. */
+  reopenWatches(): void {
+    for (const [{ address }, login] of this.watchUse.connections)
+      if (this.#watches.get(address)?.isSpent !== false && !this.#refusedKeys.has(login.keysFor))
+        this.watch(address, login)
   }
 
   /** Stops polling the other regions' databases that no session uses, so that global writes need not wait for them. */

@@ -7,7 +7,7 @@
 // database. A token's generation rises when the range gets another owner or other bounds.
 
 import { systemClock, withTimeLimit } from '@meridian/loop'
-import { mirrorFence, overlapping, PAUSE_CHANNEL, READ_LEASE } from '@meridian/postgres'
+import { mirrorFence, overlapping, PAUSE_CHANNEL, PROXY_SESSIONS, READ_LEASE } from '@meridian/postgres'
 import type { FenceMirror, ShardRow } from '@meridian/postgres'
 import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
@@ -170,11 +170,11 @@ export class FenceWatch {
   refusedKeys: ServerLogin['keysFor'] | undefined
 
   /** @param login the credentials of any session */
-  constructor(address: string, login: ServerLogin, keyspace: ServedKeyspace, events: FenceEvents) {
+  constructor(address: string, login: ServerLogin, keyspace: ServedKeyspace, proxyId: number, events: FenceEvents) {
     this.#address = address
     this.#keyspace = keyspace
     this.#events = events
-    this.#run(login).catch((error: unknown) => {
+    this.#run(login, proxyId).catch((error: unknown) => {
       const isFinal = error instanceof SqlError && error.code === SQLSTATE.unknownDatabase
       this.failure = isFinal ? error : new Error(`the proxy cannot read the fence: ${messageOf(error)}`)
       if (error instanceof SqlError && error.code.startsWith('28')) this.refusedKeys = login.keysFor
@@ -276,7 +276,7 @@ export class FenceWatch {
     this.#closed.abort()
   }
 
-  async #run(login: ServerLogin): Promise<never> {
+  async #run(login: ServerLogin, proxyId: number): Promise<never> {
     const { signal } = this.#closed
     const open = (limited: AbortSignal) =>
       ServerConnection.open(this.#address, ownLogin(login, 'meridian proxy'), limited)
@@ -288,7 +288,7 @@ export class FenceWatch {
         `listen ${PAUSE_CHANNEL}; listen ${READ_LEASE.channel}; select keyspace, key_type from meridian.installation`,
         (row) => this.#check(row),
       )
-      this.#ask(READ_LEASE.joinSql)
+      this.#ask(`${PROXY_SESSIONS.presenceSql(proxyId)}; ${READ_LEASE.joinSql}`)
       this.#poll('renewal')
       this.copy.renew()
       for (;;) this.#onMessage(await server.peer.next(MESSAGE_BYTES_MAX, signal))

@@ -4,14 +4,14 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { freezeShard, keyOfTenant, openShard, value } from '@meridian/postgres'
-import { seededRandom, seedOf, waitFor } from '@meridian/testkit'
+import { seededRandom, seedOf, startTcpCutter, waitFor } from '@meridian/testkit'
 import { EMPTY_KEY, keyspaceName, parseShardId, token } from '@meridian/topology'
 import type { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Routes } from './routes.ts'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { answers, bind, copyData, execute, isReady, query, rawSession } from './testing/raw-client.ts'
-import { one, TwoRegions } from './testing/two-regions.ts'
+import { failure, one, TwoRegions } from './testing/two-regions.ts'
 import type { RunningProxy } from './testing/two-regions.ts'
 import { CLIENT, FLUSH, message } from './wire/messages.ts'
 import type { Peer } from './wire/peer.ts'
@@ -204,16 +204,41 @@ it('answers nothing when it hears no more of the fence, and never says 40001 of 
   await regions.east.agent.query('select pg_advisory_lock(-1)')
   const committed = committer.query('select pg_advisory_xact_lock(-1)').catch((error: unknown) => error)
   await regions.activity('east', 'committer', `wait_event = 'advisory'`)
+  const [plainReader, brake] = [
+    await deaf.connect({ application_name: 'reader' }),
+    await regions.east.database.connect(),
+  ]
+  await brake.query('begin; lock table public.people')
+  const plainRead = failure(plainReader, 'select count(*) from people')
+  await regions.activity('east', 'reader', `wait_event = 'relation'`)
   isDeaf = true
   for (const socket of watches) socket.unpipe().resume()
   await regions.closeFence()
   const read = here(reader)
   await regions.east.agent.query('select pg_advisory_unlock(-1)')
-  await regions.activity('east', 'committer', `state = 'idle'`)
+  await brake.end()
+  for (const name of ['committer', 'reader']) await regions.activity('east', name, `state = 'idle'`)
   regions.announceOwner('west')
   await regions.openFence()
   expect(await read).toBe('west')
   expect(await committed).toMatchObject({ code: '08007', severity: 'FATAL' })
+  expect(await plainRead).toMatch(/^08006 .* has changed nothing/)
+})
+
+it.each(['dies', 'falls silent'])('gives 08006 if the database %s during a query of the proxy', async (fault) => {
+  await using cutter = await startTcpCutter(regions.address('west'))
+  await using proxy = await regions.startProxy({
+    wayTo: (address) => Promise.resolve(address === regions.address('west') ? { via: cutter.address } : {}),
+    limits: { holdMs: 12_000 },
+  })
+  const client = await proxy.connect({ database: 'shop/100' })
+  // The proxy sends this when it undoes the first attempt of a global write.
+  cutter.onBytes('upstream', (_, chunk) => {
+    if (!chunk.includes('discard sequences')) return 'pass'
+    cutter.dropResponses(true)
+    return fault === 'dies' ? 'cut' : 'pass'
+  })
+  expect(await failure(client, 'insert into people values (1)')).toMatch(/^08006 /)
 })
 
 it('keeps a transaction when only its own connection is ended', async () => {

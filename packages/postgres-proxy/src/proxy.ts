@@ -24,7 +24,7 @@ import { Session } from './session/session.ts'
 import { Upstream } from './session/upstream.ts'
 import { asBytes, fatal } from './wire/messages.ts'
 import { Peer } from './wire/peer.ts'
-import { SqlError, SQLSTATE } from './wire/sql-error.ts'
+import { ConnectionLost, SqlError, SQLSTATE } from './wire/sql-error.ts'
 
 const REVIEW_EVERY_MS = 500
 /** How many idle sessions move at one time. Sessions with a statement do not wait for them. */
@@ -285,9 +285,11 @@ export class PostgresProxy implements AsyncDisposable {
   }
 
   #reportError(log: Logger, err: unknown, event: string): void {
-    this.#options.observer?.onError(err instanceof SqlError ? err.code : SQLSTATE.internal)
+    const isLost = err instanceof ConnectionLost
+    const otherCode = isLost ? SQLSTATE.connectionFailure : SQLSTATE.internal
+    this.#options.observer?.onError(err instanceof SqlError ? err.code : otherCode)
     if (err === this.#stopping.signal.reason) log.debug({ err }, event)
-    else if (err instanceof SqlError) log.warn({ err }, event)
+    else if (err instanceof SqlError || isLost) log.warn({ err }, event)
     else log.error({ err }, event)
   }
 
@@ -313,6 +315,7 @@ export class PostgresProxy implements AsyncDisposable {
   async #review(): Promise<void> {
     if (this.takenPlaces === 0) return this.#destinations.closeWatches()
     this.#destinations.closeUnusedWatches()
+    this.#destinations.reopenWatches()
     for (const transaction of this.#destinations.running) transaction.review()
     this.#prepareSoon()
     if (this.#isReviewing) return

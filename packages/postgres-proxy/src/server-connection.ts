@@ -17,13 +17,20 @@ import {
   SERVER,
 } from './wire/messages.ts'
 import type { Peer } from './wire/peer.ts'
-import { SqlError, SQLSTATE, violation } from './wire/sql-error.ts'
+import { ConnectionLost, SqlError, SQLSTATE, violation } from './wire/sql-error.ts'
 
 /** Limit for all that a database answers to one query of the proxy, or to its login, bytes. */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024
 /** The name of the statement that the proxy prepares. The unnamed one belongs to the client. */
 export const OWN_STATEMENT = 'meridian proxy'
 export const SYNC = message(CLIENT.sync)
+
+/** The database ends the sessions of a machine that has vanished after 60 s. The default of Linux is over two hours. */
+const KEEPALIVES = Object.entries({
+  tcp_keepalives_idle: '30',
+  tcp_keepalives_interval: '10',
+  tcp_keepalives_count: '3',
+})
 
 export type Row = readonly (string | undefined)[]
 
@@ -89,14 +96,25 @@ export class ServerConnection {
     this.#way = way
   }
 
-  /** Connects and logs in. @throws SqlError if the database or the proxy refuses; Error if the connection fails */
-  static async open(address: string, login: ServerLogin, signal: AbortSignal): Promise<ServerConnection> {
+  /**
+   * Connects and logs in.
+   *
+   * @param firstSql a Query that is sent with the last message of the login, so that it costs no round trip. It may fail
+   * @throws SqlError if the database or the proxy refuses; Error if the connection fails
+   */
+  static async open(
+    address: string,
+    login: ServerLogin,
+    signal: AbortSignal,
+    firstSql?: string,
+  ): Promise<ServerConnection> {
     const way = await login.wayTo(address)
     return dial(address, way, signal, async (peer) => {
       const server = new ServerConnection(address, peer, way)
-      peer.socket.write(packet(OPENING.version3, ...[...login.parameters].flat(), ''))
-      await logIn(peer, login.keysFor, signal)
+      peer.socket.write(packet(OPENING.version3, ...[...new Map([...KEEPALIVES, ...login.parameters])].flat(), ''))
+      await logIn(peer, login.keysFor, firstSql === undefined ? Buffer.of() : message(CLIENT.query, firstSql), signal)
       await server.#answer(signal, true)
+      if (firstSql !== undefined) await server.#answer(signal)
       // This is a former primary that has come back. The route changes to the promoted server as soon as that has
       // registered.
       if (server.parameters.get('in_hot_standby') === 'on') throw new SqlError(SQLSTATE.notNow, 'it is not the primary')
@@ -198,7 +216,7 @@ export class ServerConnection {
     this.peer.socket.write(messages)
     try {
       if (this.#backgroundRequest !== undefined) await unlessAborted(this.#backgroundRequest, signal)
-      if (this.hasBackgroundRequest) throw new Error('the connection was closed')
+      if (this.hasBackgroundRequest) throw new ConnectionLost()
       const answer = await read()
       this.isAsking = false
       return answer
@@ -260,8 +278,8 @@ export class ServerConnection {
   }
 }
 
-/** Authenticates to the database with SCRAM, up to AuthenticationOk. */
-async function logIn(peer: Peer, keysFor: KeysFor, signal: AbortSignal): Promise<void> {
+/** Authenticates to the database with SCRAM, up to AuthenticationOk. @param behind is sent right behind the proof */
+async function logIn(peer: Peer, keysFor: KeysFor, behind: Buffer, signal: AbortSignal): Promise<void> {
   const request = async (): Promise<{ code: number; text: string }> => {
     const whole = await peer.next(ANSWER_BYTES_MAX, signal)
     if (whole[0] === SERVER.error) throw errorOf(whole)
@@ -270,7 +288,7 @@ async function logIn(peer: Peer, keysFor: KeysFor, signal: AbortSignal): Promise
     return { code: fields.int32(), text: fields.rest().toString('latin1') }
   }
   const offer = await request()
-  if (offer.code === AUTHENTICATION.ok) return
+  if (offer.code === AUTHENTICATION.ok) return void peer.socket.write(behind)
   if (offer.code !== AUTHENTICATION.sasl || !offer.text.split('\0').includes(SCRAM))
     throw new SqlError(
       SQLSTATE.loginRefused,
@@ -280,7 +298,7 @@ async function logIn(peer: Peer, keysFor: KeysFor, signal: AbortSignal): Promise
   const scram = attempt(keysFor)
   peer.socket.write(message(CLIENT.password, SCRAM, scram.clientFirst.length, Buffer.from(scram.clientFirst)))
   const { clientFinal, serverFinal } = await scram.prove((await request()).text)
-  peer.socket.write(message(CLIENT.password, Buffer.from(clientFinal, 'latin1')))
+  peer.socket.write(Buffer.concat([message(CLIENT.password, Buffer.from(clientFinal, 'latin1')), behind]))
   if ((await request()).text !== serverFinal || (await request()).code !== AUTHENTICATION.ok)
     throw new SqlError(SQLSTATE.loginRefused, 'the database did not prove that it knows the password')
 }

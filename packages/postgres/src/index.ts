@@ -24,6 +24,8 @@ export { MIXED } from './stored/mixed/protocol.ts'
 /** @internal */
 export type { MixedRefusal } from './stored/mixed/protocol.ts'
 /** @internal */
+export { PROXY_SESSIONS } from './stored/fence/proxy-sessions.ts'
+/** @internal */
 export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */
 export { COPY_LEASE } from './stored/sql/copy-lease-sql.ts'

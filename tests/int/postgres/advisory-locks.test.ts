@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { createConnection, createServer } from 'node:net'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { parseStatement, SYNC } from '../../../packages/postgres-proxy/src/server-connection.ts'
 import {
@@ -12,7 +14,7 @@ import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-r
 import { OPENING, packet } from '../../../packages/postgres-proxy/src/wire/messages.ts'
 import { Peer } from '../../../packages/postgres-proxy/src/wire/peer.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
-import { startReading } from '../../support/postgres-reads.ts'
+import { proxyOf, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 // `us` is the home, and owns tenant 1. Tenant 57 is in `eu`. Each region has a proxy.
@@ -246,6 +248,68 @@ it('ends a session whose lock is lost, and cancels its running write', async () 
   await until(eu, `select count(*) = 0 ${backend}`)
   await brake.query('commit')
   expect(await one(brake, balance(57))).toBe(before)
+})
+
+/** A path to the home. After `silence`, its open connections carry nothing and never close, as after a loss of power. */
+async function pathToHome(owner: AsyncDisposableStack) {
+  const sockets = []
+  let isSilent = false
+  const server = createServer((from) => {
+    sockets.push(from.on('error', () => {}))
+    if (isSilent) return
+    const to = createConnection(servers[0].port, '127.0.0.1').on('error', () => {})
+    sockets.push(to)
+    from.pipe(to).pipe(from)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  owner.defer(() => {
+    server.close()
+    for (const socket of sockets) socket.destroy()
+  })
+  const via = `127.0.0.1:${server.address().port}`
+  const { address } = regions.us
+  const ports = [servers[0].port, address.hosts[0].port]
+  return {
+    wayTo: (to: string) => Promise.resolve(ports.some((port) => to.endsWith(`:${port}`)) ? { via } : {}),
+    silence() {
+      isSilent = true
+      for (const socket of sockets) socket.unpipe()
+    },
+    admitNewConnections: () => void (isSilent = false),
+  }
+}
+
+it('frees the locks of a silent proxy, and lets their former holders commit nothing', async () => {
+  await using owner = new AsyncDisposableStack()
+  const path = await pathToHome(owner)
+  const lost = await proxyOf(owner, regions, 'eu', 'advisory', undefined, path.wayTo)
+  const [writer, holder, waiter, idle] = await Promise.all([1, 57, 57, 1].map((key) => lost.connect(`shop/${key}`)))
+  const [healthy, other] = [await connect('eu', 'shop/1'), await connect('us', 'shop/1')]
+  const reader = await connect('eu', 'shop/57')
+  const before = await one(reader, balance(57))
+  await run(writer, 'discard all', 'begin', pay(1))
+  await run(holder, 'begin', 'select pg_advisory_xact_lock(1)', pay(57))
+  await run(healthy, 'select pg_advisory_lock(2)', 'begin', 'select from members where tenant = 1 for update')
+  await waiter.query('select pg_advisory_lock(3)')
+  const waited = failure(waiter, 'select pg_advisory_lock(2)')
+  await untilWaiting()
+  const idlePid = await one(idle, 'select pg_backend_pid()')
+  expect(await one(idle, `show tcp_keepalives_idle`)).toBe('30')
+
+  // The healthy proxies lose their monitoring connections too, and open new ones.
+  path.silence()
+  await admin.query(`select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'meridian proxy'`)
+  await run(other, pay(1), 'select pg_advisory_lock(1)', 'select pg_advisory_lock(3)')
+  expect(await one(admin, `select count(*)::int from pg_stat_activity where pid = ${Number(idlePid)}`)).toBe(1)
+  await run(healthy, 'commit')
+  expect(await held()).toEqual([1, 2, 3].map((key) => `${key} ExclusiveLock`))
+
+  path.admitNewConnections()
+  await (await lost.connect('shop/1')).query('select')
+  expect(await failure(holder, 'commit')).not.toBe('none')
+  expect(await one(reader, `${balance(57)} for update`)).toBe(before)
+  await owner.disposeAsync()
+  expect(await waited).not.toBe('none')
 })
 
 // This test must come last, because it restricts a tenant.

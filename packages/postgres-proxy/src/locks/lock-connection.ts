@@ -1,8 +1,9 @@
 import { systemClock, unlessAborted } from '@meridian/loop'
+import { PROXY_SESSIONS } from '@meridian/postgres'
 import { isValid, ownLogin } from '../fence-watch.ts'
-import { rowOf, ServerConnection, statement, SYNC } from '../server-connection.ts'
-import type { Row } from '../server-connection.ts'
-import { hold, stepsOf } from '../session/hold.ts'
+import { rowOf, statement, SYNC } from '../server-connection.ts'
+import type { Row, ServerConnection } from '../server-connection.ts'
+import { hold, logIn, stepsOf } from '../session/hold.ts'
 import type { Step } from '../session/hold.ts'
 import { timeoutsOf } from '../session/own-queries.ts'
 import type { PermitOptions } from '../session/permit.ts'
@@ -14,13 +15,15 @@ import type { LockStatement } from './lock-statement.ts'
 /** A connection without locks stays open so long, because a login takes six round trips, ms. */
 const IDLE_MS = 10_000
 const MESSAGE_BYTES_MAX = 1024 * 1024
-/** The home frees the locks of an unreachable proxy after 90 s, long after that proxy has given the connection up. */
+/**
+ * The locks are a lease. The home ends the connection after `timeoutMs` without a message, so that a lost proxy blocks nobody.
+ * The proxy relies on them for `trustMs` after it has sent a message that was answered. It gives them up when a ping stays
+ * unanswered for `answerMs`. The rest of the timeout lets a statement that was already sent end or be canceled.
+ */
+const LEASE = { timeoutMs: 12_000, trustMs: 8_000, answerMs: 7_000, pingEveryMs: 1_000 }
 const SETTINGS = Object.entries({
-  idle_session_timeout: '0',
-  idle_in_transaction_session_timeout: '0',
-  tcp_keepalives_idle: '60',
-  tcp_keepalives_interval: '10',
-  tcp_keepalives_count: '3',
+  idle_session_timeout: String(LEASE.timeoutMs),
+  idle_in_transaction_session_timeout: String(LEASE.timeoutMs),
 })
 const SET = 'select pg_catalog.set_config($1, $2, false)'
 const STATE = `select exists (select from pg_catalog.pg_locks where locktype = 'advisory' and pid = pg_catalog.pg_backend_pid()),
@@ -54,6 +57,11 @@ export class LockConnection {
   #savepoints = 0
   #work: Promise<unknown> | undefined
   #usedAtMs = systemClock.nowMs()
+  readonly #pings = setInterval(() => this.#ping(), LEASE.pingEveryMs).unref()
+  /** The ping that has no answer yet. `answered` never rejects. */
+  #pendingPing: { readonly sentAtMs: number; readonly answered: Promise<void> } | undefined
+  /** When the last message was sent that the home has answered. */
+  #confirmedAtMs = -Infinity
 
   private constructor(server: ServerConnection, options: PermitOptions, onLoss: (why: string) => void) {
     const { destinations } = options
@@ -75,12 +83,11 @@ export class LockConnection {
     signal: AbortSignal,
     onLoss: (why: string) => void,
   ): Promise<LockConnection> {
-    const own = ownLogin(options.login, 'meridian locks')
+    const own = ownLogin(options.login, PROXY_SESSIONS.lockConnection)
     const login = { ...own, parameters: new Map([...own.parameters, ...SETTINGS]) }
-    const server = await hold(options, options.destinations.homeKey, signal, ({ clientAddress }, step) => {
-      options.destinations.watch(clientAddress, options.login)
-      return step((limited) => ServerConnection.open(clientAddress, login, limited))
-    })
+    const server = await hold(options, options.destinations.homeKey, signal, ({ clientAddress }, step) =>
+      logIn({ ...options, login }, clientAddress, step),
+    )
     return new LockConnection(server, options, onLoss)
   }
 
@@ -97,8 +104,15 @@ export class LockConnection {
     return this.#work
   }
 
-  /** Whether a read lease proves that no other database has become the home. If not, this asks for one. */
+  /**
+   * Whether the locks are certainly still held, and a read lease proves that no other database has become the home. If not,
+   * this asks for the missing proof.
+   */
   isAtHome(): boolean {
+    if (this.isHolding && this.#work === undefined && systemClock.nowMs() - this.#confirmedAtMs > LEASE.trustMs) {
+      this.#ping()
+      return false
+    }
     const { destinations, login } = this.#options
     const watch = destinations.watch(this.address, login)
     const lease = watch.leaseOf(destinations.homeKey)
@@ -177,6 +191,7 @@ export class LockConnection {
   close(): void {
     if (this.isClosed) return
     this.#closed.abort()
+    clearInterval(this.#pings)
     this.isHolding = this.isInTransaction = false
     this.#subscription[Symbol.dispose]()
     // A backend that waits for a lock does not notice the end of its connection.
@@ -187,7 +202,13 @@ export class LockConnection {
   /** Runs one exchange at a time. After a failure nobody knows which locks are held, so the connection is given up. */
   #enqueue<T>(exchange: () => Promise<T>): Promise<T | undefined> {
     const work = Promise.resolve(this.#work)
-      .then(() => (this.isClosed ? undefined : exchange()))
+      .then(async () => {
+        if (this.isClosed) return undefined
+        const sentAtMs = systemClock.nowMs()
+        const result = await exchange()
+        this.#confirmedAtMs = sentAtMs
+        return result
+      })
       .catch((): undefined => {
         this.lose()
       })
@@ -197,6 +218,23 @@ export class LockConnection {
       })
     this.#work = work
     return work
+  }
+
+  /** Renews the lease with a Sync, unless a statement is running. The next statement does not wait for the answer. */
+  #ping(): void {
+    const sentAtMs = systemClock.nowMs()
+    if (sentAtMs - (this.#pendingPing?.sentAtMs ?? Infinity) > LEASE.answerMs)
+      return this.lose('the home does not answer')
+    if (this.#pendingPing !== undefined || this.#work !== undefined) return
+    this.#server.peer.socket.write(SYNC)
+    const answered = this.#readResponses().then(
+      () => {
+        this.#confirmedAtMs = sentAtMs
+        this.#pendingPing = undefined
+      },
+      () => this.lose(),
+    )
+    this.#pendingPing = { sentAtMs, answered }
   }
 
   async #query(sql: string): Promise<Row> {
@@ -210,8 +248,14 @@ export class LockConnection {
     return this.#step((signal) => unlessAborted(this.#read(), signal))
   }
 
-  /** Reads up to ReadyForQuery, and returns the results, notices and errors. */
+  /** Reads the responses to the next batch that is not a ping. */
   async #read(): Promise<Buffer[]> {
+    await this.#pendingPing?.answered
+    return await this.#readResponses()
+  }
+
+  /** Reads up to ReadyForQuery, and returns the results, notices and errors. */
+  async #readResponses(): Promise<Buffer[]> {
     const responses: Buffer[] = []
     for (;;) {
       const whole = await this.#server.peer.next(MESSAGE_BYTES_MAX, this.#closed.signal)

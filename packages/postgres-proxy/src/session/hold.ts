@@ -2,11 +2,12 @@
 // or a failover. It tries again whenever the routes change.
 
 import { LinkedAbort, systemClock, withTimeLimit } from '@meridian/loop'
+import { PROXY_SESSIONS } from '@meridian/postgres'
 import { formatMs, messageOf } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import type { Destination } from '../destinations.ts'
 import { ServerConnection } from '../server-connection.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { ConnectionLost, SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import type { PermitOptions } from './permit.ts'
 
 /** Pause between two attempts to connect, ms. */
@@ -20,11 +21,20 @@ export type Step = <T>(call: (signal: AbortSignal) => Promise<T>) => Promise<T>
 export const stepsOf =
   ({ holdMs }: PermitOptions, signal: AbortSignal): Step =>
   (call) =>
-    withTimeLimit(systemClock, holdMs * STEP_SHARE, call, signal)
+    withTimeLimit(
+      systemClock,
+      holdMs * STEP_SHARE,
+      (limited) =>
+        call(limited).catch((error: unknown) => {
+          const isLate = limited.aborted && !signal.aborted && !(error instanceof SqlError)
+          throw isLate ? new ConnectionLost(limited.reason) : error
+        }),
+      signal,
+    )
 
 /**
  * Logs in to a database. The connection that polls its tenant ownership opens meanwhile, so the first statement need not
- * wait for it.
+ * wait for it. The session records its proxy, so that the database's agent can end it if the proxy falls silent.
  */
 export async function logIn(
   { destinations, login }: PermitOptions,
@@ -32,8 +42,9 @@ export async function logIn(
   step: Step,
 ): Promise<ServerConnection> {
   destinations.watch(address, login)
-  const server = await step((limited) => ServerConnection.open(address, login, limited))
-  destinations.watchUse.connected(server)
+  const noteSql = PROXY_SESSIONS.noteSql(destinations.proxyId)
+  const server = await step((limited) => ServerConnection.open(address, login, limited, noteSql))
+  destinations.watchUse.connected(server, login)
   return server
 }
 

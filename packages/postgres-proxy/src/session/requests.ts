@@ -11,7 +11,7 @@ import { RUN } from '../reads/admission.ts'
 import type { Meaning } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
 import { CLIENT, FLUSH, IDLE, IN_TRANSACTION } from '../wire/messages.ts'
-import { SqlError, violation } from '../wire/sql-error.ts'
+import { ConnectionLost, SqlError, violation } from '../wire/sql-error.ts'
 import { answerAborted, isRollback } from './abort.ts'
 import { admissionOf } from './admission.ts'
 import { CANCELED, cancellationOf, failHeld, unlessCanceled } from './cancel.ts'
@@ -154,10 +154,12 @@ function whilePassing(session: SessionContext): boolean {
   const scope = scopeOrFailure instanceof SqlError ? undefined : scopeOrFailure
   // Until now the database had the former value. A refused SET counts too, so that ROLLBACK TO shows a change.
   if (typeof meaning === 'object' && scope !== 'session' && !isRepeated(session)) session.tenancy.noteFollowed(meaning)
+  const isCall = reader.type === CLIENT.functionCall
   const isSent = refusal === undefined ? send(session, meaning, scope) : refuse(session, refusal)
   if (isSent && statement !== undefined) session.reads.sent(statement, refusal !== undefined)
   if (isSent && statement !== undefined) session.refusals.sent(statement, session.isReplaying)
   if (isSent && statement !== undefined) session.transaction.globalWrite.noteStatement(statement.shape)
+  if (isSent && (statement !== undefined || isCall)) session.transaction.commitRisk.sent(statement)
   if (isSent) session.locks.sent(refusal !== undefined)
   if (isSent) session.receipt.sendAfterCommit()
   return isSent
@@ -258,6 +260,9 @@ async function wait(session: SessionContext, until: (signal: AbortSignal) => Pro
   try {
     await until(interruption.signal)
   } catch (error) {
+    // A query of the proxy that fails or is interrupted may have closed the connection, so no statement can follow.
+    if (session.server.isAsking && session.server.peer.socket.destroyed)
+      throw error instanceof SqlError ? error : new ConnectionLost(error)
     if (!interruption.signal.aborted && !(error instanceof SqlError)) throw error
     if (error instanceof SqlError) session.refusals.failCurrent(error)
   }

@@ -4,10 +4,11 @@ import type { SessionMeter } from '../meter/session-meter.ts'
 import { isCatalogFresh } from '../reads/catalog.ts'
 import { TimeSlice } from '../scan/time-slice.ts'
 import type { ServerConnection } from '../server-connection.ts'
+import type { Statement } from '../sql/statements.ts'
 import { fatal, IDLE, message, ready, SERVER } from '../wire/messages.ts'
 import { READ_AHEAD_BYTES } from '../wire/peer.ts'
 import type { Peer } from '../wire/peer.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { ConnectionLost, SqlError, SQLSTATE } from '../wire/sql-error.ts'
 import { abort } from './abort.ts'
 import { takeAnswer } from './answers.ts'
 import { cancel, isClientWaiting } from './cancel.ts'
@@ -119,7 +120,7 @@ export class Session {
     // A commit is not acknowledged before its wait is over.
     if (phase.name !== 'committed' || error === undefined) context.toClient.flush(client.socket)
     const isSilent = error === undefined || server.peer.reader.isInMessage
-    client.end(isSilent ? undefined : fatal(lastError(error, phase.name)))
+    client.end(isSilent ? undefined : fatal(unlessHarmless(context, lastError(error, phase.name))))
     context.locks.held.close()
     context.upstream.close(client.reader.isInMessage)
     this.#events.onEnd(error)
@@ -282,5 +283,19 @@ function lastError(error: unknown, phase: string): SqlError {
     const hint = 'Connect again, and find out before you repeat it.'
     return new SqlError(SQLSTATE.outcomeUnknown, `the session has ended while its commit waited: ${why}`, hint)
   }
+  if (error instanceof ConnectionLost)
+    return new SqlError(SQLSTATE.connectionFailure, `the database did not answer: ${error.message}`, 'Connect again.')
   return error instanceof SqlError ? error : new SqlError(SQLSTATE.internal, 'the proxy has failed; see its log')
+}
+
+/** Replaces 08007 if the client's statements cannot have committed a change. */
+function unlessHarmless({ transaction, exchange, destinations, server }: SessionContext, error: SqlError): SqlError {
+  if (error.code !== SQLSTATE.outcomeUnknown) return error
+  const analyze = (statement: Statement) => destinations.catalog.analyze(statement, server)?.verdict
+  if (transaction.commitRisk.mayHaveCommitted(exchange.status !== IDLE, analyze)) return error
+  return new SqlError(
+    SQLSTATE.connectionFailure,
+    `the session has lost the database at ${server.address}, and its transaction has changed nothing`,
+    'Connect again, and run the transaction again.',
+  )
 }

@@ -1,4 +1,5 @@
 import type { Naming } from '../sql/statement-watch.ts'
+import { CommitRisk } from './commit-risk.ts'
 import { GlobalWrite } from './global-write.ts'
 import type { Permit } from './permit.ts'
 import { RoutingBoundaries } from './routing-boundaries.ts'
@@ -15,6 +16,7 @@ export class Transaction {
   readonly boundaries = new RoutingBoundaries()
   /** Whether the transaction has written a global table, which every region copies. */
   readonly globalWrite = new GlobalWrite()
+  readonly commitRisk = new CommitRisk()
   #permit: Permit | undefined
   #hasSent = false
   #isCommitHandled = false

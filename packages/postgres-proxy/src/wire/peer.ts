@@ -2,7 +2,7 @@ import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { unlessAborted } from '@meridian/loop'
 import { MessageReader } from './message-reader.ts'
-import { violation } from './sql-error.ts'
+import { ConnectionLost, violation } from './sql-error.ts'
 
 /** What is read ahead from a peer whose messages have to wait, bytes. */
 export const READ_AHEAD_BYTES = 64 * 1024
@@ -140,7 +140,7 @@ export class Peer {
 
   #onClose(error?: Error): void {
     if (this.#closedBy !== undefined) return
-    this.#closedBy = error ?? new Error('the connection was closed')
+    this.#closedBy = new ConnectionLost(error)
     this.#wake?.()
     this.listener?.onClose()
   }

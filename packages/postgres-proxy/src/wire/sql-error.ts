@@ -34,6 +34,17 @@ export class SqlError extends Error {
   }
 }
 
+/**
+ * A connection has closed, or has not answered in time. It is no SqlError, because the other side has refused nothing and
+ * another attempt may work. A client whose session it ends gets 08006.
+ */
+export class ConnectionLost extends Error {
+  constructor(cause?: unknown) {
+    super(cause instanceof Error ? cause.message : 'the connection was closed', { cause })
+    this.name = 'ConnectionLost'
+  }
+}
+
 export const violation = (what: string): SqlError => new SqlError(SQLSTATE.protocolViolation, what)
 
 export function unlessRefused(error: unknown): void {

@@ -19,6 +19,7 @@ import { IdFollower } from '../streams/ids/follow-ids.ts'
 import { forgottenWriter } from '../streams/plan/writers.ts'
 import { StandbySlotWatch } from '../streams/standby-slot-watch.ts'
 import { finishUpgrade } from '../streams/upgrade/convert.ts'
+import { AbandonedSessions } from './abandoned-sessions.ts'
 import type { AgentRun, Loop, RunParts } from './agent-run.ts'
 import { pulseWhileLate, writeMarks } from './heartbeat.ts'
 import { RoleKeeper } from './role-keeper.ts'
@@ -125,6 +126,12 @@ const roles: Open = ({ session, reconciler: { peers } }, { config: { database: a
   return { watches: [keeper.watch], breaches: () => keeper.notes }
 }
 
+/** Ends the sessions that hold locks for a proxy that has fallen silent. */
+const abandonedSessions: Open = ({ session }, { config: { clock, log } }) => {
+  const abandoned = new AbandonedSessions(session.forSteps, clock, log)
+  return { watches: [abandoned.watch], breaches: () => abandoned.notes }
+}
+
 const uncopyableRows: Open = ({ session }) => {
   const watch = new UncopyableRowWatch()
   return { watches: [watch.watchOf(session)], breaches: () => watch.notes }
@@ -173,6 +180,7 @@ export const FEATURES: readonly Open[] = [
   claims,
   assumptions,
   roles,
+  abandonedSessions,
   uncopyableRows,
   materializedViews,
   rollouts,

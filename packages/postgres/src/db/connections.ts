@@ -7,6 +7,8 @@ import type { ConnectOptions, Database } from './connection.ts'
 
 /** The most idle connections that a pool keeps open. */
 const IDLE_MAX = 8
+/** The server ends the sessions of a vanished machine after 30 s, and so frees their locks and snapshots. */
+const KEEPALIVES = { tcp_keepalives_idle: '15', tcp_keepalives_interval: '5', tcp_keepalives_count: '3' }
 
 /** Opens a connection whose socket is destroyed when `signal` aborts, even during a query. Its commits wait for no standby. */
 export async function connectUntil(
@@ -15,7 +17,7 @@ export async function connectUntil(
   signal: AbortSignal,
 ): Promise<Client> {
   signal.throwIfAborted()
-  const client = await connect(address, options)
+  const client = await connect(address, { ...options, settings: { ...KEEPALIVES, ...options.settings } })
   const cut = (): void => void client.connection.stream.destroy()
   if (signal.aborted) cut()
   signal.throwIfAborted()

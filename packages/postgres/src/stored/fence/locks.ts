@@ -19,6 +19,8 @@ export const SHARD_LOCKS = BASE_LOCKS - 4
 export const FENCE_LOCKS = BASE_LOCKS - 5
 /** Both keys of the exclusive lock that serializes changes of the fence. */
 export const CHANGE_LOCK = `${BASE_LOCKS - 6}, 0`
+/** Held by the monitoring connection of each process of a proxy. The second key is the random id of that process. */
+export const PRESENCE_LOCKS = BASE_LOCKS - 7
 /** Held by a session that waits for a shard to open. The second key is a hash of its tenant. */
 export const WAITER_LOCKS = BASE_LOCKS - 16
 

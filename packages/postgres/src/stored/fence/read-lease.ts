@@ -1,13 +1,14 @@
 import { UNREAD_SQL } from '../sql/unread-sql.ts'
 import { WATCH_OLD } from '../upgrade/old-fence.ts'
 import { DRAINED_LOCKS, PROXY_LOCKS } from './locks.ts'
+import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
 
 // Prevents stale reads after a move. Example: a shard (a range of tenants) moves to another region and is written there,
 // while a proxy that has not heard of the move still sends SELECTs here. The fence, the triggers that enforce the list of
 // shards that this database owns, cannot refuse them, because triggers see only writes.
 
 /** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
-export const WATCH_SQL = `${UNREAD_SQL}
+export const WATCH_SQL = `${UNREAD_SQL}${PROXY_SESSION_SQL}
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
 declare
   seen integer := coalesce(nullif(current_setting('meridian.seen', true), ''), '0');

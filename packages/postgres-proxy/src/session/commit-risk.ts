@@ -1,0 +1,40 @@
+import type { StatementAnalysis } from '@meridian/postgres/statements'
+import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
+import type { Statement } from '../sql/statements.ts'
+
+/** A transaction with more statements than this counts as one that may write. */
+const STATEMENTS_MAX = 32
+
+const changesNothing = (analysis: StatementAnalysis | undefined): boolean =>
+  analysis !== undefined &&
+  !analysis.isOpaque &&
+  !analysis.hasUnknownName &&
+  analysis.writes.size + analysis.perDatabase.length === 0 &&
+  (analysis.unproven ?? analysis.regional) === undefined
+
+/**
+ * Tells whether the statements that a session has sent can have committed a change. A client must check its data after
+ * 08007, so a plain read, or a block without its COMMIT, does not get that error. Statements are analyzed only on demand.
+ */
+export class CommitRisk {
+  /** The first statement has begun a block, and no statement can have ended it. Undefined before the first statement. */
+  #isOpenBlock: boolean | undefined
+  /** Undefined if they are too many or too long to keep. */
+  #statements: Statement[] | undefined = []
+
+  /** @param statement undefined for a function call of the protocol */
+  sent(statement: Statement | undefined): void {
+    const { sql, shape } = statement ?? {}
+    const mayEnd = sql === undefined || shape?.afterEnd !== undefined
+    this.#isOpenBlock = (this.#isOpenBlock ?? shape?.begins === true) && !mayEnd
+    const isKept = statement !== undefined && (sql?.length ?? Infinity) <= SHORT_BYTES_MAX
+    if (!isKept || (this.#statements?.push(statement) ?? 0) > STATEMENTS_MAX) this.#statements = undefined
+  }
+
+  /** @param isInBlock the database has reported a transaction block, so the BEGIN has not failed */
+  mayHaveCommitted(isInBlock: boolean, analyze: (statement: Statement) => StatementAnalysis | undefined): boolean {
+    if (this.#isOpenBlock === undefined) return true
+    if (this.#isOpenBlock && isInBlock) return false
+    return this.#statements?.every((statement) => changesNothing(analyze(statement))) !== true
+  }
+}
