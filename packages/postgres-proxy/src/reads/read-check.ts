@@ -53,6 +53,11 @@ export class ReadCheck {
     return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
   }
 
+  /** Whether the transaction is known to run under READ COMMITTED. */
+  get isReadCommitted(): boolean {
+    return this.#state.settings.isKnown && !this.#state.settings.keepsSnapshot
+  }
+
   /** The Query that must be sent in place of the statement that has just been admitted, if any. */
   get guardedQuery(): Buffer | undefined {
     return this.#state.pending?.guardedQuery
@@ -92,6 +97,7 @@ export class ReadCheck {
     const [session, transaction, pending] = [this.#state.session, this.#state.transaction, this.#state.pending]
     this.#state.pending = undefined
     const analysis = pending?.analyzed?.verdict
+    transaction.globalWriters.sent(statement, analysis)
     transaction.search?.end(pending?.named)
     // Reads of different owners may alternate, so only the hops for one statement are limited.
     if (transaction.isForwarded && !session.isReplaying) transaction.hops = 0
@@ -136,7 +142,8 @@ export class ReadCheck {
   noteResponse(type: number, detail: string): void {
     this.#state.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, this.#state.session.exchange.isAnswered)
-    const { mayHaveWritten, writing } = this.#state.transaction
+    const { mayHaveWritten, writing, globalWriters } = this.#state.transaction
+    if (type === SERVER.commandComplete) globalWriters.completed(detail)
     if (type === SERVER.commandComplete && writing.length > 0)
       this.#state.session.recorder.mayHideWrite ||=
         RUNS_STATEMENTS.has(detail) || (mayHaveWritten && detail.startsWith('SELECT'))
@@ -149,6 +156,11 @@ export class ReadCheck {
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#state.transaction.writing
     if (lookUp !== undefined && others.length === 0) remember(this.#state, lookUp, tenant)
+  }
+
+  /** Notes that the fence has refused a write of global rows. */
+  refusedGlobalWrite(): void {
+    this.#state.transaction.globalWriters.refused()
   }
 
   /** What the transaction has written outside the reading database. */

@@ -318,7 +318,8 @@ export class SessionContext implements CheckedSession {
       this.recorder.sent(whole)
       forgetMissing(this, whole)
       if (this.#phase.name === 'replaying') this.#phase.replay.sent(whole.readUInt8())
-      this.toServer.add(whole[0] === CLIENT.parse ? (this.translation?.parse(whole) ?? whole) : whole)
+      const translated = whole[0] === CLIENT.parse ? this.translation?.parse(whole) : undefined
+      this.toServer.add(this.#transaction.quietSettings.replacementOf(whole) ?? translated ?? whole)
     }
   }
 

@@ -287,7 +287,9 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
-  const replacement = translated ?? session.reads.guardedQuery
+  const { quietSettings } = session.transaction
+  const quiet = quietSettings.isReplacing ? quietSettings.replacementOf(reader.peek(reader.size)) : undefined
+  const replacement = quiet ?? translated ?? session.reads.guardedQuery
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true

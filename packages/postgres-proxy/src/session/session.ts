@@ -227,7 +227,10 @@ export class Session {
       this.#isWithheld = !context.reads.mayPass(server.peer.reader.type)
       return !this.#isWithheld
     }
-    while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed() && takeAnswer(context, isCovered));
+    while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed()) {
+      context.transaction.quietSettings.substitute(server.peer.reader)
+      if (!takeAnswer(context, isCovered)) break
+    }
     const { phase } = context
     // In `rerouting` and `refused`, the database has refused a write for a tenant that it does not serve, and the error is
     // held back. `reroute` replays the transaction at the owner, once all responses are in.

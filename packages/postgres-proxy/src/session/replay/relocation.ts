@@ -82,6 +82,7 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   if (awaitsHome) return replayAfterHome(session, key, error)
   session.enter(PASSING)
   session.recorder.reroutes++
+  if (isGlobal) session.reads.refusedGlobalWrite()
   completeAnswer(session, error)
   const visited = (session.recorder.visited ??= [])
   // Each of two owners has refused a row of the other, because they read the rows in different orders.
@@ -126,7 +127,7 @@ export function relocate(
   refusal?: Buffer,
 ): SqlError | undefined {
   const { recorder, tenancy, watch, server, exchange } = session
-  const { unnamed } = recorder
+  const [{ unnamed }, current] = [recorder, watch.statement]
   if (tenancy.change !== undefined) return cannotReplay('it has changed the tenant of its session')
   const recorded = session.client.reader.isInMessage ? undefined : recorder.take()
   // With this value, the transaction has written global rows, and will write them tentatively unless it goes to the home.
@@ -164,7 +165,7 @@ export function relocate(
     .find(Boolean)
   if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)
 
-  const { isSkipping } = exchange
+  const [{ isSkipping }, { isReadCommitted }] = [exchange, session.reads]
   // No ReadyForQuery has reported a BEGIN in the open batch yet.
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
@@ -229,6 +230,10 @@ export function relocate(
     recorder.replayedWith = value
     const recording = (value && withSetting(checked, MIXED.replayed, value)) || checked
     play(session, recording)
+    session.transaction.quietSettings.beginReplay(
+      isReadCommitted,
+      current === undefined ? statements : [...statements, current],
+    )
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
     replay.isUnseen = taken.received.length === 0
@@ -315,8 +320,11 @@ async function undoAttempt(
 ): Promise<void> {
   // A Sync would commit an open batch, unless that has failed.
   if (isSkipping) await server.ask([], signal).catch(unlessRefused)
+  // A failed statement outside a block has rolled back already, and a ROLLBACK would log a warning.
+  const status = isSkipping ? server.askedStatus : exchange.status
+  const rollback = status === IDLE && (isSkipping || !exchange.isInBatch) ? [] : [ROLLBACK]
   // `currval` must not return the ids of an attempt that was undone.
-  await askOwn(server, signal, () => server.ask([ROLLBACK, DISCARD_SEQUENCES], signal))
+  await askOwn(server, signal, () => server.ask([...rollback, DISCARD_SEQUENCES], signal))
   if (upstream.known !== undefined) upstream.known.mayHaveIds = false
   exchange.restart(IDLE)
 }

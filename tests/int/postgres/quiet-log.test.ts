@@ -1,0 +1,88 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+// Ordinary writes must leave PostgreSQL's log empty. `us` is the home, and owns tenant 1. Tenant 57 is in `eu`.
+
+const servers = sharedServers(2, { settings: { log_checkpoints: 'off' } })
+const stack = new AsyncDisposableStack()
+let regions, proxies
+let lastId = 100
+
+beforeAll(async () => {
+  const schema = `${SCHEMA}; alter table people add visits int not null default 0;
+    create table tickets (tenant bigint, id int, mail text unique, primary key (tenant, id))`
+  const us = await startReading(stack, servers, {
+    database: 'quiet',
+    schema,
+    tables: ['accounts', 'members', 'tickets'],
+  })
+  regions = us.regions
+  await regions.until('the move', () => regions.command('tenant move shop/57 --to eu'), MOVE_ABORTED)
+  await regions.settled()
+  for (const { database } of regions.sites)
+    await (await database.session('postgres')).query('alter role app reset log_min_messages')
+  proxies = [us, await us.startProxy('eu')]
+}, 400_000)
+afterAll(() => stack.disposeAsync())
+
+/** Returns transactions of each kind. Each statement has one parameter, a new number. */
+function transactionsOf(tenant: number): string[][] {
+  const pay = `update accounts set balance = $1 where tenant = ${tenant}`
+  const [join, visit] = ['insert into people values ($1)', 'update people set visits = $1 where id = 1']
+  return [
+    [pay],
+    ['begin', 'select from people where id = $1', pay, 'commit'],
+    [join],
+    [visit],
+    ['begin', `select from members where tenant = ${tenant} and person = $1`, visit, 'commit'],
+    [`insert into tickets values (${tenant}, $1::int, $1::text)`],
+    [`update tickets set mail = mail || '.' where tenant = ${tenant} and id = $1 - 1`],
+    [`delete from tickets where tenant = ${tenant} and id = $1 - 2`],
+    ['begin', pay, visit, 'commit'],
+    ['begin', join, `insert into members values (${tenant}, $1)`, 'commit'],
+    ['delete from people where id = $1 - 1'],
+    ['begin', 'select pg_advisory_xact_lock($1)', pay, 'commit'],
+  ]
+}
+
+async function writeEverything(): Promise<void> {
+  for (const { connect } of proxies)
+    for (const [database, tenant] of [
+      ['shop/1', 1],
+      ['shop/57', 57],
+      ['shop', 1],
+      ['shop', 57],
+    ]) {
+      const app = await connect(database)
+      for (const transaction of transactionsOf(tenant)) {
+        const id = ++lastId
+        for (const text of transaction)
+          await app.query({ text, values: text.includes('$1') ? [id] : [], queryMode: 'extended' })
+      }
+      await app.end()
+    }
+  expect(await regions.differences()).toEqual([])
+}
+
+/** Writes a line into each log, and returns the lines after the previous one. */
+async function linesUntil(mark: string): Promise<string[]> {
+  for (const site of regions.sites) await site.sql(`do $$ begin raise log 'mark: ${mark}'; end $$`)
+  await regions.until('the marks', () => servers.every((server) => server.logs().includes(`mark: ${mark}`)))
+  return servers.flatMap((server) => {
+    const lines = server
+      .logs()
+      .split('\n')
+      .filter((line) => /\b(?:LOG|WARNING|ERROR|FATAL): /.test(line))
+    const end = lines.findIndex((line) => line.includes(`mark: ${mark}`))
+    return lines.slice(lines.slice(0, end).findLastIndex((line) => line.includes('mark: ')) + 1, end)
+  })
+}
+
+it('logs nothing for ordinary writes, once the proxies have seen each statement', async () => {
+  await writeEverything()
+  await linesUntil('warm')
+  await writeEverything()
+  expect(await linesUntil('done')).toEqual([])
+})
