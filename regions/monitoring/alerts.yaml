@@ -10,8 +10,16 @@ groups:
         annotations:
           summary: A database is forced open. It writes without a lease, so no other region may take over.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianforcedopen'
+      # While this alert fires, those about its effects in the same region are held back.
+      - alert: MeridianPostgresDown
+        expr: min by (region, id) (meridian_postgres_down) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: PostgreSQL is down in {{ $labels.region }}. Its agent {{ $labels.id }} is running, and finds no primary.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgresdown'
       - alert: MeridianRegionNotWriting
-        expr: max by (region) (meridian_region_ready) == 0
+        expr: max by (region) (meridian_region_ready) == 0 unless on (region) ALERTS{alertname="MeridianPostgresDown",alertstate="firing"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -106,7 +114,7 @@ groups:
           summary: Nodes of {{ $labels.region }} lead more shards than there are. An old leader has not learnt that it was replaced.
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiantwoleaders'
       - alert: MeridianShardsLeaderless
-        expr: max by (region) (meridian_shards_leaderless) > 0
+        expr: max by (region) (meridian_shards_leaderless) > 0 unless on (region) ALERTS{alertname="MeridianPostgresDown",alertstate="firing"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -120,14 +128,14 @@ groups:
           summary: '{{ $value }} nodes of {{ $labels.region }} fell silent at once. It may be the network.'
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiannodessilenttogether'
       - alert: MeridianNodeDown
-        expr: max by (region) (meridian_nodes{status="down"}) > 0
+        expr: max by (region) (meridian_nodes{status="down"}) > 0 unless on (region) ALERTS{alertname="MeridianPostgresDown",alertstate="firing"}
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} nodes of {{ $labels.region }} are down.'
           runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridiannodedown'
       - alert: MeridianReplicasMissing
-        expr: max by (region) (meridian_replicas_wanted - meridian_replicas_up) > 0
+        expr: max by (region) (meridian_replicas_wanted - meridian_replicas_up) > 0 unless on (region) ALERTS{alertname="MeridianPostgresDown",alertstate="firing"}
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -142,6 +150,12 @@ groups:
 
   - name: meridian-postgres
     rules:
+      - alert: MeridianPostgresPromoted
+        expr: time() - (meridian_postgres_promoted_timestamp_seconds > 0) < 900
+        labels: { severity: warning }
+        annotations:
+          summary: A physical standby was promoted in {{ $labels.region }}, at {{ $labels.id }}. Check whether commits were lost.
+          runbook_url: '{{ $externalURL }}/user/docs/operating/runbooks.html#meridianpostgrespromoted'
       - alert: MeridianPostgresBehind
         expr: meridian_postgres_behind_seconds > 60
         for: 5m

@@ -165,6 +165,8 @@ export {
   REGION_SERVERS_MAX,
   regionComplaint,
 } from './nodes/node-record.ts'
+/** @internal */
+export { isDatabaseAgent } from './nodes/node-record.ts'
 export { ABILITIES, inability, nodeCan, nodesByPool, nodesIn, poolCan, poolObjection, poolText } from './nodes/pools.ts'
 export {
   checkFitToLead,

@@ -97,6 +97,7 @@ export class AgentRun {
    */
   #inherited: readonly Assignment[] | undefined
   #reportedSchema: string | undefined
+  readonly #begunAtMs: number
 
   constructor(parts: RunParts, session: Session, signal: AbortSignal) {
     const { config } = parts
@@ -104,6 +105,7 @@ export class AgentRun {
     const limits = { ...AGENT_LIMITS, ...config.limits }
     const assignments = () => this.assignments
     this.#parts = parts
+    this.#begunAtMs = clock.nowMs()
     this.limits = limits
     this.session = session
     this.countLost = shared(async () => (this.#lost = await session.connections.use(countLost)))
@@ -155,6 +157,10 @@ export class AgentRun {
     this.#watchLoops = this.#features.flatMap(({ watches = [] }) =>
       watches.map((watch) => new WatchLoop(watch, this.pulse, clock, log)),
     )
+  }
+
+  get ageMs(): number {
+    return this.#parts.config.clock.nowMs() - this.#begunAtMs
   }
 
   get life(): NodeEpoch | undefined {

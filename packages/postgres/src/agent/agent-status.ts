@@ -7,6 +7,7 @@ import { canSynchronize, isSynchronous } from '../streams/plan/synchronous.ts'
 import { positionsOf } from '../streams/positions.ts'
 import type { Reported } from '../streams/positions.ts'
 import type { AgentRun } from './agent-run.ts'
+import { promotedWallMs } from './promotion-status.ts'
 
 // Builds the health report of an agent, the process that manages one database, from memory and without any query.
 //
@@ -32,6 +33,10 @@ export interface AgentStatus {
   readonly asynchronousShards: number
   /** How much longer `force-open` lets the database take writes without a region lease, in ms. */
   readonly forcedMs?: number
+  /** No server of the database's address accepts connections as a primary. */
+  readonly isDatabaseDown?: boolean
+  /** If a physical standby was promoted to be the present primary: when the former one last wrote, ms since 1970. */
+  readonly promotedWallMs?: number | undefined
   /** The share of recent time in which each apply worker was busy, if known, by the node id of its publisher. */
   readonly applyBusy?: ReadonlyMap<string, number>
 }
@@ -98,6 +103,7 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
     slotBytesMax: limits.slotBytesMax,
     asynchronousShards: asynchronous.length,
     forcedMs: Math.max(0, (local.forced?.untilMs ?? 0) - local.nowMs),
+    promotedWallMs: promotedWallMs(local),
     applyBusy: run.applyLoad.shares,
   }
 }

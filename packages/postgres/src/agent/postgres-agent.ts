@@ -9,7 +9,7 @@ import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { formatAddress } from '../db/address.ts'
 import { newId } from '../stored/names.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
-import { Session } from '../streams/session.ts'
+import { DATABASE_DOWN, Session } from '../streams/session.ts'
 import type { PostgresAgentConfig } from './agent-config.ts'
 import { AgentRun } from './agent-run.ts'
 import { disconnectedStatus, statusOf } from './agent-status.ts'
@@ -113,10 +113,13 @@ export class PostgresAgent implements AsyncDisposable {
   status(): AgentStatus {
     const { clock, limits } = this.#config
     if (this.#run === undefined)
-      return disconnectedStatus(
-        this.isWaiting ? WAITS : this.#trouble,
-        limits?.slotBytesMax ?? AGENT_LIMITS.slotBytesMax,
-      )
+      return {
+        ...disconnectedStatus(
+          this.isWaiting ? WAITS : this.#trouble,
+          limits?.slotBytesMax ?? AGENT_LIMITS.slotBytesMax,
+        ),
+        isDatabaseDown: this.#troubleDetails['reason'] === DATABASE_DOWN,
+      }
     const status = statusOf(this.#run, clock.nowMs())
     return { ...status, notes: [...status.notes, ...this.#gate.notes()] }
   }
@@ -238,6 +241,7 @@ export class PostgresAgent implements AsyncDisposable {
       if (isSameOrPromoted && last.identity.nodeEpoch > session.identity.nodeEpoch)
         await session.storeIdentity(last.identity)
       this.#lastSession = session
+      this.#troubleDetails = {}
       const { major, timeline } = session.state
       config.log.info({ database: formatAddress(config.database), major, timeline }, 'session with the database begun')
       const address = config.advertise ?? this.address

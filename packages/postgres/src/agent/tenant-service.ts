@@ -24,6 +24,7 @@ import { measureTenants } from '../tenants/measure-tenants.ts'
 import { foldMixedWrites, KEPT_MS, readMixedWrites } from '../tenants/mixed-writes.ts'
 import type { AgentRun } from './agent-run.ts'
 import { ordersKnownTo } from './forced-report.ts'
+import { unfinishedPromotion } from './promotion-status.ts'
 
 // The agent's gRPC service for questions about the contents of its database: tenant sizes, tables and their problems,
 // disk space, and mixed writes. A mixed write is a transaction that writes both a tenant's rows and global rows. Only
@@ -63,7 +64,14 @@ export function tenantService(current: () => AgentRun): Service {
       const unchecked = await session.forSteps.use((db) => uncheckedLines(db, keyspace)).catch(failed)
       const full = await session.forSteps.use(fullServerLines).catch(failed)
       const forced = await ordersKnownTo(current()).catch(failed)
-      return { keyspace, ...tables, forced, breaches: [...full, ...breaches, ...cascades, ...unchecked] }
+      const promotedWallMs = unfinishedPromotion(current())
+      return {
+        keyspace,
+        ...tables,
+        forced,
+        promotedWallMs,
+        breaches: [...full, ...breaches, ...cascades, ...unchecked],
+      }
     },
     findLocalData: async () => ({ found: await current().session.forSteps.use(findLocalData).catch(failed) }),
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),

@@ -1,6 +1,6 @@
 import type { NodeIdentity } from '@meridian/agent'
 import type { Clock } from '@meridian/loop'
-import { MeridianError, nodeEpoch } from '@meridian/topology'
+import { isMeridianError, MeridianError, nodeEpoch } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
 import type { DatabaseAddress } from '../db/address.ts'
@@ -25,6 +25,12 @@ const ANSWER_MS_MAX = 5_000
 const RESUMED_PAUSE_MS = 5_000
 /** An agent that is paused or cut off loses its lock after this time, even if no other agent waits for it. */
 const SILENCE_MAX = '15s'
+
+/** The `reason` among the details of an error: no server of the address accepts connections as a primary. */
+export const DATABASE_DOWN = 'database-down'
+
+const databaseDown = (message: string): MeridianError =>
+  new MeridianError('UNAVAILABLE', message, { details: { reason: DATABASE_DOWN } })
 
 type Stored = Readonly<Record<'node' | 'node_epoch' | 'attempt' | 'boot', string>> & { readonly pid: number }
 
@@ -100,9 +106,13 @@ export class Session {
       address,
       { ...options, applicationName: WAITING, statementTimeoutMs: ANSWER_MS_MAX },
       signal,
-    )
+    ).catch((error: unknown) => {
+      const hasNoAnswer =
+        !signal.aborted && isMeridianError(error, 'UNAVAILABLE') && error.details['reason'] === undefined
+      throw hasNoAnswer ? databaseDown(error.message) : error
+    })
     if (await value<boolean>(control, 'select pg_is_in_recovery()'))
-      throw new MeridianError('UNAVAILABLE', 'the database is a standby. Name all members of its cluster in the URL')
+      throw databaseDown('the database is a standby. Name all members of its cluster in the URL')
     await admit?.(control)
     await control.query(`set idle_session_timeout = '${SILENCE_MAX}'`)
     await takeAgentLock(control, onWait)

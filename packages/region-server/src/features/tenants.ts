@@ -2,6 +2,7 @@ import { TenantDataServiceDefinition, TenantServiceDefinition } from '@meridian/
 import { implement } from '@meridian/rpc'
 import { getHome, moveHome } from '../home/handlers.ts'
 import { TableWatch } from '../home/table-watch.ts'
+import { DatabaseWatch } from '../region-health/database-watch.ts'
 import { getTenant, listTenants } from '../tenants/list-tenants.ts'
 import { listLocalData } from '../tenants/local-data.ts'
 import { placeKind } from '../tenants/place-job.ts'
@@ -9,13 +10,17 @@ import { placeTenants } from '../tenants/place-tenants.ts'
 import { tenantDataHandlers } from '../tenants/tenant-data.ts'
 import { feature } from './feature.ts'
 
-export const tenants = feature<{ readonly tableWatch: TableWatch }>({
+export const tenants = feature<{ readonly tableWatch: TableWatch; readonly databaseWatch: DatabaseWatch }>({
   open: (server) => {
     const tableWatch = new TableWatch(server)
+    const databaseWatch = new DatabaseWatch(server)
     return {
-      parts: { tableWatch },
+      parts: { tableWatch, databaseWatch },
       jobKinds: [placeKind(server)],
-      sideLoops: { 'table watch': (signal) => tableWatch.run(signal) },
+      sideLoops: {
+        'table watch': (signal) => tableWatch.run(signal),
+        'database watch': (signal) => databaseWatch.run(signal),
+      },
     }
   },
   notes: ({ tableWatch }) => tableWatch.findings.map(({ text }) => text),

@@ -7,6 +7,7 @@ import type { OtherRegions, RegionController, RegionView } from '@meridian/regio
 import type { HandlersOf } from '@meridian/rpc'
 import type { StampedStore } from '@meridian/store'
 import type { RangeDescriptor, RangeId, RegionId, ShardId } from '@meridian/topology'
+import type { DatabaseWatch } from './database-watch.ts'
 import { rangeTally } from './range-tally.ts'
 import type { RangeTally } from './range-tally.ts'
 import { canWrite, regionHealth, regionWords } from './region-health.ts'
@@ -32,6 +33,8 @@ export interface HealthParts {
   readonly others: Pick<OtherRegions, 'ageMs'>
   /** For how long the promises of all regions still hold while G is away. Only if the configuration enables them. */
   readonly moratorium?: Pick<Moratorium, 'remainingMs'>
+  /** Absent until its feature is open. */
+  readonly databaseWatch?: Pick<DatabaseWatch, 'troublesIn'>
   /** See `copyProgress`. */
   readonly copyProgress: (signal: AbortSignal) => Promise<ReadonlyMap<ShardId, number>>
   readonly stores: () => readonly StoreSight[]
@@ -88,6 +91,7 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     synchronousOf: (pool) => globalView.synchronous(region, pool),
     isEndless: (range) => globalView.isEndless(range),
     troubleOf: (range) => copies.trouble?.(range, region),
+    databases: server.databaseWatch?.troublesIn(region),
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })
 }

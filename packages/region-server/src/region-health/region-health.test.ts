@@ -54,6 +54,15 @@ describe("the health of the server's own region", () => {
     expect(told(false).works).toContain('changes of owners and bounds')
   })
 
+  it('names a database that is down in place of its effects, unless other nodes are down too', () => {
+    const databases = [{ cause: { kind: 'database-down', text: 'the cause' }, isNodeDown: true }] as const
+    const missing = [{ role: 'owner', shards: 1, wanted: 1, there: 0, copying: 0, stopped: 1 }]
+    const impairedWith = (nodesDown: number) =>
+      regionHealth(facts({ databases, own: { ...own, nodesDown, missing, shardsLeaderless: 1 } })).impaired
+    expect(impairedWith(1)).toEqual(['the cause'])
+    expect(impairedWith(2)).toEqual(expect.arrayContaining(['the cause', '2 of 5 nodes down']))
+  })
+
   it('does not say that a range with an endless lease refuses writes', () => {
     const unleased = { ...own, leaseMs: 0, groups: [{ ranges: 2, waiting: 0, leftMs: 0 }] }
     const { works, impaired } = regionHealth(facts({ own: unleased, isEndless: (range) => range.rangeId === 1 }))

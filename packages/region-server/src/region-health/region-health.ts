@@ -65,6 +65,13 @@ export interface OwnRegion {
   readonly controller: ControllerHealth | undefined
 }
 
+/** A PostgreSQL database that does not work. */
+export interface DatabaseTrouble {
+  readonly cause: Impairment
+  /** The region counts the database's agent as down. */
+  readonly isNodeDown: boolean
+}
+
 export interface RegionFacts {
   readonly region: RegionId
   readonly displayName: string
@@ -88,6 +95,7 @@ export interface RegionFacts {
   readonly isEndless?: (range: RangeDescriptor) => boolean
   /** For other regions: time since their map was last heard of, ms. Undefined if it never was. */
   readonly mapAgeMs: number | undefined
+  readonly databases?: readonly DatabaseTrouble[] | undefined
   /** Only for the region of the server that reports. */
   readonly own: OwnRegion | undefined
 }
@@ -189,7 +197,31 @@ export function regionWords(facts: WordFacts): Words {
     )
   impaired.push(...stopWords(facts), ...lagLimitWords(facts, lagLimited), ...troubleWords(facts, pooled))
   if (facts.synchronousOf) impaired.push(...synchronousWords(region, open, facts.synchronousOf))
-  return { works, impaired }
+  const { databases = [], own } = facts
+  const causes = databases.map(({ cause }) => cause)
+  return { works, impaired: [...causes, ...withoutEffects(impaired, databases, own?.nodesDown ?? 0)] }
+}
+
+/** What follows from nodes that are down. The advice of these lines is for nodes that can replace each other. */
+const OF_NODES: ReadonlySet<ImpairmentKind> = new Set([
+  'shards-stopped',
+  'shards-leaderless',
+  'region-stopped',
+  'nodes-down',
+  'replicas-missing',
+  'copy-unknown',
+])
+
+/** Leaves out what follows from nodes that are down, if the troubles of databases account for all such nodes. */
+export function withoutEffects(
+  impaired: readonly Impairment[],
+  databases: readonly DatabaseTrouble[],
+  nodesDown: number,
+): Impairment[] {
+  const isExplained =
+    databases.some(({ cause, isNodeDown }) => isNodeDown || cause.kind === 'database-down') &&
+    databases.filter(({ isNodeDown }) => isNodeDown).length >= nodesDown
+  return impaired.filter(({ kind }) => !(isExplained && OF_NODES.has(kind)))
 }
 
 const countEndless = ({ isEndless }: WordFacts, ranges: readonly RangeDescriptor[]): number =>

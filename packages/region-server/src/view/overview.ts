@@ -9,7 +9,7 @@ import type { PageFindings } from '../region-health/handlers.ts'
 import { IMPAIRMENTS } from '../region-health/impairments.ts'
 import type { Impairment } from '../region-health/impairments.ts'
 import { rangeTally } from '../region-health/range-tally.ts'
-import { regionWords, TIER_SILENT_MS } from '../region-health/region-health.ts'
+import { regionWords, TIER_SILENT_MS, withoutEffects } from '../region-health/region-health.ts'
 import { ofCluster, ofServer, problemsOf, seenInMap } from './problems.ts'
 import { mapAgeMs } from './view-parts.ts'
 import type { ViewParts } from './view-parts.ts'
@@ -36,7 +36,9 @@ export function overviewOf(server: ViewParts, findings: PageFindings, running: r
       const facts = { ...factsOf(region), sight, own: isOwn ? own : undefined }
       const counts = countsOf(server, region)
       const words = regionWords(facts)
-      const impaired = [...words.impaired, ...(isOwn ? ofServer(server) : seenInMap(counts))]
+      const nodesDown = counts === undefined ? 0 : counts.nodes - counts.nodesUp
+      const more = isOwn ? ofServer(server) : withoutEffects(seenInMap(counts), facts.databases ?? [], nodesDown)
+      const impaired = [...words.impaired, ...more]
       const { owned, followed } = rangeTally(facts.ranges, region, facts.store)
       const lastDrill = lastDrillOf(globalView, region)
       const isKnown = isOwn || reachable

@@ -3,6 +3,7 @@ import {
   counted,
   formatMs,
   hasQuorum,
+  isDatabaseAgent,
   nodeRefusal,
   nodesById,
   nodeSchemaObjection,
@@ -67,6 +68,10 @@ export function moveDecisions(id: ShardId | NodeId, moves: readonly ReplicaMove[
 export const STOPPED_ADVICE =
   'no majority of the replicas is up; start their nodes, or if the disks are lost: meridian region failover --even-alive'
 
+/** The region cannot tell which of the two is down, and has no other node for the replicas of a database. */
+const databaseDownText = (node: NodeId): string =>
+  `the database of ${node}, or that agent, is down: meridian status says which`
+
 /** Undefined if no page here has the shard. */
 export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | undefined {
   const found = sight.view.shard(id)
@@ -101,7 +106,9 @@ export function explainShard(id: ShardId, sight: ExplainSight): Finding[] | unde
   const up = shard.replicas.filter(isUp).length
   tell('replicas', `${wanted(page)} wanted, ${up} up: ${shard.replicas.join(', ')}`)
   const own = moves.filter((each) => each.shardId === id && !isOver(each))
-  if (page.role === 'owner' && !hasQuorum(shard, isUp)) tell('writes', `none, and no repair: ${STOPPED_ADVICE}`)
+  const agent = shard.replicas.flatMap((node) => known.get(node) ?? []).find(isDatabaseAgent)
+  if (agent?.status === 'down') tell(page.role === 'owner' ? 'writes' : 'replicas', databaseDownText(agent.nodeId))
+  else if (page.role === 'owner' && !hasQuorum(shard, isUp)) tell('writes', `none, and no repair: ${STOPPED_ADVICE}`)
   else {
     for (const says of shard.replicas.flatMap((node) => downText(node, health) ?? [])) tell('replicas', says)
     const free = peers.filter((node) => canGetReplicas(node) && !shard.replicas.includes(node.nodeId))
@@ -150,7 +157,7 @@ export function explainNode(id: NodeId, sight: ExplainSight): Finding[] | undefi
   for (const { keyspace, version } of node.schemas ?? []) tell('schema', `it has version ${version} of ${keyspace}`)
   const refusal = nodeRefusal(node)
   if (refusal !== undefined) tell('state', refusalText(refusal))
-  const down = downText(id, health)
+  const down = isDatabaseAgent(node) && node.status === 'down' ? databaseDownText(id) : downText(id, health)
   if (down !== undefined) tell('state', down)
   const drain = health.drains.find(({ nodeId }) => nodeId === id)
   if (drain !== undefined) {

@@ -23,6 +23,16 @@ export const AGENT_GAUGES: readonly GaugeRow<AgentStatus>[] = [
     positions.reduce((sum, { quarantinedEntries }) => sum + Number(quarantinedEntries), 0),
   ),
   {
+    name: 'meridian_postgres_down',
+    help: '1 if the agent finds no server of its database that accepts connections as a primary.',
+    read: ({ isDatabaseDown }) => Number(isDatabaseDown === true),
+  },
+  {
+    name: 'meridian_postgres_promoted_timestamp_seconds',
+    help: 'If the primary is a promoted physical standby and has run ever since: when the former primary last wrote. Otherwise 0.',
+    read: ({ promotedWallMs = 0 }) => promotedWallMs / 1000,
+  },
+  {
     name: 'meridian_postgres_behind_seconds',
     help: 'How far the standby copy that is furthest behind lags its owner, of the shards that this database follows.',
     read: ({ positions }) => Math.max(0, ...positions.map(({ behindMs = 0 }) => behindMs / 1000)),

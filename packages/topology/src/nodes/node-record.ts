@@ -73,6 +73,10 @@ export function nodeRefusal({ diskLost, refused, duty }: NodeRecord): string | u
 /** What happened, and what to do. */
 export const refusalText = (refusal: string): string => REFUSAL_TEXTS[refusal] ?? `it is refused: ${refusal}`
 
+/** True for the agent of a PostgreSQL database. It is its pool's only node in the region, so no other can replace it. */
+export const isDatabaseAgent = ({ clientAddress, abilities = [] }: NodeRecord): boolean =>
+  clientAddress !== undefined && abilities.includes('relabel')
+
 /** True if the node may get replicas, and is preferred as a leader. */
 export function canGetReplicas({ status, duty }: Pick<NodeRecord, 'status' | 'duty'>): boolean {
   return status === 'up' && duty === 'serving'

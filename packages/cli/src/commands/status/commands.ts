@@ -13,7 +13,7 @@ import type { AskedRegion } from '../../ask/asked-regions.ts'
 import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
-import { summaryLine } from './print-summary.ts'
+import { DATABASE_PROBLEMS, summaryLine } from './print-summary.ts'
 import { statusJson, statusLines } from './print.ts'
 import type { RegionStatus, WorldStatus } from './print.ts'
 import { showing, WATCH_HELP } from '../../ask/watching.ts'
@@ -56,6 +56,7 @@ async function status(context: CommandContext, watch: boolean): Promise<void> {
       halts,
       tables,
       lockedOut: textsOf('connections-full'),
+      databases: problems?.filter(({ kind }) => kind in DATABASE_PROBLEMS),
       strangers: textsOf('peer-unknown'),
       forced: textsOf('forced-open'),
       stops: problems?.filter(({ kind }) => kind === 'planned-stop'),

@@ -29,6 +29,11 @@ it.each([
   [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
   [{ lockedOut: ['shop in us'] }, 'Needs attention: a database has no connection left for its agent.'],
+  [
+    { ...told({ health: { impaired: ['it is down'] } }), databases: [{ kind: 'database-down', region: 'eu' }] },
+    'Needs attention: PostgreSQL is down in eu.',
+  ],
+  [{ databases: [{ kind: 'database-promoted', region: 'eu' }] }, 'Needs attention: PostgreSQL was promoted in eu.'],
   [told({ health: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: undefined }, 'Not known: a server has answered only in part.'],
 ])('the first line of status, case %#', (more, expected) => {

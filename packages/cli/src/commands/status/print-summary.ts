@@ -4,6 +4,13 @@ import { overdueLines } from '../backup/print-places.ts'
 import type { WorldStatus } from './print.ts'
 import type { Layout } from '../../print/table.ts'
 
+/** How the summary names each kind of problem of a database. The region follows. */
+export const DATABASE_PROBLEMS: Readonly<Record<string, string>> = {
+  'database-down': 'PostgreSQL is down in',
+  'database-promoted': 'PostgreSQL was promoted in',
+  'agent-down': 'an agent is down in',
+}
+
 /** One line that says whether all is well. A part that gave no answer is never well. */
 export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout): string {
   const { regions, operations, backups, halts, tables = [], lockedOut = [], strangers = [], forced = [] } = world
@@ -22,11 +29,18 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const unsupervised = answers.filter(({ status }) =>
     status.resilience?.singlePoints.some(({ kind }) => kind === 'supervisor'),
   )
+  const { databases = [] } = world
+  const regionsWith = (wanted: string): { region: string }[] =>
+    [...new Set(databases.flatMap(({ kind, region = '' }) => (kind === wanted ? region : [])))].map((region) => ({
+      region,
+    }))
+  const unexplained = impaired.filter(({ region }) => !databases.some((problem) => problem.region === region))
   const problems = [
+    ...Object.entries(DATABASE_PROBLEMS).map(([kind, what]) => named(what, regionsWith(kind))),
     forced.length > 0 && 'a database is forced open',
     lockedOut.length > 0 && 'a database has no connection left for its agent',
     named('no answer from', silent),
-    named('problems in', impaired),
+    named('problems in', unexplained),
     named('statements are being refused in', refusing),
     left.size > 0 && `tenants of ${[...left].join(', ')} are away`,
     named('"meridian region up" does not run in', unsupervised),

@@ -50,6 +50,8 @@ export interface WorldStatus {
   readonly tables?: readonly string[] | undefined
   /** One text for each database that has no connection slot for its agent. */
   readonly lockedOut?: readonly string[] | undefined
+  /** The databases that are down or were just promoted, and the agents that are down. Their regions have the same texts. */
+  readonly databases?: readonly Pick<Problem, 'kind' | 'region' | 'text'>[] | undefined
   /** One text for each agent that does not know a database of its pool. */
   readonly strangers?: readonly string[] | undefined
   /** One text for each database that is forced open. */
@@ -59,7 +61,18 @@ export interface WorldStatus {
 }
 
 export function statusJson(world: WorldStatus) {
-  const { regions, operations, backups, halts, tables, lockedOut = [], strangers, forced, stops } = world
+  const {
+    regions,
+    operations,
+    backups,
+    halts,
+    tables,
+    lockedOut = [],
+    strangers,
+    forced,
+    stops,
+    databases = [],
+  } = world
   const refused = refusedIn(regions)
   return {
     regions: regions.map(regionJson),
@@ -69,6 +82,7 @@ export function statusJson(world: WorldStatus) {
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
     ...(lockedOut.length > 0 && { connectionFindings: lockedOut }),
+    ...(databases.length > 0 && { databases: databases.map(({ kind, region, text }) => ({ kind, region, text })) }),
     ...(refused.length > 0 && { refusedStatements: refused }),
     ...(strangers && { unknownPeers: strangers }),
     ...(forced && { forcedOpen: forced }),

@@ -245,6 +245,11 @@ export interface DescribeTablesResponse {
   breaches: string[];
   /** The last orders of this database, oldest first, and those that run in the others. */
   forced: ForcedOpenOrder[];
+  /**
+   * Set after a physical standby was promoted, until replication with the other regions works again: when the former
+   * primary last wrote, ms since 1970.
+   */
+  promotedWallMs?: number | undefined;
 }
 
 /** A use of `meridian postgres force-open`. Times are by the clock of the database. */
@@ -2185,7 +2190,7 @@ export const DescribeTablesRequest: MessageFns<DescribeTablesRequest> = {
 };
 
 function createBaseDescribeTablesResponse(): DescribeTablesResponse {
-  return { keyspace: "", tables: undefined, unlisted: [], breaches: [], forced: [] };
+  return { keyspace: "", tables: undefined, unlisted: [], breaches: [], forced: [], promotedWallMs: undefined };
 }
 
 export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
@@ -2204,6 +2209,9 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
     }
     for (const v of message.forced) {
       ForcedOpenOrder.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.promotedWallMs !== undefined) {
+      writer.uint32(49).double(message.promotedWallMs);
     }
     return writer;
   },
@@ -2259,6 +2267,14 @@ export const DescribeTablesResponse: MessageFns<DescribeTablesResponse> = {
             }
 
             message.forced.push(ForcedOpenOrder.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.promotedWallMs = reader.double();
             continue;
           }
         }
