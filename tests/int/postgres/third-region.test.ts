@@ -1,0 +1,41 @@
+import { expect, it } from 'vitest'
+import { startMixed } from '../../support/postgres-mixed.ts'
+import { sharedServers } from '../../support/postgres-regions.ts'
+
+const servers = sharedServers(3)
+
+it('commits mixed transactions at a new home before it has copied the global rows, and warns of that', async () => {
+  await using shop = await startMixed({ servers })
+  const [{ us, eu, until }, ap] = [shop, shop.sites[2]]
+  await shop.works()
+  shop.cutStreams('eu', true)
+  await until('a global write', () => us.sql('insert into counters values (1, 0) on conflict do nothing'))
+  await shop.arrived(ap, 'counters', 1)
+  shop.cutOff('us', true)
+  shop.cutStreams('eu', false)
+  // No slot can be created at the new home while this transaction is open, so eu cannot begin its copy.
+  const blocker = await ap.connectApp()
+  await blocker.query('begin; select pg_current_xact_id()')
+  await shop.failOver('us', 'ap')
+
+  await shop.works()
+  await using app = await shop.connect()
+  const notices: string[] = []
+  app.on('notice', ({ message }) => notices.push(message))
+  await until('a commit', async () => {
+    await app.query('rollback')
+    notices.length = 0
+    const lock = 'select from seats where tenant = 57 for update'
+    for (const sql of ['begin', lock, 'insert into counters values (2, 0)', 'commit']) await app.query(sql)
+    return true
+  })
+  expect(notices).toEqual([expect.stringContaining('does not have its global rows yet')])
+  expect(await shop.idsAt(eu, 'counters')).toEqual([])
+  // The home still refuses what the outdated copy allows.
+  expect((await shop.signUp('insert into counters values (1, 0)')).answer).toMatch(/^23505 /)
+
+  await blocker.end()
+  await shop.arrived(eu, 'counters', 2)
+  expect(await shop.idsAt(eu, 'counters')).toEqual([1, 2])
+  expect(await shop.idsAt(eu, 'users')).toEqual(await shop.idsAt(ap, 'users'))
+})
