@@ -101,7 +101,7 @@ export function sampleWrites({
         regions: REGIONS,
         total: 300,
         restricted: { tenant: '3', regions: ['eu'] },
-        hasTwoPhaseCommit: true,
+        synchronous: false,
       },
     ],
     [1, { kind: 'txn', client: 'us', t0: ns(0.9), tenant: '1', id: 'us/us/0', status: 'ok', error: '', code: '' }],

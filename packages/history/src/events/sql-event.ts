@@ -44,8 +44,8 @@ interface SqlWorkloadEvent {
   readonly total: number
   /** `regions` may store its rows. Null if the workload has no such tenant. */
   readonly restricted: { readonly tenant: string; readonly regions: readonly string[] } | null
-  /** Without it, as in synchronous mode, there are neither mixed transactions nor races for a unique value. */
-  readonly hasTwoPhaseCommit: boolean
+  /** The databases are in synchronous mode, so the workload makes no mixed transactions. */
+  readonly synchronous: boolean
 }
 
 /** An operation as its client saw it. `failed`: it had no effect. `unknown`: it may have had one. @internal */

@@ -13,6 +13,7 @@ import { awaitClaims, recordResidency } from './inspect.ts'
 import { laneName, planLanes } from './lanes.ts'
 import type { Lane } from './lanes.ts'
 import { createRows } from './lane-rows.ts'
+import { isSynchronous } from './site.ts'
 import type { Site } from './site.ts'
 import { STATEMENTS } from './statements.ts'
 import type { Attempt } from './statements.ts'
@@ -51,7 +52,7 @@ export class AllWrites implements AsyncDisposable {
   readonly lanes: readonly Lane[]
   readonly #options: WorkloadOptions
   readonly #site: Site
-  readonly #hasTwoPhaseCommit: boolean
+  readonly #isSynchronous: boolean
   readonly #runners: readonly Runner[]
   readonly #readers: ReadonlyMap<string, Reader>
   readonly #random: () => number
@@ -62,15 +63,10 @@ export class AllWrites implements AsyncDisposable {
   #operations = 0
   #endedAt = Infinity
 
-  private constructor(
-    options: WorkloadOptions,
-    site: Site,
-    clients: readonly RegionProxy[],
-    hasTwoPhaseCommit: boolean,
-  ) {
+  private constructor(options: WorkloadOptions, site: Site, clients: readonly RegionProxy[], synchronous: boolean) {
     this.#options = options
     this.#site = site
-    this.#hasTwoPhaseCommit = hasTwoPhaseCommit
+    this.#isSynchronous = synchronous
     this.#random = seededRandom(options.seed + 1)
     const sessionsAt = (proxy: RegionProxy, tenant?: string): SqlSessions =>
       new SqlSessions(addressOf(proxy, tenant), clientName(options.id, proxy.region), { plain: true })
@@ -78,7 +74,7 @@ export class AllWrites implements AsyncDisposable {
       proxies: site.proxies,
       clients,
       restricted: site.restricted?.tenant,
-      allowsMixed: hasTwoPhaseCommit,
+      allowsMixed: !synchronous,
       rate: options.spec.rate,
     })
     this.#runners = clients.flatMap((proxy) =>
@@ -94,13 +90,11 @@ export class AllWrites implements AsyncDisposable {
 
   /** Resolves when each lane has worked once. The accounts of the transfers must exist. */
   static async open(options: WorkloadOptions, site: Site, clients: readonly RegionProxy[]): Promise<AllWrites> {
-    const obstacle = await awaitClaims(options.context, site)
-    if (obstacle !== undefined)
-      options.context.terminal.note(
-        `the workload leaves out mixed transactions and races for unique values: ${obstacle}`,
-      )
+    const { context } = options
+    const [synchronous] = await Promise.all([isSynchronous(context, site), awaitClaims(context, site)])
+    if (synchronous) context.terminal.note('the workload leaves out mixed transactions, which synchronous mode refuses')
     await using opened = new AsyncDisposableStack()
-    const all = opened.use(new AllWrites(options, site, clients, obstacle === undefined))
+    const all = opened.use(new AllWrites(options, site, clients, synchronous))
     await createRows(options, site, all.lanes)
     await all.#warmUp()
     opened.move()
@@ -116,7 +110,7 @@ export class AllWrites implements AsyncDisposable {
       regions: proxies.map(({ region }) => region),
       total: TOTAL * (proxies.length + (restricted === null ? 0 : 1)),
       restricted,
-      hasTwoPhaseCommit: this.#hasTwoPhaseCommit,
+      synchronous: this.#isSynchronous,
     })
     for (const runner of this.#runners) this.#track(this.#repeat(runner))
     const { signal } = this.#stopping
@@ -197,7 +191,7 @@ export class AllWrites implements AsyncDisposable {
     const { clock } = this.#options.context
     const { signal } = this.#stopping
     const { everyMs, operation } = runner.lane
-    const isRacer = operation === 'unique' && this.#hasTwoPhaseCommit
+    const isRacer = operation === 'unique'
     const stoppingOrEnding = AbortSignal.any([signal, this.#ending.signal])
     for (let hasFailed = false; runner.succeededAt < this.#endedAt;) {
       const round = Math.floor(clock.nowMs() / everyMs) + 1

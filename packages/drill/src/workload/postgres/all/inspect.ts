@@ -26,28 +26,19 @@ const DIFFERENCES_MAX = 100
 
 type Facts<Kind extends HistoryEntry['kind']> = Extract<HistoryEntry, { readonly kind: Kind }>
 
-/**
- * Waits until the databases claim the workload's unique values.
- *
- * @returns why a database has no two-phase commit, as in synchronous mode; undefined if all have it
- */
-export async function awaitClaims(
-  { clock, signal, terminal }: CommandContext,
-  site: Site,
-): Promise<string | undefined> {
+/** Waits until the databases claim the workload's unique values. */
+export async function awaitClaims({ clock, signal, terminal }: CommandContext, site: Site): Promise<void> {
   const waiting = { clock, signal, printer: terminal, limitMs: CLAIMS_MS_MAX }
-  const look = async (db: Database): Promise<string | undefined> => {
-    const obstacle = await value<string>(db, 'select commit_obstacle from meridian.claim_settings')
+  const look = async (db: Database): Promise<void> => {
     const state = (await readClaimStates(db)).find(({ index }) => index.endsWith(VALUES_INDEX))?.state
-    if (obstacle !== undefined || state === 'claimed') return obstacle
-    throw new Error(`${VALUES_INDEX} is ${state ?? 'missing'}; see: meridian postgres claims ${site.keyspace}`)
+    if (state !== 'claimed')
+      throw new Error(`${VALUES_INDEX} is ${state ?? 'missing'}; see: meridian postgres claims ${site.keyspace}`)
   }
-  const obstacles = await Promise.all(
+  await Promise.all(
     [...site.databases].map(([region, address]) =>
       untilDone(waiting, `the claims of unique values in ${region}`, () => withDatabase(address, look, LIMITS)),
     ),
   )
-  return obstacles.find((obstacle) => obstacle !== undefined)
 }
 
 /** Counts the restricted tenant's rows in each database that must have none. It skips a database that is down. */

@@ -169,9 +169,9 @@ it.each<[string, SampleWrites, string[]]>([
   expect(findings(sample)).toEqual(claims.map((claim) => `${claim} unknown`)),
 )
 
-it('names the claims that it leaves out without two-phase commit', () => {
-  const { claims, notJudged } = judgeWorkload(sampleWrites(changing('sql.workload', { hasTwoPhaseCommit: false })))
-  expect(notJudged.map(({ claim }) => claim)).toEqual(['unique', 'mixed'])
+it('names the claim that it leaves out in synchronous mode', () => {
+  const { claims, notJudged } = judgeWorkload(sampleWrites(changing('sql.workload', { synchronous: true })))
+  expect(notJudged.map(({ claim }) => claim)).toEqual(['mixed'])
   expect(claims.map(({ claim }) => claim)).not.toContain('mixed')
 })
 

@@ -25,13 +25,12 @@ const CLAIMS: readonly (readonly [string, string, (ledger: WriteLedger) => Verdi
   ['heals', 'every kind of write works in every region in the end', checkHealed],
 ]
 
-const NEED_TWO_PHASE_COMMIT = ['unique', 'mixed']
-const WITHOUT_IT = 'the databases have no two-phase commit, as in synchronous mode, so the workload left this out'
+const LEFT_OUT = 'synchronous mode refuses mixed transactions, so the workload made none'
 
 /** The claims of `writes: all`, beside those of its transfers. */
 export function judgeAllWrites(ledger: WriteLedger): JudgedWorkload {
   const { judged = [], leftOut = [] } = Object.groupBy(CLAIMS, ([claim]) =>
-    ledger.plan.hasTwoPhaseCommit || !NEED_TWO_PHASE_COMMIT.includes(claim) ? 'judged' : 'leftOut',
+    ledger.plan.synchronous && claim === 'mixed' ? 'leftOut' : 'judged',
   )
   const lost = ledger.writes.flatMap((write): LostWrite[] => {
     const { id, region, range, status, t0, t } = write
@@ -45,7 +44,7 @@ export function judgeAllWrites(ledger: WriteLedger): JudgedWorkload {
       says,
       ...verdictOf({ check: () => check(ledger) }, ledger.history),
     })),
-    notJudged: leftOut.map(([claim, says]) => ({ claim, says, why: WITHOUT_IT })),
+    notJudged: leftOut.map(([claim, says]) => ({ claim, says, why: LEFT_OUT })),
     lost,
   }
 }

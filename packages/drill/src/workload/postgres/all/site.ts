@@ -1,6 +1,6 @@
 import type { CommandContext } from '@meridian/cli'
-import { keyOfTenant } from '@meridian/postgres'
-import type { DatabaseAddress, KeyType } from '@meridian/postgres'
+import { keyOfTenant, value } from '@meridian/postgres'
+import type { Database, DatabaseAddress, KeyType } from '@meridian/postgres'
 import { resolveAddress } from '@meridian/postgres/adopt'
 import { MeridianError, messageOf } from '@meridian/topology'
 import type { KeyspaceName, RegionId } from '@meridian/topology'
@@ -12,7 +12,7 @@ import type { RegionProxy } from '../proxies.ts'
 import { prepareLab } from './lab-site.ts'
 import { hasAllTables, TABLE_NAMES } from './tables.ts'
 
-export const DATABASES_VARIABLE = 'MERIDIAN_WORKLOAD_DATABASES'
+const DATABASES_VARIABLE = 'MERIDIAN_WORKLOAD_DATABASES'
 
 /** What every kind of write needs of a cluster. A lab gets it from the workload, and a deployment from its operator. */
 export interface Site extends Pick<Workload, 'restricted' | 'changePassword'> {
@@ -71,6 +71,13 @@ export async function prepareSite(options: WorkloadOptions, found: FoundProxies)
     `${RESTRICTED_VARIABLE} must name a further tenant that one of the regions may not store. ` +
       `Restrict one: meridian tenant restrict ${keyspace}/TENANT --to REGIONS`,
   )
+}
+
+/** Whether the commits of some database wait for another region. Mixed transactions are refused then. */
+export async function isSynchronous(context: CommandContext, { proxies }: Site): Promise<boolean> {
+  const ask = (db: Database) =>
+    value(db, `select strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0`)
+  return (await Promise.all(proxies.map((proxy) => atOwner(context, [proxy], proxy.tenant, ask)))).includes(true)
 }
 
 function parseDatabases({ terminal }: CommandContext, proxies: readonly RegionProxy[]): Site['databases'] {
