@@ -105,6 +105,15 @@ describe('the loss of a region', () => {
     expect(judged(paused).verdict).toBe('passed')
     expect(judged({ ...paused, faults: [migration] }).verdict).toBe('passed')
     expect(judged({ ...paused, faults: [[5, 10], migration] }).verdict).toBe('void')
+    const impaired = (until: number): Sample => ({
+      ...paused,
+      faults: [[5, 10], migration],
+      seen: [
+        [6.5, 'health', 'eu', 'late'],
+        [until, 'health', 'eu', 'ok'],
+      ],
+    })
+    expect([9, 10.5].map((until) => judged(impaired(until)).verdict)).toEqual(['void', 'passed'])
   })
 
   test('shows writes that wait out the outage as not served', () => {

@@ -30,6 +30,8 @@ const PAUSING: readonly string[] = POSTGRES_OPERATIONS
 /** A move that the drill asked for. Its effects on its ranges are not those of a fault. */
 interface Move extends Interval {
   readonly ranges: readonly string[]
+  /** It may wait for the end of the fault, so it explains no impairment that lasts until then. */
+  readonly mayWait?: boolean
 }
 
 /** What showed that a fault bit, while it was in force or just after. Empty if nothing did. */
@@ -63,7 +65,8 @@ function movesOf(timeline: DrillTimeline, fault: Fault): readonly Move[] {
       return { ...move, ranges: [timeline.begun.region, ...moved.map(({ subject }) => subject)] }
     })
   const others = timeline.faults.filter((other) => other !== fault && PAUSING.includes(other.fault))
-  return [...moves, ...others.map(({ t0, t }) => ({ from: t0, to: t + AFTER_NS, ranges: timeline.begun.regions }))]
+  const ranges = timeline.begun.regions
+  return [...moves, ...others.map(({ t0, t }) => ({ from: t0, to: t + AFTER_NS, ranges, mayWait: true }))]
 }
 
 /** The first change of each kind. */
@@ -84,7 +87,8 @@ function changeSigns(fault: Fault, timeline: DrillTimeline, during: Interval, mo
         if (subject !== fault.region && !fault.hit.some((name) => name.includes(subject))) return false
         const health = same.filter((other) => other.what === 'health')
         const well = health.find((other) => other.t > t && other.to === 'ok')?.t ?? Infinity
-        if (moves.some((move) => within(t, move) && within(well, move))) return false
+        const explaining = moves.filter(({ mayWait = false }) => !mayWait || well < fault.t)
+        if (explaining.some((move) => within(t, move) && within(well, move))) return false
         return (
           to !== 'ok' && well - t >= ILL_NS_MIN && !health.some((other) => other.t < baseline.to && other.to === to)
         )
