@@ -76,7 +76,7 @@ it.skipIf(findPostgres()[0].major < 17)(
   },
 )
 
-it('without failover slots, standbys copy again after a promotion on either side, and the shard gets a new epoch', async () => {
+it('without failover slots, the standby copies again after a promotion of the owner, and not after its own', async () => {
   await using stack = new AsyncDisposableStack()
   const [[usFirst, usSecond], [euFirst, euSecond]] = await Promise.all([
     startPair(stack, false),
@@ -91,17 +91,28 @@ it('without failover slots, standbys copy again after a promotion on either side
   await using bank = await startBank(regions, [1])
   await regions.settled()
   const epoch = us.positions()[0]?.promised?.epoch ?? 0n
-  for (const [old, next] of [
-    [usFirst, usSecond],
-    [euFirst, euSecond],
-  ] as const) {
-    const copies = eu.count('copy-rows')
-    await old.kill()
-    await run(next, 'select pg_promote()')
-    await regions.until('the standby copies again', () => eu.count('copy-rows') > copies)
-    await bank.wrote(us)
-    await regions.settled()
-  }
+  await usFirst.kill()
+  await run(usSecond, 'select pg_promote()')
+  await regions.until('the standby copies again', () => eu.count('copy-rows') > 1)
+  await bank.wrote(us)
+  await regions.settled()
+
+  // The former primary confirms changes that the promoted server lacks.
+  await run(euFirst, `alter system set synchronous_standby_names = ''`)
+  await run(euFirst, 'select pg_reload_conf()')
+  await leaveBehind(euFirst, euSecond, regions.until)
+  await bank.wrote(us)
+  const [{ lsn }] = await run(usSecond, 'select pg_current_wal_flush_lsn() as lsn')
+  const confirmed = `select from pg_replication_slots where active and confirmed_flush_lsn >= '${String(lsn)}'`
+  await regions.until('the slot has passed them', async () => (await run(usSecond, confirmed)).length > 0)
+  const copies = eu.count('copy-rows')
+  await euFirst.kill()
+  await run(euSecond, 'select pg_promote()')
+  await regions.until('the stream goes on', () => eu.count('rewind-stream') > 0)
+  await bank.wrote(us)
+  await regions.settled()
+  expect(await regions.differences()).toEqual([])
+  expect(eu.count('copy-rows')).toBe(copies)
   expect(us.positions()[0]?.promised?.epoch).toBeGreaterThan(epoch)
   expect(await regions.command('node list --region us --json')).toContain(`"127.0.0.1:${usSecond.port}"`)
   expect(await bank.missing()).toEqual([])

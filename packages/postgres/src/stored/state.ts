@@ -175,7 +175,7 @@ export interface Stream {
   readonly kind: 'steady' | 'temporary' | 'fetch'
   /** The digest of the tables that the subscription knows. Empty while it is refreshed with new ones. */
   readonly tables: string
-  /** The timeline of this database when the stream was created. */
+  /** The timeline of this database when the stream got its slot. */
   readonly timeline: string
   readonly freezes: number
   /** When the stream was created, by the source's clock. An earlier state of the source lacks the slot. */

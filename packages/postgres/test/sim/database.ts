@@ -74,7 +74,7 @@ export interface Transaction extends Pick<Commit, 'publications'> {
 }
 
 export interface Subscription {
-  readonly stream: Stream
+  stream: Stream
   enabled: boolean
   flushes: boolean
   isCopied: boolean

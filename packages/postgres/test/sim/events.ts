@@ -71,7 +71,7 @@ function restoreFrom(world: World, db: Database, disk: Disk | undefined, how: 'b
   world.ledger.afterRestore(db, before, how === 'promotion')
   world.ledger.unrecoverable.push(...unrecoverableKeys(world))
   if (how === 'disk') exemptUnmarked(world, db)
-  exemptShortHoles(world, db)
+  if (how !== 'promotion') exemptShortHoles(world, db)
 }
 
 function promote(world: World, db: Database, lostTicks: number): void {

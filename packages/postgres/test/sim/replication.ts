@@ -49,7 +49,7 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
     return false
   }
   const filter = commit.publications[publicationOf(stream, db.node)]
-  if (filter === undefined) return fail()
+  if (filter === undefined || stream.timeline !== String(db.disk.timeline)) return fail()
   if (commit.mark) {
     if (!atSignal({ db, subscription, flaw: world.mutant.flaw }, commit.mark, commit.news)) return false
     const { n, wallMs, handover } = commit.mark

@@ -121,6 +121,8 @@ const PROMOTION_STORIES: readonly (readonly Event[])[] = [
   ['promote-behind us', 'start us', REST, 'lists eu', 'lists ap'],
   // The spare slots of the standbys must wait for as long as the promotion takes.
   ['promote-behind us', REST, REST, 'start us', REST, 'lists eu', 'lists ap'],
+  // A promoted standby goes on with its stream, and copies nothing again.
+  ['keeps eu', 'promote-behind eu', 'start eu'],
   // The promoted server restarts before the standbys have noticed the promotion.
   ['kill eu', 'promote-behind us', 'start us', 'wait us 4', 'stop us', 'start us', REST, 'serves us'],
   // A standby that is promoted too has no slot, so it saves its rows.

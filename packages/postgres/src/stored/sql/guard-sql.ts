@@ -25,11 +25,21 @@ export const streamLock = (stream: string): string => `${BASE_LOCKS + 21}, hasht
  */
 export const guardSql = (type: KeyType): string => `${WORKER_RESTART_SQL}
 -- The name of the subscription that this process works for, if Meridian has created it. Otherwise a dash.
+-- After a promotion, the slot may have passed changes that this server lacks. So the worker applies nothing until the agent
+-- has replaced the slot: see steps/rewind-stream.ts.
 create or replace function meridian.own_stream() returns text language plpgsql as $$
+declare
+  own text;
 begin
   if current_setting('meridian.stream', true) <> '' then return current_setting('meridian.stream'); end if;
-  return set_config('meridian.stream', coalesce((select subname::text from pg_catalog.pg_stat_subscription
-    where pid = pg_backend_pid() and subname ~ '${STREAM_NAME_PATTERN}'), '-'), false);
+  select subname into own from pg_catalog.pg_stat_subscription where pid = pg_backend_pid() and subname ~ '${STREAM_NAME_PATTERN}';
+  if own is not null then
+    if exists (select from meridian.stream where name = own and document ->> 'timeline' <> meridian.timeline()) then
+      raise exception using errcode = '55000',
+        message = 'meridian: this server was promoted or restored, so the stream waits for the agent of this database';
+    end if;
+  end if;
+  return set_config('meridian.stream', coalesce(own, '-'), false);
 end $$;
 
 -- Whether the tenant is replicated by the stream "own". A row without a version is from 0.4.0, whose streams need no guard.

@@ -1,6 +1,14 @@
 import type { NodeId } from '@meridian/topology'
 import { holds, overlapping } from '../../db/key-sets.ts'
-import { hasInItsPast, isDoubted, ledIn, markOf, steadyFrom, usableSlot } from '../../stored/state-queries.ts'
+import {
+  hasInItsPast,
+  isDoubted,
+  ledIn,
+  markOf,
+  steadyFrom,
+  subscriptionOf,
+  usableSlot,
+} from '../../stored/state-queries.ts'
 import type { Boot, Overview, Position, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn } from './copy-index.ts'
 import { peerState, reachable } from './step.ts'
@@ -17,16 +25,18 @@ import type { Facts, Promotion } from './step.ts'
 // A boot is one run of a server, and a promotion ends one. A copy is a database's record of its rows of a key range. A
 // stream is a subscription with its slot, and a mark is a numbered heartbeat row in it.
 
+const lastEndedBoot = ({ boots }: Overview, untilMs: number): Boot | undefined =>
+  boots
+    .filter(({ endedMs }) => endedMs !== null && endedMs <= untilMs)
+    .toSorted((a, b) => (a.endedMs ?? 0) - (b.endedMs ?? 0))
+    .at(-1)
+
 /** Whether the database that wrote up to this position has lost it in a promotion, rather than in a restore. */
 export function isLostInPromotion(writer: Overview, position: Pick<Position, 'boot' | 'wallMs' | 'lsn'>): boolean {
   if (hasInItsPast(writer, position) !== false) return false
   // If the physical standby lagged behind a restart of the primary, the writer has never heard of the position's boot.
-  const lastBefore = (): Boot | undefined =>
-    writer.boots
-      .filter(({ endedMs }) => endedMs !== null && endedMs <= position.wallMs)
-      .toSorted((a, b) => (a.endedMs ?? 0) - (b.endedMs ?? 0))
-      .at(-1)
-  return (writer.boots.find(({ id }) => id === position.boot) ?? lastBefore())?.endedByPromotion === true
+  const boot = writer.boots.find(({ id }) => id === position.boot) ?? lastEndedBoot(writer, position.wallMs)
+  return boot?.endedByPromotion === true
 }
 
 /** Whether this database, or another that answers, was promoted after the time of this position. */
@@ -43,6 +53,20 @@ export function mayHaveLostCommits(facts: Facts, node: NodeId): boolean {
   const [stream, source] = [steadyFrom(facts.local, node), peerState(facts, node)]
   if (stream === undefined || copiesOn(facts.local, stream.name).length === 0) return false
   return source === undefined || usableSlot(source, stream.name) === undefined
+}
+
+/** Whether a stream can go on after the promotion of this database, if the source still has the WAL that it lacks. */
+export function mayRewind(facts: Facts, { name, kind, source }: Stream): boolean {
+  const { local } = facts
+  const last = lastEndedBoot(local, Infinity)
+  if (kind !== 'steady' || last?.endedByPromotion !== true || subscriptionOf(local, name)?.unready !== 0) return false
+  // A synchronous standby would count as in step while it still lacks commits that the former primary has confirmed.
+  const mark = markOf(local, name)
+  return (
+    mark !== undefined &&
+    mark.synchronous !== facts.self &&
+    peerState(facts, source)?.synchronousNames.includes(name) === false
+  )
 }
 
 /** The promotion that has ended a steady stream. Undefined if there was none, or the source owns nothing any more. */

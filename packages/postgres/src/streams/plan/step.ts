@@ -208,6 +208,8 @@ export type Action =
   | { readonly kind: 'create-stream'; readonly peer: NodeId; readonly failover: boolean }
   | { readonly kind: 'start-stream' | 'stop-stream' | 'refresh-stream'; readonly stream: Stream }
   | { readonly kind: 'set-flushing'; readonly stream: Stream; readonly flushes: boolean }
+  // Replaces the slot of a promoted subscriber by one that reaches back to its position.
+  | { readonly kind: 'rewind-stream'; readonly stream: Stream; readonly peer: NodeId }
   | { readonly kind: 'finish-fetch'; readonly stream: Stream; readonly peer: NodeId }
   // With `promotion`, it first lists the transactions that the stream has brought and the source has lost. It
   // may have to ask the source, which is then the `peer`.

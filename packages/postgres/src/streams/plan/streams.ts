@@ -20,7 +20,7 @@ import type { DatabaseState, FilledCopy, Mark, Stream, Subscription } from '../.
 import { copiesOn, liveKeys, ownGenerations, ownOwnerships } from './copy-index.ts'
 import { stillHas } from './fetch.ts'
 import { planFinishedCopies } from './finished-copy.ts'
-import { promotionAt } from './promotion.ts'
+import { mayRewind, promotionAt } from './promotion.ts'
 import { peerState, waitForPeers } from './step.ts'
 import type { Assignment, Facts, Planned, Step } from './step.ts'
 
@@ -40,6 +40,7 @@ import type { Assignment, Facts, Planned, Step } from './step.ts'
  * in ms.
  */
 const RESTART_AFTER_MS = 3_000
+const PROMOTED = 'this database was promoted, and may lack changes'
 const OTHER_SCHEMA = 'the owner has another version of the schema. See `meridian schema status`'
 const OTHER_TABLES = 'the owner has other tables. Run `meridian postgres install` with the same file in every region'
 
@@ -112,6 +113,8 @@ function planStream(facts: Facts, stream: Stream): Planned[] {
     return [{ ...end(stream, 'its publication at the source is gone'), afterMs: limits.idleMs }]
   if (kind === 'fetch') return planFetching(facts, stream, subscription)
   const damage = source && damageOf(local, stream, source)
+  if (damage === PROMOTED && mayRewind(facts, stream))
+    return [{ kind: 'rewind-stream', on, stream, peer: stream.source }]
   if (damage !== undefined) {
     const promotion = promotionAt(facts, stream)
     return [{ kind: 'drop-stream', on, stream, why: damage, ...(promotion && { promotion, peer: stream.source }) }]
@@ -172,7 +175,7 @@ function damageOf(local: DatabaseState, stream: Stream, source: DatabaseState): 
   if (mark?.hasHole) return 'it has a hole'
   if (hasLostSlot(stream, source)) return 'its slot at the owner is gone'
   if (mark !== undefined && hasInItsPast(source, mark) === false) return 'the owner was restored'
-  if (stream.timeline !== local.timeline) return 'this database was promoted, and may lack changes'
+  if (stream.timeline !== local.timeline) return PROMOTED
   return hasMissedFreeze(local, stream, source) ? 'it has missed a change of the schema' : undefined
 }
 

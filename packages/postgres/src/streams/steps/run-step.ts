@@ -18,6 +18,7 @@ import { sendHeartbeat } from './marks.ts'
 import { awaitCopyStart } from './outlast.ts'
 import { freeze, handOver, lead, merge, pause, retire } from './ownerships.ts'
 import { narrow, awaitOldTransactions, unpublish, widen } from './publications.ts'
+import { rewindStream } from './rewind-stream.ts'
 import { claim, forget, released } from './rows.ts'
 import { advanceSpare, createSpare } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
@@ -91,6 +92,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'refresh-stream': (context, [{ stream }]) => refresh(context, stream),
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     db.query(`alter subscription ${quoteName(stream.name)} set (synchronous_commit = ${flushes ? 'local' : 'off'})`),
+  'rewind-stream': (context, [{ stream }]) => rewindStream(context, stream),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
   async 'drop-stream'(context, [{ stream, promotion }]) {
     if (promotion !== undefined) await listReceived(context, stream, promotion)

@@ -12,7 +12,7 @@ import type { Context, Work } from './context.ts'
 import { list, listReceived, save, settle, unlisted } from './lost.ts'
 import { announce, drain, freeze, lead, removeFenceRows, retire } from './ownerships.ts'
 import { narrow, awaitOldTransactions, purge, unpublish, widen } from './publications.ts'
-import { abandon, detach, fetched, makeStream, seal, unsubscribe } from './streams.ts'
+import { abandon, detach, fetched, makeStream, rewind, seal, unsubscribe } from './streams.ts'
 import { recordInStep, write } from './synchronous.ts'
 
 // Maps each kind of step that the real planner produces to its simulated implementation.
@@ -87,6 +87,7 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'stop-stream': ({ db }, [{ stream }]) => db.enable(stream.name, false),
   'set-flushing': ({ db }, [{ stream, flushes }]) =>
     void Object.assign(db.disk.subscriptions.get(stream.name) ?? {}, { flushes }),
+  'rewind-stream': (context, [{ stream }]) => rewind(context, stream),
   'finish-fetch': (context, [{ stream }]) => fetched(context, stream),
   *'drop-stream'(context, [{ stream, promotion }]) {
     if (promotion !== undefined) yield* listReceived(context, stream, promotion)

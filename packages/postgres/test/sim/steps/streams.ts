@@ -13,6 +13,7 @@ import {
   sealedAsPlanned,
   stillGivenUp,
 } from '../../../src/streams/steps/detach.ts'
+import { SPARE } from '../database.ts'
 import type { Database } from '../database.ts'
 import { awaitCopyStart, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -118,6 +119,21 @@ export function* unsubscribe(db: Database, { name }: Stream, next = detached): W
   db.put(copiesOn(db.observe(), name).map((copy) => next(copy, reached(db, copy))))
   db.disk.subscriptions.delete(name)
   forgetFilling(db, name)
+}
+
+/** Replaces the slot of a promoted subscriber by a copy of the source's spare slot, or else drops the stream. */
+export function* rewind(context: Context, stream: Stream): Work {
+  const { db, local } = context
+  db.enable(stream.name, false)
+  yield
+  connectTo(context, stream.source).disk.slots.delete(stream.name)
+  yield
+  const [{ slots }, subscription] = [connectTo(context, stream.source).disk, db.disk.subscriptions.get(stream.name)]
+  const spare = slots.get(SPARE) ?? Infinity
+  if (subscription?.origin === undefined || spare > subscription.origin) return yield* unsubscribe(db, stream)
+  slots.set(stream.name, spare)
+  yield
+  subscription.stream = { ...stream, timeline: local.timeline, madeMs: db.clock.nowMs }
 }
 
 /** Ends a fetch. The rows count as complete only if the source's copy has not changed meanwhile. */

@@ -1,0 +1,39 @@
+import { value } from '../../db/connection.ts'
+import { durably } from '../../stored/durably.ts'
+import { SPARE_SQL } from '../../stored/names.ts'
+import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
+import type { Stream } from '../../stored/state.ts'
+import type { StepContext } from './context.ts'
+import { appliedLsn } from './detach.ts'
+import { storeStream, unsubscribe } from './streams.ts'
+
+// Lets a promoted server go on with a stream (a subscription and its slot) of the former primary, without a new copy of
+// its rows. Until the home has current copies again, no other region can write global rows.
+//
+// Example: the former primary of eu-west has confirmed LSN 900 of us-east, and the promoted server has applied up to 700.
+// The slot would skip 700 to 900, so `meridian.own_stream` has kept the apply worker from applying anything. But the spare
+// slot of us-east lags behind, at 400. A copy of it takes the place of the stream's slot, and PostgreSQL continues at the
+// subscriber's own position.
+
+const REACHES = `confirmed_flush_lsn <= '0/0'::pg_lsn + $1::numeric and wal_status <> 'lost'`
+
+/** Gives the stream a slot that has all changes that this database lacks. Drops the stream if the source has none. */
+export async function rewindStream({ db, local, connectTo }: StepContext, stream: Stream): Promise<void> {
+  const { name } = stream
+  const [source] = await Promise.all([connectTo(stream.source), stopSubscription(db, name)])
+  const lsn = await appliedLsn(db, name)
+  const rewind = async (): Promise<number | undefined> => {
+    // Without a slot, the next plan drops the stream. So an interruption does no harm.
+    await dropSlot(source, name)
+    await source.query(
+      `select pg_copy_logical_replication_slot(slot_name, $2, false) from pg_replication_slots where slot_name = ${SPARE_SQL} and ${REACHES}`,
+      [lsn, name],
+    )
+    // The spare slot may have advanced while it was copied.
+    const sql = `select meridian.now_ms()::float8 from pg_replication_slots where slot_name = $2 and ${REACHES}`
+    return value<number>(source, sql, [lsn, name])
+  }
+  const madeMs = lsn === undefined ? undefined : await rewind()
+  if (madeMs === undefined) return unsubscribe(db, stream)
+  await durably(db, () => storeStream(db, { ...stream, timeline: local.timeline, madeMs }))
+}
