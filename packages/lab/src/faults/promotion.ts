@@ -28,7 +28,7 @@ import { relaySpec } from './relay.ts'
 export type Promoted = Pick<StartedFault, 'hit' | 'note' | 'proof'>
 
 export interface PromotionParts {
-  readonly database: WorldDatabase
+  readonly database: Pick<WorldDatabase, 'url' | 'passwordFile' | 'port' | 'processName'>
   /** Has the data directories. `data` is that of the primary, or a link to it. */
   readonly folder: string
   /** The folder of PostgreSQL's programs. */
