@@ -105,6 +105,7 @@ describe('the loss of a region', () => {
     expect(judged(paused).verdict).toBe('passed')
     expect(judged({ ...paused, faults: [migration] }).verdict).toBe('passed')
     expect(judged({ ...paused, faults: [[5, 10], migration] }).verdict).toBe('void')
+    expect(judged({ ...paused, faults: [[6, 9, { fault: 'move-home' }]] }).verdict).toBe('void')
     const impaired = (until: number): Sample => ({
       ...paused,
       faults: [[5, 10], migration],

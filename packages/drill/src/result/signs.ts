@@ -24,7 +24,7 @@ const SLOWER_SHARE_MIN = 0.1
 const LATENCIES_MIN = 5
 
 const PLANNED: readonly StepName[] = ['transfer', 'evacuate', 'drain', 'return', 'split', 'merge']
-/** These have their own proof. The pauses that they cause prove nothing about a fault beside them. */
+/** Only its own proof shows that one of these has happened, and its pauses prove nothing about a fault beside it. */
 const PAUSING: readonly string[] = POSTGRES_OPERATIONS
 
 /** A move that the drill asked for. Its effects on its ranges are not those of a fault. */
@@ -36,11 +36,13 @@ interface Move extends Interval {
 
 /** What showed that a fault bit, while it was in force or just after. Empty if nothing did. */
 export function signsOf(fault: Fault, timeline: DrillTimeline, pauses: Pauses): readonly string[] {
+  const proof = fault.proof === undefined ? [] : [fault.proof]
+  if (PAUSING.includes(fault.fault)) return proof
   const next = timeline.steps.find((step) => changesSomething(step) && step.from > fault.t)
   const during = { from: fault.t0, to: Math.min(fault.t + AFTER_NS, next?.from ?? Infinity) }
   const moves = movesOf(timeline, fault)
   return [
-    ...(fault.proof === undefined ? [] : [fault.proof]),
+    ...proof,
     ...changeSigns(fault, timeline, during, moves),
     ...gapSigns(timeline, pauses, during, moves),
     ...errorSigns(timeline, during, moves),
