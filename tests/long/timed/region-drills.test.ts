@@ -12,6 +12,7 @@ beforeAll(async () => void (shop = await openDrillLab(opened)), 600_000)
 afterAll(() => opened.disposeAsync())
 
 it.each([
+  ['lose-region-postgres', 1],
   ['lose-database', 1],
   ['fill-slot', 0],
   ['halt-migration', 1],
