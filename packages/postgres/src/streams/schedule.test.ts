@@ -40,6 +40,13 @@ it('begins one first copy for many ranges that come in pages, and at once for a 
   expect(sizesOf(new Schedule(() => 0), 3, 0)).toEqual([3])
 })
 
+it('advances the spare slot only to the lowest LSN that was planned during its delay', () => {
+  const schedule = new Schedule(() => 0)
+  const take = (nowMs: number, lsn: number): Step[] =>
+    schedule.take([{ kind: 'advance-spare', on: 'spare', lsn, afterMs: 10 }], [], nowMs).flat()
+  expect([take(0, 200), take(5, 100), take(10, 300)]).toMatchObject([[], [], [{ lsn: 100 }]])
+})
+
 it('cuts a delay short without counting it anew', () => {
   const schedule = new Schedule(() => 0)
   const take = (nowMs: number, more = {}): number => schedule.take([spare({ afterMs: 50, ...more })], [], nowMs).length
