@@ -29,6 +29,7 @@ svg .halo{paint-order:stroke;stroke:#fff;stroke-width:4px;stroke-linejoin:round}
 .bar{display:block;width:15rem;height:.7rem;background:var(--wash)}.bar i{display:block;height:100%;min-width:2px;background:var(--deep)}
 dl{display:grid;grid-template-columns:8.5rem 1fr;gap:.25rem 1rem;margin:0 0 .6rem;font-size:.92rem}dt{color:var(--soft)}dd{margin:0}
 ul{margin:0 0 .6rem;padding-left:1.2em;font-size:.92rem}
+.unbroken{white-space:nowrap}.indented{padding-left:1em}
 .half{min-width:9rem;max-width:19rem}.whole{break-inside:avoid}
 .sign{display:grid;grid-template-columns:3fr 2fr 4fr;gap:0 1.5rem}
 .sign span{margin-top:3rem;padding-top:.2rem;border-top:1px solid var(--ink);font-size:.8rem;color:var(--soft)}

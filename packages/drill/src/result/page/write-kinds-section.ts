@@ -25,7 +25,7 @@ export function writeKindsSection({ writeKinds: kinds }: DrillResult): Markup | 
   const hasExcused = kinds.some(({ excusedPause }) => excusedPause !== null)
   const pauses = ['Pause', 'Distant', ...(hasExcused ? ['While lost'] : [])]
   const heading = (title: string, sum: MarkupPart = ''): MarkupPart[] => [
-    markup`<b>${title}</b>`,
+    markup`<b class="unbroken">${title}</b>`,
     ...pauses.map(() => ''),
     sum,
     '',
@@ -33,7 +33,7 @@ export function writeKindsSection({ writeKinds: kinds }: DrillResult): Markup | 
   const rows = [...Map.groupBy(kinds, ({ kind }) => kind)].flatMap(([kind, own]) => [
     heading(TITLES[kind]),
     ...own.map((each) => [
-      `\u2003from ${each.region}`,
+      markup`<span class="unbroken indented">${each.region}</span>`,
       ...[each.pause, each.distantPause, ...(hasExcused ? [each.excusedPause] : [])].map((pause) =>
         pause === null ? '–' : pauseText(pause),
       ),
@@ -44,7 +44,7 @@ export function writeKindsSection({ writeKinds: kinds }: DrillResult): Markup | 
   return longSection(
     'Every kind of write',
     table(
-      [words('Write'), ...pauses.map(figures), figures('Acked = present + listed'), words('Errors')],
+      [words('Write, and client'), ...pauses.map(figures), figures('Acked = present + listed'), words('Errors')],
       [...rows, heading('All', markup`<b>${balance(totalOf(kinds))}</b>`)],
     ),
     note([
