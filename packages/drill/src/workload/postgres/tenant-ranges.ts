@@ -2,12 +2,15 @@ import { randomBytes } from 'node:crypto'
 import type { CommandContext } from '@meridian/cli'
 import type { MeridianClient } from '@meridian/client'
 import { MeridianError, operationId } from '@meridian/topology'
-import type { Key } from '@meridian/topology'
+import type { Key, OperationId } from '@meridian/topology'
 import { untilDone } from '../../wait-until.ts'
 import { PROXIES_VARIABLE } from './proxies.ts'
 import type { RegionProxy } from './proxies.ts'
 
 export type Tenant = RegionProxy & { readonly key: Key }
+
+/** For a change that the workload makes to a lab. */
+export const newId = (): OperationId => operationId(`workload-${randomBytes(8).toString('hex')}`)
 
 /** @throws MeridianError CONFIG_INVALID unless each tenant is owned by its region */
 export async function checkOwners(
@@ -36,7 +39,6 @@ export async function arrangeRanges(
   const waiting = { clock, signal, printer: terminal }
   const call = { signal }
   const rangeOf = ({ keyspace, key }: Tenant) => control.lookup(keyspace, key, false, call)
-  const newId = () => operationId(`workload-${randomBytes(8).toString('hex')}`)
   for (const tenant of tenants) {
     await untilDone(waiting, `a range for tenant ${tenant.tenant}`, async () => {
       if ((await rangeOf(tenant)).start !== tenant.key)

@@ -10,7 +10,7 @@ import type { Database, DatabaseAddress } from '@meridian/postgres'
 import { scramSecret } from '@meridian/postgres/adopt'
 import { ROLE_FUNCTIONS_SQL } from '@meridian/postgres/roles'
 import { TenantServiceDefinition } from '@meridian/protocol'
-import { EMPTY_KEY, operationId } from '@meridian/topology'
+import { EMPTY_KEY } from '@meridian/topology'
 import type { KeyspaceName, OperationId, RangeDescriptor, RegionId } from '@meridian/topology'
 import { labDatabase } from '../../../faults/lab-database.ts'
 import { untilDone } from '../../../wait-until.ts'
@@ -19,7 +19,7 @@ import { inAnyRegion } from '../../region-places.ts'
 import type { WorkloadOptions } from '../../workload.ts'
 import { addressOf, LAB_RESTRICTED_TENANT } from '../proxies.ts'
 import type { RegionProxy } from '../proxies.ts'
-import { arrangeRanges, isCopied } from '../tenant-ranges.ts'
+import { arrangeRanges, isCopied, newId } from '../tenant-ranges.ts'
 import type { Site } from './site.ts'
 import { hasAllTables, TABLE_NAMES, TABLES_SQL, USERS } from './tables.ts'
 
@@ -34,7 +34,6 @@ const PASSWORD_MS_MAX = 20_000
 
 type Restricted = NonNullable<Site['restricted']>
 
-const newId = (): OperationId => operationId(`workload-${randomBytes(8).toString('hex')}`)
 const waitingIn = ({ clock, signal, terminal }: CommandContext): Waiting => ({ clock, signal, printer: terminal })
 
 export async function prepareLab(
