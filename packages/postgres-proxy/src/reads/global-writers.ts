@@ -19,7 +19,7 @@ const writesOnlyGlobalRows = ({ writes, reach, isOpaque, unproven, perDatabase }
 
 /** Tracks one transaction's writes of global rows. */
 export class GlobalWriters {
-  /** The transaction was sent to the home. Wherever it is replayed afterwards, it stays. */
+  /** The transaction has left for the home, or has sent a global write. No later replay is led to the home again. */
   hasGoneHome = false
   /** The last statement that used rows, if it writes only global rows. */
   #last: StatementAnalysis | undefined
@@ -30,6 +30,7 @@ export class GlobalWriters {
   sent({ shape }: Statement, analysis: StatementAnalysis | undefined): void {
     const isGlobal = analysis !== undefined && writesOnlyGlobalRows(analysis)
     if (shape.isAtomic) this.#last = isGlobal ? analysis : undefined
+    this.hasGoneHome ||= isGlobal
     if (isGlobal || shape.isBegin) return
     this.#hasReadTenants ||= analysis?.reach !== 'none'
     this.#mayBeMixed ||=
