@@ -38,6 +38,7 @@ it('names the cause once: the database is down, it was promoted, or its agent is
   expect(us.agent.status().isDatabaseDown).toBe(true)
   const down = await text()
   expect(down).toMatch(/^Needs attention: PostgreSQL is down in us/)
+  expect(down).not.toMatch(/has stopped here as a standby/)
   expect(down).not.toMatch(/--even-alive|replicas? move|nodes? down/)
   expect(await regions.command('explain node us-pg')).not.toMatch(/replicas move/)
 

@@ -56,7 +56,9 @@ export class TableWatch {
       this.#told = new Map(await Promise.all(asked))
       const withGlobalRows = pooled.filter(({ keyspace }) => isGlobal(this.#told.get(keyspace)))
       if (withGlobalRows.length > 0) await copies.refresh?.(withGlobalRows, signal)
-      const stateOf: StateOf = (first, region) => globalRowsState(this.#server, first, region)
+      // A database that is down serves no old rows, and its region names that cause.
+      const stateOf: StateOf = (first, region) =>
+        this.#server.databaseWatch?.isDown(region) === true ? 'following' : globalRowsState(this.#server, first, region)
       const ofTables = [...this.#told].flatMap(([keyspace, told]) => [
         ...forcedFindings(
           keyspace,

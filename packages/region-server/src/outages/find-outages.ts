@@ -76,7 +76,7 @@ export function outagesOf(server: ServerParts, keyspace: KeyspaceName, region: R
         ongoing: true,
         sinceWallMs: Math.min(silentMs, downSinceMs ?? Infinity),
         cause: isDown
-          ? `the database of ${region}, or its agent, is down`
+          ? `the database of ${region}${server.databaseWatch?.isDown(region) === true ? '' : ', or its agent,'} is down`
           : (recorded?.cause ?? `${region} does not renew its lease`),
         rangesStopped: stopped,
       })

@@ -70,6 +70,10 @@ export class DatabaseWatch {
     })
   }
 
+  isDown(region: RegionId): boolean {
+    return this.troublesIn(region).some(({ cause }) => cause.kind === 'database-down')
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     const { clock, globalView } = this.#server
     for (; ; await clock.sleep(LOOK_EVERY_MS, signal)) {

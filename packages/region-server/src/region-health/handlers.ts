@@ -34,7 +34,7 @@ export interface HealthParts {
   /** For how long the promises of all regions still hold while G is away. Only if the configuration enables them. */
   readonly moratorium?: Pick<Moratorium, 'remainingMs'>
   /** Absent until its feature is open. */
-  readonly databaseWatch?: Pick<DatabaseWatch, 'troublesIn'>
+  readonly databaseWatch?: Pick<DatabaseWatch, 'troublesIn' | 'isDown'>
   /** See `copyProgress`. */
   readonly copyProgress: (signal: AbortSignal) => Promise<ReadonlyMap<ShardId, number>>
   readonly stores: () => readonly StoreSight[]
@@ -79,6 +79,11 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
   const { globalView, authority, copies, others } = server
   const sights = new Map(authority.regions().map((sight) => [sight.region, sight]))
   const ranges = globalView.ranges.list()
+  const down = new Set([...globalView.regions.keys()].filter((region) => server.databaseWatch?.isDown(region)))
+  const withoutSource = (range: RangeId, region: RegionId): boolean => {
+    const owner = down.size === 0 ? undefined : globalView.range(range)?.owner
+    return owner !== undefined && owner !== region && down.has(owner)
+  }
   return (region) => ({
     region,
     sight: sights.get(region),
@@ -90,7 +95,8 @@ export function factsFrom(server: HealthParts): (region: RegionId) => Omit<Regio
     lagMsOf: (range) => copies.standbyFacts(range, region).lagMs,
     synchronousOf: (pool) => globalView.synchronous(region, pool),
     isEndless: (range) => globalView.isEndless(range),
-    troubleOf: (range) => copies.trouble?.(range, region),
+    // No stream works while its owner's database is down, and the owner's region names that cause.
+    troubleOf: (range) => (withoutSource(range, region) ? undefined : copies.trouble?.(range, region)),
     databases: server.databaseWatch?.troublesIn(region),
     mapAgeMs: region === server.region ? undefined : others.ageMs(region),
   })
