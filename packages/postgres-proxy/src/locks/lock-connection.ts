@@ -19,8 +19,9 @@ const MESSAGE_BYTES_MAX = 1024 * 1024
  * The locks are a lease. The home ends the connection after `timeoutMs` without a message, so that a lost proxy blocks nobody.
  * The proxy relies on them for `trustMs` after it has sent a message that was answered. It gives them up when a ping stays
  * unanswered for `answerMs`. The rest of the timeout lets a statement that was already sent end or be canceled.
+ * The timeout ends before the takeover of a lost region, and about when the agents end that proxy's other sessions.
  */
-const LEASE = { timeoutMs: 12_000, trustMs: 8_000, answerMs: 7_000, pingEveryMs: 1_000 }
+const LEASE = { timeoutMs: 8_500, trustMs: 6_000, answerMs: 6_000, pingEveryMs: 500 }
 const SETTINGS = Object.entries({
   idle_session_timeout: String(LEASE.timeoutMs),
   idle_in_transaction_session_timeout: String(LEASE.timeoutMs),

@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '@meridian/loop'
+import type { Logger } from '@meridian/loop'
 import { messageOf } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
@@ -10,9 +10,9 @@ import { HAS_ENDED, IS_PROXY_ABSENT, PROXY_SESSIONS } from '../stored/fence/prox
 // `stored/fence/proxy-sessions.ts` explains how they are found. Only this database's own view of the proxy counts, so a
 // region that has merely lost the global tier, or has returned, keeps its sessions.
 
-/** A proxy whose monitoring connection has broken gets this long for a new one, which takes six round trips, ms. */
-const ABSENT_MS = 4_000
-const POLL_EVERY_MS = 500
+const POLL_EVERY_MS = 250
+/** A proxy whose monitoring connection has broken gets this many polls, at least 3 s, to open a new one. */
+const ABSENT_POLLS_MAX = 12
 
 const ABSENT_PROXIES = `with ended as (delete from meridian.proxy_session where ${HAS_ENDED})
   select distinct proxy from meridian.proxy_session where ${IS_PROXY_ABSENT}`
@@ -32,13 +32,11 @@ export class AbandonedSessions {
   /** Names the sessions that the agent cannot end. */
   notes: readonly string[] = []
   readonly watch: Watch
-  readonly #clock: Clock
   readonly #log: Logger
-  /** When each proxy was first found absent, by its id. */
-  #absentSinceMs = new Map<number, number>()
+  /** In how many polls in a row each proxy was absent, by its id. */
+  #absentPolls = new Map<number, number>()
 
-  constructor(connections: Pick<Connections, 'use'>, clock: Clock, log: Logger) {
-    this.#clock = clock
+  constructor(connections: Pick<Connections, 'use'>, log: Logger) {
     this.#log = log
     this.watch = {
       name: 'the sessions of proxies',
@@ -57,9 +55,8 @@ export class AbandonedSessions {
 
   async #poll(db: Database): Promise<Outcome> {
     const absent = await rows<{ proxy: number }>(db, ABSENT_PROXIES)
-    const nowMs = this.#clock.nowMs()
-    this.#absentSinceMs = new Map(absent.map(({ proxy }) => [proxy, this.#absentSinceMs.get(proxy) ?? nowMs]))
-    const silent = [...this.#absentSinceMs].filter(([, sinceMs]) => nowMs - sinceMs >= ABSENT_MS).map(([id]) => id)
+    this.#absentPolls = new Map(absent.map(({ proxy }) => [proxy, (this.#absentPolls.get(proxy) ?? 0) + 1]))
+    const silent = [...this.#absentPolls].filter(([, polls]) => polls > ABSENT_POLLS_MAX).map(([id]) => id)
     const holders = silent.length === 0 ? [] : await rows<{ pid: number; isSuperuser: boolean }>(db, HOLDERS, [silent])
     const pids = holders.filter(({ isSuperuser }) => !isSuperuser).map(({ pid }) => pid)
     if (pids.length > 0) {

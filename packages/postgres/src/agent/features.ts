@@ -127,8 +127,8 @@ const roles: Open = ({ session, reconciler: { peers } }, { config: { database: a
 }
 
 /** Ends the sessions that hold locks for a proxy that has fallen silent. */
-const abandonedSessions: Open = ({ session }, { config: { clock, log } }) => {
-  const abandoned = new AbandonedSessions(session.forSteps, clock, log)
+const abandonedSessions: Open = ({ session }, { config: { log } }) => {
+  const abandoned = new AbandonedSessions(session.forSteps, log)
   return { watches: [abandoned.watch], breaches: () => abandoned.notes }
 }
 

@@ -90,7 +90,7 @@ export const INPUTS = {
     sql: contentsOf('meridian.role_secrets()'),
     onlyIf: `has_function_privilege(to_regproc('meridian.role_secrets'), 'execute')`,
   },
-  proxySessions: { everyMs: 1_000, sql: whileAny(`meridian.proxy_session where ${HAS_ENDED} or ${IS_PROXY_ABSENT}`) },
+  proxySessions: { everyMs: 500, sql: whileAny(`meridian.proxy_session where ${HAS_ENDED} or ${IS_PROXY_ABSENT}`) },
   quarantine: { everyMs: 5_000, sql: contentsOf('(select shard, count(*) from meridian.lost group by 1 order by 1)') },
   mixedWrites: { everyMs: 5_000, sql: whileAny('meridian.mixed_write', 'meridian.tenant_change') },
   materializedViews: { everyMs: 5_000, sql: whileAny(`pg_class where relkind = 'm'`) },
