@@ -7,6 +7,7 @@ import { ChannelPool, FaultGate, gated, grpcTransport, implement } from '@meridi
 import type { RpcServer, Transport } from '@meridian/rpc'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { formatAddress } from '../db/address.ts'
+import { unblockRepair } from '../mixed/unblock-repair.ts'
 import { newId } from '../stored/names.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
 import { DATABASE_DOWN, Session } from '../streams/session.ts'
@@ -231,7 +232,10 @@ export class PostgresAgent implements AsyncDisposable {
         config.nodeId,
         over.signal,
         () => this.#noteWaiting(),
-        (db) => assertNotAwaitingRejoin(db, config.peers.values(), over.signal),
+        async (db) => {
+          await assertNotAwaitingRejoin(db, config.peers.values(), over.signal)
+          await unblockRepair(db, config.peers, over.signal)
+        },
       ).finally(() => void (this.#waitedMs = -Infinity))
       // A promoted standby may lack the last registration. A deposed primary, with its earlier timeline, must not get it.
       // The node epoch numbers the registrations.
