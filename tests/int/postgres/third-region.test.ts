@@ -19,6 +19,10 @@ it('commits mixed transactions at a new home before it has copied the global row
   await shop.failOver('us', 'ap')
 
   await shop.works()
+  await until('a commit whose global write comes first', async () => {
+    expect((await shop.signUp(undefined, 'select 1')).answer).toBe('committed')
+    return true
+  })
   await using app = await shop.connect()
   const notices: string[] = []
   app.on('notice', ({ message }) => notices.push(message))

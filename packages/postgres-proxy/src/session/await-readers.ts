@@ -26,6 +26,7 @@ const IS_NEAR_BEHIND = statement(
   `select 'near is behind', pg_catalog.current_setting('meridian.near_is_behind', true)`,
   [],
 )
+const IS_COPYING = statement(`select 'copying', pg_catalog.current_setting('meridian.reader_is_copying', true)`, [])
 /** How long a commit waits for the database of the proxy's region, as the home does for the others, ms. */
 const NEAR_WAIT_MS = 3_000
 
@@ -39,13 +40,22 @@ export const NOT_EVERYWHERE: Buffer = errorResponse(
   ),
 )
 
-/** Waits until the standby with this node name has applied all that the database has committed. False if it is too slow. */
+/**
+ * Waits until the standby with this node name has applied all that the database has committed. False if it is too slow.
+ *
+ * A mixed transaction that leaves the home need not wait until its owner has copied the global rows again, which may take
+ * long. It is then like one that began at the owner: the replay must get the same responses, and the home checks each old row.
+ */
 async function awaitReader(server: ServerConnection, signal: AbortSignal, node = ''): Promise<boolean> {
   const begin = beginOwn(server)
   const wait = statement(`select 'awaited', meridian.await_readers($1)`, [node])
-  const messages = [...begin, ASK, COMMIT, ...begin, wait, COMMIT]
+  const messages = [...begin, ASK, COMMIT, ...begin, wait, IS_COPYING, COMMIT]
   const rows = await askOwn(server, signal, () => server.ask(messages, signal)).catch(unlessRefused)
-  return rows?.some(([kind, isThere]) => kind === 'awaited' && isThere === 't') === true
+  return (
+    rows?.some(
+      ([kind, answer]) => (kind === 'awaited' && answer === 't') || (kind === 'copying' && answer === 'on'),
+    ) === true
+  )
 }
 
 /** The queries that follow a commit of global rows at the home. */

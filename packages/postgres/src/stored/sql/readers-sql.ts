@@ -47,7 +47,8 @@ end $$;
 --
 -- With "node", it waits for that database alone. Otherwise it leaves out readers without sessions, and the node in the setting
 -- meridian.near_reader, which the caller can watch without a round trip. The setting meridian.near_is_behind then tells the
--- caller whether it has to.
+-- caller whether it has to. After a false result for "node", meridian.reader_is_copying is on if that database works, but is
+-- replacing its global rows.
 create or replace function meridian.await_readers(node text = '') returns boolean ${AS_AGENT} as $$
 declare
   begun_ms bigint := meridian.now_ms();
@@ -100,6 +101,9 @@ begin
         is_waiting := true;
       else
         given_up := given_up || behind.reader;
+        if is_named and home is not null and behind.has_marks and behind.is_steady is not true then
+          perform set_config('meridian.reader_is_copying', 'on', true);
+        end if;
         continue when behind.is_overdue or patience_ms = 0 or current_setting('transaction_read_only') = 'on';
         -- In synchronous mode, the commit of this record must not wait for that reader.
         perform meridian.durable();
