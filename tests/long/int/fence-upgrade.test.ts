@@ -9,6 +9,7 @@ import {
   RELEASE_0_4,
   RELEASE_0_5,
   RELEASE_0_6,
+  RELEASE_0_7,
   whyNoPreviousRelease,
 } from '../../support/previous-release.ts'
 
@@ -103,6 +104,27 @@ it.skipIf(skipped)(
     expect(await write(admin, 1)).toBe('RANGE_FROZEN')
   },
 )
+
+it.skipIf(skipped)(`an upgrade from 0.7.0 with global tables equals a new installation${skipped}`, async () => {
+  const previous = await packageOf(RELEASE_0_7)
+  await using server = await startPostgres()
+  const schema = `create table people (id int primary key);
+    create table notes (tenant bigint, id serial, author int references people, primary key (tenant, id))`
+  const tables = present.tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'], global: ['people'] })
+  const [database, fresh] = [await server.createDatabase('shop', schema), await server.createDatabase('fresh', schema)]
+  const [agent, freshAgent, app] = [await database.connect(), await fresh.connect(), await database.session()]
+  await previous.install(agent, tables, { keyType: 'bigint' })
+  await previous.openShard(agent, SHARD, HOUR)
+
+  for (const db of [agent, freshAgent]) await present.install(db, tables, { keyType: 'bigint' })
+  // Some functions name the OIDs of tables.
+  const installed = async (db) =>
+    (await present.value(db, INSTALLED)).map((sql) => sql.replaceAll(/\b\d{5}\b/g, 'OID')).toSorted()
+  expect(await installed(agent)).toEqual(await installed(freshAgent))
+  expect(await write(app, 1)).toBe('ok')
+  await previous.freezeShard(agent, SHARD.id)
+  expect(await write(app, 1)).toBe('RANGE_FROZEN')
+})
 
 it.skipIf(skipped).each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
   `an upgrade from %s gives tables the cheap triggers of a new installation${skipped}`,
