@@ -293,6 +293,7 @@ end $$;
 CREATE FUNCTION meridian.ask_readers() RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
     AS $$
 declare
   sent tid;
@@ -490,6 +491,20 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.at_mixed() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  own text := meridian.own_stream();
+  noted tid;
+begin
+  if own = '-' then return null; end if;
+  if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
+  insert into meridian.applied_mixed values ((new.news ->> 'mixed')::uuid, new.news ->> 'xid') returning ctid into noted;
+  delete from meridian.applied_mixed where ctid = noted;
+  return null;
+end $$;
+
 CREATE FUNCTION meridian.at_signal() RETURNS trigger
     LANGUAGE plpgsql
     SET enable_seqscan TO 'off'
@@ -501,9 +516,12 @@ declare
   stream jsonb := (select document from meridian.stream where name = own);
   m meridian.mark := jsonb_populate_record(null::meridian.mark, new.mark);
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
+  is_next boolean;
   unread text := new.mark -> 'echoes' ->> '/unread';
+  global_stream text := new.mark ->> 'global_stream';
 begin
   if stream is null then return null; end if;
+  if not new.mark ? 'n' then if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if; end if;
   if new.news ? 'receipt' then
     insert into meridian.proof as p (id, receipt) values (split_part(own, '_', 2), (new.news ->> 'receipt')::numeric)
       on conflict (id) do update set receipt = greatest(p.receipt, excluded.receipt);
@@ -522,14 +540,27 @@ begin
     insert into meridian.mark select (m).*;
   end if;
   -- If the stream has skipped a mark, the trigger after_hole has cancelled the update, and the news must not be applied.
-  has_news := found and has_news;
-  if found and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
+  is_next := found;
+  has_news := is_next and has_news;
+  if is_next then
+    if current_setting('meridian.restart', true) is distinct from 'marked' then
+      delete from meridian.worker_restart r where r.stream = own;
+      perform set_config('meridian.restart', 'marked', false);
+    end if;
+  else
+    if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
+  end if;
+  if is_next and stream ->> 'kind' = 'steady' and new.mark -> 'echoes' <> 'null' then
     insert into meridian.echo select stream ->> 'source', (new.mark -> 'echoes' ->> node)::bigint from meridian.agent
       on conflict (source) do update set wall_ms = excluded.wall_ms;
   end if;
   if stream ->> 'kind' = 'steady' and unread is distinct from (select generation from meridian.unread_copy where node = stream ->> 'source') then
     delete from meridian.unread_copy where node = stream ->> 'source';
     insert into meridian.unread_copy select stream ->> 'source', unread where unread is not null;
+  end if;
+  if stream ->> 'kind' = 'steady' and global_stream is distinct from (select subscription from meridian.reader where node = stream ->> 'source') then
+    delete from meridian.reader where node = stream ->> 'source';
+    insert into meridian.reader select stream ->> 'source', global_stream where global_stream is not null;
   end if;
   if new.mark ? 'doubt' then perform meridian.doubt(own, new.mark -> 'doubt'); end if;
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
@@ -581,26 +612,72 @@ end $$;
 CREATE FUNCTION meridian.await_readers(node text DEFAULT ''::text) RETURNS boolean
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET jit TO 'off'
     AS $$
 declare
-  end_ms bigint := meridian.now_ms() + 3000;
-  near text := current_setting('meridian.near_reader', true);
-  behind text[];
+  begun_ms bigint := meridian.now_ms();
+  asked pg_lsn := current_setting('meridian.asked');
+  is_named boolean := node <> '';
+  -- The generation of the global rows, while this database writes them. After its barrier, readers name no stream of it.
+  home text;
+  behind record;
+  patience_ms integer;
+  given_up text[] := '{}';
+  is_waiting boolean;
+  is_near_behind boolean;
 begin
   loop
-    select array_agg(f.reader) into behind
-    from pg_replication_slots slot join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
-    where database = current_database() and (node = f.reader or node = '' and active and f.reader not in (select u.node from meridian.unread_copy u join meridian.copy c on c.start_key = '' and u.generation = c.document #>> '{position,generation}'))
-      and confirmed_flush_lsn < current_setting('meridian.asked')::pg_lsn
-      and not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2))
-      and (node <> '' or not exists (select from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
-        where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader and m.wall_ms < meridian.now_ms() - 2000));
-    exit when behind is null or behind <@ array[near];
-    if meridian.now_ms() > end_ms then return false; end if;
+    is_waiting := false;
+    is_near_behind := false;
+    home := (select document #>> '{position,generation}' from meridian.copy
+      where start_key = '' and document ->> 'state' = 'leading' and document #> '{position,barrier}' is null);
+    for behind in
+      with slots as materialized (
+        select slot_name, active, confirmed_flush_lsn as confirmed, f.reader,
+          not exists (select from meridian.filter where name = 'meridian_' || split_part(slot_name, '_', 2)) as is_steady
+        from pg_replication_slots join meridian.filter f on f.name = 'meridian_' || split_part(slot_name, '_', 3)
+        where database = current_database())
+      select f.reader, slot.active, slot.is_steady, silent_ms <= 1500 as has_marks,
+        exists (select from meridian.overdue_reader o where o.node = f.reader and o.generation is not distinct from home
+          and o.lsn > coalesce(slot.confirmed, '0/0')) as is_overdue
+      -- The keys are matched as text, because the operators of json refuse a zero byte.
+      from (select distinct reader from meridian.filter
+            where case when is_named then reader = await_readers.node else keys::text ^@ '[{"start":""' end) f
+        left join meridian.reader named on named.node = f.reader and home is not null
+        -- A reader has several steady slots for a while after it has replaced its subscription.
+        left join lateral (select * from slots s where s.reader = f.reader and coalesce(slot_name = named.subscription, s.is_steady)
+          order by confirmed >= asked desc nulls last, s.active desc limit 1) slot on true,
+        lateral (select meridian.now_ms() - max(m.wall_ms) as silent_ms
+          from meridian.stream s join meridian.mark m on m.shard = '' and m.term = split_part(s.name, '_', 2)
+          where s.document ->> 'kind' = 'steady' and s.document ->> 'source' = f.reader) marks
+      where coalesce(slot.confirmed < asked, named.node is not null) and f.reader <> all(given_up)
+        and (is_named or (silent_ms <= 3000 and f.reader in (select u.node from meridian.unread_copy u join meridian.copy c on c.start_key = '' and u.generation = c.document #>> '{position,generation}')) is not true)
+    loop
+      patience_ms := case
+        when is_named and home is null or behind.active and (behind.has_marks or is_named) then 3000
+        when behind.is_overdue then 0
+        -- A reader that changes its stream, as after a move of the home, names the new one in its next mark.
+        when is_named or behind.active or behind.has_marks and behind.is_steady is not true then 1500
+        else 0 end;
+      if not is_named and behind.reader = current_setting('meridian.near_reader', true) and behind.is_steady and patience_ms = 3000 then
+        is_near_behind := true;
+      elsif meridian.now_ms() < begun_ms + patience_ms then
+        is_waiting := true;
+      else
+        given_up := given_up || behind.reader;
+        continue when behind.is_overdue or patience_ms = 0 or current_setting('transaction_read_only') = 'on';
+        -- In synchronous mode, the commit of this record must not wait for that reader.
+        perform meridian.durable();
+        delete from meridian.overdue_reader where ctid = any(array(
+          select ctid from meridian.overdue_reader o where o.node = behind.reader for update skip locked));
+        insert into meridian.overdue_reader values (behind.reader, home, least(asked, pg_current_wal_insert_lsn()));
+      end if;
+    end loop;
+    exit when not is_waiting;
     perform pg_sleep(0.002);
   end loop;
-  perform set_config('meridian.near_is_behind', (behind is not null)::text, true);
-  return true;
+  perform set_config('meridian.near_is_behind', is_near_behind::text, true);
+  return given_up = '{}';
 end $$;
 
 CREATE FUNCTION meridian.await_tables() RETURNS trigger
@@ -734,8 +811,8 @@ CREATE FUNCTION meridian.can_claim(tenant bigint) RETURNS boolean
 declare
   written integer := coalesce(nullif(current_setting('meridian.claims', true), ''), '0');
 begin
-  if tenant is null or meridian.claims_for(null) then return true; end if;
-  if written >= 500 or not meridian.stays_for_tenant('meridian.claim') then return false; end if;
+  if tenant is null then return true; end if;
+  if written >= 500 or (current_setting('meridian.relayed', true) = 'on') is not true or meridian.mixed_obstacle('meridian.claim') is not null then return false; end if;
   perform set_config('meridian.claims', (written + 1)::text, true);
   return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms());
 end $$;
@@ -805,6 +882,15 @@ begin
           union all select xmin from meridian.seen), 0) # (select count(*) from pg_subscription where subskiplsn <> '0/0');
 end $$;
 
+CREATE FUNCTION meridian.change_claim(is_home boolean, claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not is_home then return meridian.record_claim(claimed_index, hashed, is_held, holder, writer); end if;
+  if pg_sequence_last_value('meridian.has_synchronous') = 1 then return meridian.write_claim_briefly(claimed_index, hashed, is_held, holder, writer); end if;
+  return meridian.write_claim(claimed_index, hashed, is_held, holder, writer);
+end $$;
+
 CREATE FUNCTION meridian.change_of(root regclass, old jsonb, new jsonb) RETURNS text
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -853,6 +939,16 @@ CREATE FUNCTION meridian.changes_tenant(moment text, part regclass, place tid, w
 begin
   if (current_setting('meridian.migrating', true) = 'on') is not true then perform meridian.admit_change(part, was, becomes); end if;
   return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
+end $$;
+
+CREATE FUNCTION meridian.check_claim_doubts() RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not exists (select from meridian.claim_doubt) then return; end if;
+  -- Under force-open, no agent may be running.
+  if exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms()) then return; end if;
+  perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'After a failover, the agent of the home fetches the claims of unique values from the other regions.');
 end $$;
 
 CREATE FUNCTION meridian.check_gates() RETURNS void
@@ -933,7 +1029,9 @@ begin
   select min(case
       when t.relation is null or mode = 'RowExclusiveLock' then null
       when mode = 'AccessShareLock' then case
-        when (copy ->> 'state' in ('following', 'retired', 'sealed') and copy -> 'refusal' is null) is not true
+        -- A copy that was sealed without a barrier has stopped while its owner went on writing.
+        when ((copy ->> 'state' in ('following', 'retired') or copy ->> 'state' = 'sealed' and copy -> 'position' ? 'barrier')
+            and copy -> 'refusal' is null) is not true
           then format('reads %s, but the home has no copy of its tenant', t.relation)
         when current_setting('transaction_isolation') = 'serializable' then format('reads %s as serializable', t.relation) end
       -- The checks of foreign keys take this lock too.
@@ -1072,12 +1170,13 @@ declare
   id uuid := gen_random_uuid();
   tenant text := substring(current_setting('meridian.gates', true) from '/([^/;*]*);');
   changes jsonb := meridian.net_changes();
+  claims jsonb := meridian.take_pending_claims();
   body bytea;
   request bytea;
 begin
   delete from meridian.tentative_image;
   perform set_config('meridian.tentative', 'withdrawn', true);
-  if changes = '[]' then return; end if;
+  if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
   if current_query() ~* '^[[:space:]]*prepare[[:space:]]+transaction[[:>:]]' then
     raise exception using errcode = '0A000', hint = 'End it with COMMIT, or move the tenant to the home.',
@@ -1090,7 +1189,7 @@ begin
     if found then perform meridian.admit(tenant::bigint); end if;
   end if;
   body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
-    'changes', changes, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+    'changes', changes || claims, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
   if length(body) > 4194304 then
     raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
@@ -1165,7 +1264,8 @@ declare
 begin
   return (at -> 'term' = base -> 'term' and not (at ? 'doubted' or base ? 'doubted' or copy ? 'refusal') and case
     when copy ->> 'state' = 'sealed' then later >= 0 and (at -> 'barrier' = base -> 'barrier'
-      or at -> 'lsn' = base -> 'lsn' and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
+      or at -> 'lsn' = base -> 'lsn' and at -> 'restarts' is not distinct from base -> 'restarts'
+        and (nullif(at ->> 'boot', '') = nullif(base ->> 'boot', '')) is not false)
     when copy ->> 'state' in ('leading', 'retired') then later > 0 and at -> 'barrier' = base -> 'barrier' end) is true;
 end $$;
 
@@ -1830,6 +1930,7 @@ declare
   key bytea := convert_to(lpad(tenant, 19, '0'), 'UTF8');
   is_own boolean;
 begin
+  if (current_setting('meridian.restart', true) in ('noted', 'marked')) is not true then perform meridian.note_restart(own); end if;
   select stream = own or version is null into is_own from meridian.copy where start_key <= key order by start_key desc limit 1;
   return is_own is true;
 end $$;
@@ -2161,6 +2262,16 @@ CREATE FUNCTION meridian.mark_cascade(begins boolean) RETURNS text
     LANGUAGE sql
     RETURN CASE WHEN begins THEN set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true) ELSE (set_config('meridian.cascaded'::text, concat(current_setting('meridian.cascaded'::text, true), substr(current_setting('meridian.gates'::text, true), ((current_setting('meridian.cascade_at'::text))::integer + 1))), true) || set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true)) END;
 
+CREATE FUNCTION meridian.may_change_claim(claimant bigint, writer bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if claimant is not distinct from writer or claimant is null and (current_setting('meridian.tentative', true) <> '') is true then return true; end if;
+  if not meridian.claims_for(claimant) then return false; end if;
+  if claimant is not null then perform meridian.admit(claimant); end if;
+  return true;
+end $$;
+
 CREATE FUNCTION meridian.mixed_cipher(id uuid, body bytea) RETURNS bytea
     LANGUAGE plpgsql STABLE
     AS $$
@@ -2177,13 +2288,15 @@ CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
     AS $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
+  -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode.
+  is_claim boolean := (part = to_regclass('meridian.claim')) is true;
 begin
   return case
     when current_setting('max_prepared_transactions') = '0' then 'Set max_prepared_transactions above 0 in every database, and restart them.'
-    when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 then 'Switch synchronous mode off.'
+    when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 and not is_claim then 'Switch synchronous mode off.'
     when current_setting('transaction_isolation') = 'serializable' then 'Use a lower isolation level than SERIALIZABLE.'
     when not exists (select from meridian.mixed_secret) then 'Upgrade all agents.'
-    when part is null then null
+    when part is null or is_claim then null
     when not exists (select from pg_trigger where tgrelid = part and tgname = 'meridian_written' and tgenabled = 'O')
       then 'Run meridian postgres install again.'
     when exists (select from pg_index where indrelid = part and not indimmediate)
@@ -2204,6 +2317,17 @@ CREATE FUNCTION meridian.mixed_signature(id uuid, body bytea) RETURNS bytea
 begin
   return (select sha256(secret || 'outer' || sha256(secret || 'inner' || uuid_send(id) || body)) from meridian.mixed_secret);
 end $$;
+
+CREATE FUNCTION meridian.name_mixed(request uuid, document jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  sent tid;
+begin
+  if not jsonb_path_exists(document, '$.changes[*] ? (@.schema != "meridian" || @.table != "claim")') then return; end if;
+  insert into meridian.signal values ('{}', jsonb_build_object('mixed', request, 'xid', document -> 'xid')) returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $_$;
 
 CREATE FUNCTION meridian.names_of(child regclass, parent regclass, objects oid[]) RETURNS bigint
     LANGUAGE sql IMMUTABLE
@@ -2304,6 +2428,28 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.note_restart(own text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  is_first boolean := coalesce(current_setting('meridian.restart', true), '') = '';
+  origin text;
+  applied numeric;
+begin
+  -- A table synchronization worker has another origin, and a copy that is not complete yet.
+  select 'pg_' || subid into origin from pg_catalog.pg_stat_get_subscription(null) where pid = pg_backend_pid() and relid is null;
+  if origin is not null and has_function_privilege('pg_catalog.pg_replication_origin_progress(text, boolean)', 'execute') then
+    applied := pg_replication_origin_progress(origin, false) - '0/0';
+  elsif origin is not null and has_function_privilege('pg_show_replication_origin_status()', 'execute') then
+    select nullif(remote_lsn, '0/0') - '0/0' into applied from pg_show_replication_origin_status() where external_id = origin;
+  end if;
+  if applied::text = current_setting('meridian.restart', true) then return; end if;
+  update meridian.worker_restart set to_lsn = applied where stream = own and to_lsn is null and from_lsn < applied;
+  is_first := is_first and applied is not null;
+  if is_first then insert into meridian.worker_restart values (own, applied) on conflict do nothing; end if;
+  perform set_config('meridian.restart', case when is_first then applied::text else 'noted' end, false);
+end $$;
+
 CREATE FUNCTION meridian.note_row(part oid, removed tid, added tid, image anyelement) RETURNS void
     LANGUAGE plpgsql
     AS $_$
@@ -2318,6 +2464,14 @@ begin
   insert into meridian.written (root, part, removed, added, hash, tenant)
     values (root, part, removed, added, case when removed is not null then hashtextextended(image::text collate "C", 0) end, tenant);
 end $_$;
+
+CREATE FUNCTION meridian.note_session(proxy_id integer) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+  insert into meridian.proxy_session values (pg_backend_pid(), session_user, proxy_id)
+    on conflict (pid) do update set login = excluded.login, proxy = excluded.proxy
+$$;
 
 CREATE FUNCTION meridian.note_unclaimed(part oid) RETURNS void
     LANGUAGE plpgsql SECURITY DEFINER
@@ -2372,10 +2526,18 @@ end $_$;
 CREATE FUNCTION meridian.own_stream() RETURNS text
     LANGUAGE plpgsql
     AS $_$
+declare
+  own text;
 begin
   if current_setting('meridian.stream', true) <> '' then return current_setting('meridian.stream'); end if;
-  return set_config('meridian.stream', coalesce((select subname::text from pg_catalog.pg_stat_subscription
-    where pid = pg_backend_pid() and subname ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$'), '-'), false);
+  select subname into own from pg_catalog.pg_stat_subscription where pid = pg_backend_pid() and subname ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$';
+  if own is not null then
+    if exists (select from meridian.stream where name = own and document ->> 'timeline' <> meridian.timeline()) then
+      raise exception using errcode = '55000',
+        message = 'meridian: this server was promoted or restored, so the stream waits for the agent of this database';
+    end if;
+  end if;
+  return set_config('meridian.stream', coalesce(own, '-'), false);
 end $_$;
 
 CREATE FUNCTION meridian.owns(tenant bigint) RETURNS boolean
@@ -2464,9 +2626,9 @@ CREATE FUNCTION meridian.prepare_mixed(id uuid, document jsonb) RETURNS void
     SET quote_all_identifiers TO 'off'
     SET row_security TO 'off'
     SET jit TO 'off'
-    AS $$
+    AS $_$
 declare
-  obstacle text := meridian.mixed_obstacle(null);
+  obstacle text := meridian.mixed_obstacle(case when jsonb_path_query_array(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') = document -> 'changes' then to_regclass('meridian.claim') end);
   removed jsonb := meridian.removed_keys(document -> 'changes');
   query text;
   is_there boolean;
@@ -2480,7 +2642,11 @@ begin
   end if;
   perform meridian.admit('0'::bigint);
   insert into meridian.mixed_receipt values (id);
+  if pg_sequence_last_value('meridian.has_synchronous') = 1 then set local lock_timeout = '100ms'; end if;
   perform meridian.apply_changes(document -> 'changes', false);
+  if jsonb_path_exists(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') then perform meridian.check_claim_doubts(); end if;
+  -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
+  perform meridian.durable();
   for query in select jsonb_array_elements_text(document -> 'parents') loop
     execute query into is_there;
     if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
@@ -2494,8 +2660,9 @@ begin
       perform meridian.raise_conflict(format('the global rows of %s', r.child));
     end if;
   end loop;
+  perform meridian.name_mixed(id, document);
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
-end $$;
+end $_$;
 
 CREATE FUNCTION meridian.present_graves(graves jsonb) RETURNS jsonb
     LANGUAGE sql STABLE
@@ -2580,12 +2747,13 @@ begin
         hash_array_extended(array(select t::text from (
 select concat_ws(' ', pg_sequence_last_value('meridian.seen_catalog'), (select xmin from meridian.claim_settings),
     (select sum(hashtext(concat(indexrelid::regclass, i.xmin))) from pg_index i join meridian.listed_table on relation = indrelid where indisunique)) as schema,
-  concat_ws(' ', (select version from meridian.fence), home #>> '{position,term}', hashtext((select hash from meridian.claim where index_name = '')::text)) as ownership,
+  concat_ws(' ', (select version from meridian.fence), home #>> '{position,term}', home ->> 'stream',
+    hashtext((select hash from meridian.claim where index_name = '')::text)) as ownership,
   (select was_on from meridian.claim_settings) as "wasOn", (select commit_obstacle from meridian.claim_settings) as "commitObstacle",
   exists (select from meridian.migration where state in ('open', 'prepared') and until_ms is not null) as "isPaused",
   case when exists (select from meridian.listed_table where relation = 'meridian.claim'::regclass) then (
-    select every(coalesce(meridian.lease_end(lease) > meridian.now_ms(), false))
-    from (select distinct lease from meridian.shard where state <> 'closed') leases) end is true as "isOwner",
+    select every(coalesce(state = 'open' and meridian.lease_end(lease) > meridian.now_ms(), false))
+    from (select distinct state, lease from meridian.shard where state <> 'closed') leases) end is true as "isOwner",
   meridian.claims_for(null) as "isHome", case home ->> 'state' when 'following' then home ->> 'source' end as home, (select hash from meridian.claim where index_name = '') is not null as "hasKey",
   null as written,
   (select coalesce(json_object_agg(name, concat_ws(' ', since, t.xmin, pg_snapshot_xmin(pg_current_snapshot()) > since)), '{}')
@@ -2601,6 +2769,8 @@ from (select (select document from meridian.copy where start_key = '') as home) 
           union all select xmin from meridian.role_secret), 0),
         to_regproc('meridian.change_role')::oid);
       when 'passwords' then if has_function_privilege(to_regproc('meridian.role_secrets'), 'execute') then answer := hash_array_extended(array(select t::text from meridian.role_secrets() t), 0); end if;
+      when 'proxySessions' then answer := case when not exists (select from meridian.proxy_session where ((pid, login) in (select a.pid, pg_get_userbyid(a.usesysid) from pg_stat_get_activity(null) a)) is not true or proxy::oid not in (select objid from pg_locks where classid = 1296388669 and locktype = 'advisory' and objsubid = 2 and granted and mode = 'ShareLock'
+  and database = (select oid from pg_database where datname = current_database()))) then '' end;
       when 'quarantine' then answer := hash_array_extended(array(select t::text from (select shard, count(*) from meridian.lost group by 1 order by 1) t), 0);
       when 'mixedWrites' then answer := case when not exists (select from meridian.mixed_write)
         and not exists (select from meridian.tenant_change) then '' end;
@@ -2664,6 +2834,25 @@ CREATE FUNCTION meridian.raise_conflict(what text) RETURNS void
 begin
   raise exception using errcode = '40001', hint = 'Run the transaction again.',
     message = format('meridian: another transaction has changed %s in the meantime', what);
+end $$;
+
+CREATE FUNCTION meridian.record_claim(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  present jsonb;
+  wanted jsonb := case when is_held then jsonb_object('{index_name,hash,tenant,stamp}', array[claimed_index::text collate "C", hashed::text collate "C", holder::text collate "C", gen_random_uuid()::text collate "C"]) end;
+begin
+  if current_setting('meridian.tentative', true) = 'withdrawn' then
+    raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
+  end if;
+  update meridian.pending_claim set new_image = wanted where index_name = claimed_index and hash = hashed;
+  if found then return true; end if;
+  select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]) into present from meridian.claim where index_name = claimed_index and hash = hashed;
+  if not (case when found then meridian.may_change_claim((present ->> 'tenant')::bigint, writer) else is_held end) then return false; end if;
+  insert into meridian.pending_claim values (claimed_index, hashed, present, wanted);
+  if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
+  return true;
 end $$;
 
 CREATE FUNCTION meridian.record_tentative() RETURNS trigger
@@ -2815,6 +3004,14 @@ begin
     hint = 'A row in another region has this value. ON CONFLICT does not see that row.';
 end $$;
 
+CREATE FUNCTION meridian.refuse_for_now(code text, detail text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise exception using errcode = '40001', message = 'meridian: ' || code, detail = detail, schema = 'meridian home',
+    hint = 'Run the transaction again. If that fails too, see: meridian status';
+end $$;
+
 CREATE FUNCTION meridian.refuse_origin() RETURNS void
     LANGUAGE plpgsql
     AS $_$
@@ -2844,6 +3041,11 @@ begin
     replay := meridian.replay_value();
   end if;
   if current_setting('meridian.tentative', true) <> '' then relation := ''; end if;
+  -- This database is the home, or was until a moment ago, and the transaction has to stay here for its tenant.
+  if tenant = '0' and (has_written or current_setting('meridian.replayed', true) <> '')
+      and (meridian.owns(null) or relation <> '' and meridian.transaction_obstacle() is null) then
+    perform meridian.refuse_for_now(code, detail);
+  end if;
   if replay is not null then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
       hint = case code when 'NO_REGION_LEASE'
@@ -2860,11 +3062,6 @@ begin
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
         || case when exists (select from meridian.listed_table where tenant_column = '') then deleting else '' end;
-  elsif has_written and code = 'RANGE_FROZEN' and tenant = '0' then
-    raise exception using errcode = '40001', message = 'meridian: RANGE_FROZEN', detail = detail, schema = 'meridian home',
-      hint = case code when 'NO_REGION_LEASE'
-  then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
-  else 'Run the transaction again, in the region that owns the tenant.' end;
   elsif has_written then
     perform meridian.refuse(code, detail);
   elsif code = 'NOT_LEADER' and relation <> '' then
@@ -3018,7 +3215,9 @@ CREATE FUNCTION meridian.send_mark(news jsonb) RETURNS void
 declare
   sent tid;
 begin
-  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes() || jsonb_build_object('echoes', meridian.echoes()), news
+  insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes()
+      || jsonb_build_object('echoes', meridian.echoes(), 'global_stream', (select coalesce(stream, '') from meridian.copy
+  where start_key = '' and document is not null and document -> 'isEmpty' is null)), news
     from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;
@@ -3040,28 +3239,33 @@ CREATE FUNCTION meridian.settle_claim(i meridian.claimed_index, value text, writ
     AS $_$
 declare
   hashed uuid := meridian.claim_hash((select hash from meridian.claim where index_name = ''), i.name, value);
+  is_tentative boolean := (current_setting('meridian.tentative', true) <> '') is true;
+  -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
+  is_home boolean := not is_tentative and meridian.claims_for(null);
+  can_claim boolean;
   holder bigint;
   is_held boolean;
 begin
-  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back.
-  if not (meridian.claims_for(writer) or writer is null and (current_setting('meridian.tentative', true) <> '') is true) then return; end if;
-  execute format($sql$select tenant, true from (%s offset 0) h where (meridian.claims_for(tenant::bigint) or tenant::bigint is null and (current_setting('meridian.tentative', true) <> '') is true)
+  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
+  -- does not count as another region's, because it may open again before the commit.
+  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
+  execute format($sql$select tenant, true from (%s offset 0) h
+      where tenant::bigint is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::bigint)
       order by tenant::bigint is distinct from $2 limit 1$sql$, i.holders_sql)
-    into holder, is_held using image, writer;
-  if hashed is null or not meridian.can_claim(writer) then
+    into holder, is_held using image, writer, is_tentative;
+  is_held := is_held is true;
+  can_claim := is_home or meridian.can_claim(writer);
+  if can_claim and hashed is not null then
+    if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
+    if is_held then perform meridian.refuse_duplicate(i.name); end if;
+  elsif can_claim and is_held and i.is_filled then
+    perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
+  else
     perform meridian.refuse_duplicate(i.name) from meridian.claim
       where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
-    perform meridian.note_unclaimed(i.relation);
-  elsif is_held then
-    -- Between tenants of this database, the application's own index decides.
-    insert into meridian.claim as c values (i.name, hashed, holder) on conflict (index_name, hash)
-      do update set tenant = excluded.tenant, stamp = excluded.stamp where (meridian.claims_for(c.tenant) or c.tenant is null and (current_setting('meridian.tentative', true) <> '') is true);
-    if not found then perform meridian.refuse_duplicate(i.name); end if;
-  else
-    delete from meridian.claim where index_name = i.name and hash = hashed and (meridian.claims_for(tenant) or tenant is null and (current_setting('meridian.tentative', true) <> '') is true);
-    -- The claim may still be on its way from the home.
-    if not found then perform meridian.note_unclaimed(i.relation); end if;
   end if;
+  -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
+  perform meridian.note_unclaimed(i.relation);
 end $_$;
 
 CREATE FUNCTION meridian.skip() RETURNS trigger
@@ -3237,6 +3441,18 @@ begin
   ) table part) part join meridian.listed_table t on t.relation = part.root left join pg_class c on c.oid = part.oid where c.oid is not null group by root) tables
   union all select 'meridian.stamp'::regclass, coalesce(jsonb_object_agg(name, case own when found_as then other else coalesce(found_as, '') end), '{}')
   from meridian.stamp, meridian.stamp_of(name) found_as;
+end $$;
+
+CREATE FUNCTION meridian.take_pending_claims() RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  changes jsonb;
+begin
+  with taken as (delete from meridian.pending_claim returning *)
+  select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', old_image, 'new', new_image) order by index_name, hash)
+    into changes from taken where coalesce(old_image, new_image) is not null;
+  return coalesce(changes, '[]');
 end $$;
 
 CREATE FUNCTION meridian.tell_change(moment text, part regclass, place tid, was bigint, becomes bigint) RETURNS boolean
@@ -3469,6 +3685,31 @@ begin
   execute statement using keys, tenant;
 end $$;
 
+CREATE FUNCTION meridian.write_claim(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not is_held then
+    delete from meridian.claim where index_name = claimed_index and hash = hashed and meridian.may_change_claim(tenant, writer);
+    return found;
+  end if;
+  insert into meridian.claim as c values (claimed_index, hashed, holder) on conflict (index_name, hash)
+    do update set tenant = excluded.tenant, stamp = excluded.stamp where meridian.may_change_claim(c.tenant, writer);
+  if not found then return false; end if;
+  perform meridian.check_claim_doubts();
+  return true;
+end $$;
+
+CREATE FUNCTION meridian.write_claim_briefly(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
+    LANGUAGE plpgsql
+    SET lock_timeout TO '100ms'
+    AS $$
+begin
+  return meridian.write_claim(claimed_index, hashed, is_held, holder, writer);
+exception when lock_not_available then
+  perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another transaction is committing the same unique value.');
+end $$;
+
 CREATE FUNCTION meridian.write_whole() RETURNS trigger
     LANGUAGE plpgsql
     AS $_$
@@ -3486,6 +3727,11 @@ CREATE TABLE meridian.agent (
     CONSTRAINT agent_single_check CHECK (single)
 );
 
+CREATE TABLE meridian.applied_mixed (
+    request uuid NOT NULL,
+    xid text
+);
+
 CREATE TABLE meridian.boot (
     id text NOT NULL,
     standing text NOT NULL,
@@ -3493,7 +3739,8 @@ CREATE TABLE meridian.boot (
     timeline text,
     rejoins boolean DEFAULT false NOT NULL,
     ended_ms bigint,
-    ended_lsn numeric
+    ended_lsn numeric,
+    ended_by_promotion boolean
 );
 
 CREATE TABLE meridian.burial (
@@ -3525,6 +3772,13 @@ CREATE TABLE meridian.claim (
     hash uuid NOT NULL,
     tenant bigint,
     stamp uuid DEFAULT gen_random_uuid() NOT NULL
+);
+
+CREATE TABLE meridian.claim_doubt (
+    id uuid DEFAULT gen_random_uuid() NOT NULL,
+    since_ms bigint,
+    taken_at jsonb,
+    tenant text
 );
 
 CREATE TABLE meridian.claim_settings (
@@ -3620,6 +3874,13 @@ CREATE TABLE meridian.forced (
     who text NOT NULL,
     openings bigint[] NOT NULL
 );
+
+CREATE SEQUENCE meridian.has_synchronous
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE TABLE meridian.hidden (
     relation regclass NOT NULL,
@@ -3945,6 +4206,13 @@ CREATE TABLE meridian.mixed_decision (
     tenant text
 );
 
+CREATE SEQUENCE meridian.mixed_forgotten
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+
 CREATE TABLE meridian.mixed_receipt (
     id uuid NOT NULL
 );
@@ -4002,6 +4270,13 @@ CREATE UNLOGGED SEQUENCE meridian.narrowed
     NO MAXVALUE
     CACHE 1;
 
+CREATE UNLOGGED TABLE meridian.overdue_reader (
+    node text NOT NULL,
+    generation text,
+    lsn pg_lsn NOT NULL
+)
+WITH (vacuum_truncate='false');
+
 CREATE UNLOGGED SEQUENCE meridian.paused_until
     START WITH 0
     INCREMENT BY 1
@@ -4009,12 +4284,27 @@ CREATE UNLOGGED SEQUENCE meridian.paused_until
     NO MAXVALUE
     CACHE 1;
 
+CREATE UNLOGGED TABLE meridian.pending_claim (
+    index_name text NOT NULL COLLATE pg_catalog."C",
+    hash uuid NOT NULL,
+    old_image jsonb,
+    new_image jsonb
+)
+WITH (vacuum_truncate='false');
+
 CREATE TABLE meridian.proof (
     id text NOT NULL,
     has_hole boolean DEFAULT false NOT NULL,
     compared text,
     receipt numeric
 );
+
+CREATE UNLOGGED TABLE meridian.proxy_session (
+    pid integer NOT NULL,
+    login name NOT NULL,
+    proxy integer NOT NULL
+)
+WITH (vacuum_truncate='false');
 
 CREATE UNLOGGED SEQUENCE meridian.purges
     START WITH 1
@@ -4035,6 +4325,11 @@ CREATE TABLE meridian.read_checks (
     is_on boolean NOT NULL,
     has_agent boolean DEFAULT false NOT NULL,
     CONSTRAINT read_checks_single_check CHECK (single)
+);
+
+CREATE TABLE meridian.reader (
+    node text NOT NULL,
+    subscription text NOT NULL
 );
 
 CREATE UNLOGGED SEQUENCE meridian.recalls
@@ -4276,6 +4571,12 @@ CREATE UNLOGGED SEQUENCE meridian.willing_until
     NO MAXVALUE
     CACHE 1;
 
+CREATE TABLE meridian.worker_restart (
+    stream text NOT NULL,
+    from_lsn numeric NOT NULL,
+    to_lsn numeric
+);
+
 CREATE UNLOGGED TABLE meridian.written (
     xid xid8 DEFAULT pg_current_xact_id() NOT NULL,
     root oid NOT NULL,
@@ -4290,11 +4591,17 @@ WITH (vacuum_truncate='false');
 ALTER TABLE ONLY meridian.agent
     ADD CONSTRAINT agent_pkey PRIMARY KEY (single);
 
+ALTER TABLE ONLY meridian.applied_mixed
+    ADD CONSTRAINT applied_mixed_pkey PRIMARY KEY (request);
+
 ALTER TABLE ONLY meridian.boot
     ADD CONSTRAINT boot_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY meridian.child_table
     ADD CONSTRAINT child_table_pkey PRIMARY KEY (relation);
+
+ALTER TABLE ONLY meridian.claim_doubt
+    ADD CONSTRAINT claim_doubt_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY meridian.claim
     ADD CONSTRAINT claim_pkey PRIMARY KEY (index_name, hash);
@@ -4386,8 +4693,14 @@ ALTER TABLE ONLY meridian.named_checks
 ALTER TABLE ONLY meridian.proof
     ADD CONSTRAINT proof_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY meridian.proxy_session
+    ADD CONSTRAINT proxy_session_pkey PRIMARY KEY (pid);
+
 ALTER TABLE ONLY meridian.read_checks
     ADD CONSTRAINT read_checks_pkey PRIMARY KEY (single);
+
+ALTER TABLE ONLY meridian.reader
+    ADD CONSTRAINT reader_pkey PRIMARY KEY (node);
 
 ALTER TABLE ONLY meridian.removed_shards
     ADD CONSTRAINT removed_shards_pkey PRIMARY KEY (version);
@@ -4455,6 +4768,9 @@ ALTER TABLE ONLY meridian.unread_copy
 ALTER TABLE ONLY meridian.unrecorded
     ADD CONSTRAINT unrecorded_pkey PRIMARY KEY (completed);
 
+ALTER TABLE ONLY meridian.worker_restart
+    ADD CONSTRAINT worker_restart_pkey PRIMARY KEY (stream, from_lsn);
+
 CREATE INDEX copy_version ON meridian.copy USING btree (version);
 
 CREATE INDEX lost_saved ON meridian.lost USING btree (shard) WHERE (saved_at IS NOT NULL);
@@ -4492,6 +4808,10 @@ ALTER TABLE meridian.mark ENABLE REPLICA TRIGGER at_handover;
 CREATE TRIGGER at_ids BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'ids'::text)) EXECUTE FUNCTION meridian.at_ids();
 
 ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_ids;
+
+CREATE TRIGGER at_mixed BEFORE INSERT ON meridian.signal FOR EACH ROW WHEN ((new.news ? 'mixed'::text)) EXECUTE FUNCTION meridian.at_mixed();
+
+ALTER TABLE meridian.signal ENABLE REPLICA TRIGGER at_mixed;
 
 CREATE CONSTRAINT TRIGGER at_replica_commit AFTER INSERT ON meridian.replica_write DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION meridian.at_commit();
 
