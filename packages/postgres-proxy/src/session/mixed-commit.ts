@@ -48,7 +48,7 @@ function refusalOf({ exchange, transaction, replayStatistics }: SessionContext):
 }
 
 /**
- * Waits until the home has committed too. Returns whether all reachable regions have the global rows.
+ * Waits until the home has committed too. Returns whether all regions with sessions have the global rows.
  *
  * @throws SqlError if that is not known in time, or the home has rolled back
  */

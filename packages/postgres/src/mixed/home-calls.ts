@@ -80,7 +80,7 @@ function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
 }
 
 /**
- * Ends the prepared transaction. After a commit, it waits until the origin and all reachable regions have the rows. No
+ * Ends the prepared transaction. After a commit, it waits until the origin and all regions with sessions have the rows. No
  * application reads claims, so only the origin needs those, and a delay causes no warning.
  */
 export async function finishAt(

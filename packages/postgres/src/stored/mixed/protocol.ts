@@ -52,7 +52,7 @@ export interface MixedRefusal {
 }
 
 /**
- * - `replicated`: both databases have committed, and all reachable regions have the global rows.
+ * - `replicated`: both databases have committed, and all regions with sessions have the global rows.
  * - `committed`: both have committed.
  * - `unsure`: both have committed, but the home had no lease. If it was taken over, it lists the global rows as lost.
  * - `aborted`: neither commits.
