@@ -123,14 +123,17 @@ it('ignores the slot that a subscription has left behind', async () => {
 it('refuses a global write that has read a copy which was sealed without a barrier', async () => {
   const { us } = regions
   const key = `convert_to(lpad('57', 19, '0'), 'UTF8')`
-  const visit = (changes: string) =>
-    us
-      .sql(
+  const visit = async (changes: string) => {
+    try {
+      await us.sql(
         `begin; update meridian.copy set document = (document::jsonb || '${changes}')::json where start_key = ${key};
          select set_config('meridian.visitor', 'x' || encode(${key}, 'hex'), true);
          insert into people values (99); select from accounts; select meridian.check_visit()`,
       )
-      .finally(() => us.sql('rollback'))
+    } finally {
+      await us.sql('rollback')
+    }
+  }
   await visit('{"state": "sealed", "position": {"barrier": "b"}}')
   await expect(visit('{"state": "sealed"}')).rejects.toThrow('the home has no copy of its tenant')
 })
