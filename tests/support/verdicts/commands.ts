@@ -155,7 +155,7 @@ export const UNASKED_COMMANDS: Unasked = {
     schema history, schema show, schema diff, schema wait, config show, config set, config diff,
     backup start, backup place set, backup place list, backup place remove, backup schedule set, backup schedule show,
     topology show, topology apply, certs proxy, backup schedule remove`,
-  elsewhere: `drill list, drill show, drill random, drill judge, drill compare, region render, region check, region join, region replace,
+  elsewhere: `drill list, drill show, drill judge, drill compare, region render, region check, region join, region replace,
     get, put, delete, tax plan, context add, context use, context unset, context list, context show, context remove,
     login, logout, errors, version, completion, complete, help, certs init, certs issue, certs rotate, certs root add,
     certs keep, certs enroll, certs revoke, certs root switch, certs root retire, certs status, backup list, backup verify, backup prune, backup restore,
