@@ -69,6 +69,22 @@ describe('a quarantine', () => {
     })
   })
 
+  it('has each transaction once after a promotion, in the order of the commits', () => {
+    const lost = (index: bigint, id: string, committedWallMs: number, document: object): QuarantinedEntry => ({
+      ...kept(index),
+      transaction: { id, committedWallMs, document: JSON.stringify(document), sql: '' },
+    })
+    const [simple, mixed] = [{ source: 'us' }, { source: 'us', request: 'r' }]
+    const merged = mergeKept([
+      { node: N1, entries: [lost(7n, 'a', 1, simple), lost(8n, 'b', 0, { ofTenant: '1', request: 'r' })] },
+      { node: N2, entries: [lost(1n, 'a', 1, simple), lost(2n, 'b', 2, mixed)] },
+    ])
+    expect(merged.map(({ entry, nodes }) => [entry.transaction?.id, nodes])).toEqual([
+      ['a', [N1, N2]],
+      ['b', [N2]],
+    ])
+  })
+
   it('is shown key by key, and marks entries that may have been acknowledged', () => {
     const long = 'x'.repeat(300)
     const merged = mergeKept([

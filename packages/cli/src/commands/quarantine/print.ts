@@ -4,6 +4,7 @@ import { counted, formatKey, formatToken, keyOfBytes } from '@meridian/topology'
 import type { NodeId, RegionId, ShardId } from '@meridian/topology'
 import { printable, printableBytes } from '../../print/printable.ts'
 import { transactionJson, transactionLines } from './print-lost.ts'
+import { documentOf } from './whole-transactions.ts'
 import { valueJson } from '../rows/print.ts'
 import { rowsShown, tableLines } from '../../print/table.ts'
 import type { Cell, Layout } from '../../print/table.ts'
@@ -89,9 +90,13 @@ export function mergeKept(
   kept: readonly { readonly node: NodeId; readonly entries: readonly QuarantinedEntry[] }[],
 ): readonly KeptEntry[] {
   const merged = new Map<string, { entry: QuarantinedEntry; nodes: NodeId[] }>()
+  const all = kept.flatMap(({ entries }) => entries)
+  const received = new Set(all.flatMap((entry) => requestOf(entry, 'source') ?? []))
   for (const { node, entries } of kept) {
     const seen = new Map<string, number>()
     for (const entry of entries) {
+      // The database of a mixed transaction's tenant may list the same global rows as the standbys.
+      if (received.has(requestOf(entry, 'ofTenant') ?? '')) continue
       const contents = contentsOf(entry)
       // The parts of a large transaction may be equal, in a table without a key.
       seen.set(contents, (seen.get(contents) ?? 0) + 1)
@@ -110,6 +115,12 @@ export function mergeKept(
   return [...merged.values()].toSorted(
     (a, b) => timeOf(a) - timeOf(b) || Number((a.entry.entry?.index ?? 0n) - (b.entry.entry?.index ?? 0n)),
   )
+}
+
+/** The request of the mixed transaction whose global rows the entry has, if its document has this field too. */
+function requestOf({ transaction }: QuarantinedEntry, field: 'source' | 'ofTenant'): string | undefined {
+  const document = transaction && documentOf(transaction)
+  return document?.[field] === undefined ? undefined : document.request
 }
 
 /** What is equal if two nodes keep the same entry, as two standbys do after a promotion. */

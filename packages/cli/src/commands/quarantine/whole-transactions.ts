@@ -147,7 +147,7 @@ function withoutRepeats(ofNodes: readonly (readonly Part[])[]): Part[] {
   return distinct
 }
 
-function documentOf({ document }: LostTransaction): Document {
+export function documentOf({ document }: LostTransaction): Document {
   try {
     return (JSON.parse(document) as Document | null) ?? {}
   } catch {
