@@ -7,7 +7,7 @@ import { ChannelPool, FaultGate, gated, grpcTransport, implement } from '@meridi
 import type { RpcServer, Transport } from '@meridian/rpc'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { formatAddress } from '../db/address.ts'
-import { unblockRepair } from '../mixed/unblock-repair.ts'
+import { unblockRepair } from './unblock-repair.ts'
 import { newId } from '../stored/names.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
 import { DATABASE_DOWN, Session } from '../streams/session.ts'

@@ -4,8 +4,8 @@ import type { DatabaseAddress } from '../db/address.ts'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
-import { endPrepared, parseGid } from './prepared.ts'
-import type { Decision } from './two-phase.ts'
+import { endPrepared, parseGid } from '../mixed/prepared.ts'
+import type { Decision } from '../mixed/two-phase.ts'
 
 const INTERNAL_ERROR = 'XX000'
 const ANSWER_MS_MAX = 5_000
