@@ -33,10 +33,13 @@ export async function show(
   const { drill, text } = await readDrill(named, options.set)
   terminal.show(
     () => ({ drill }),
-    () =>
-      text
-        .trimEnd()
-        .split(/\r?\n/)
-        .map((line) => printable(line)),
+    () => fileLines(text),
   )
 }
+
+/** The text of a drill file, for the terminal. */
+export const fileLines = (text: string): string[] =>
+  text
+    .trimEnd()
+    .split(/\r?\n/)
+    .map((line) => printable(line))

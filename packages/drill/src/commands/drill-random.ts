@@ -1,8 +1,9 @@
-import { printable, wholeNumber } from '@meridian/cli'
+import { wholeNumber } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import type { Labs } from '../faults/labs.ts'
 import { EVENTS_MAX, randomDrill } from '../file/random-drill.ts'
 import { parseDrill } from '../file/read-drill.ts'
+import { fileLines } from './drill-files.ts'
 import { runDrills, seedOf } from './drill-run.ts'
 import type { RunOptions } from './drill-run.ts'
 
@@ -20,10 +21,6 @@ export async function random(context: CommandContext, options: RandomOptions, la
     return runDrills(context, [{ drill, text }], { ...options, set: [], seed: String(seed), lab: true }, labs)
   context.terminal.show(
     () => ({ seed, drill, text }),
-    () =>
-      text
-        .trimEnd()
-        .split('\n')
-        .map((line) => printable(line)),
+    () => fileLines(text),
   )
 }
