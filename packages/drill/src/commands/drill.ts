@@ -117,7 +117,7 @@ function addRandom(group: Command, labs: Labs): void {
     )
     .option('--seed <n>', "seed of the events, and of the workload's choices; default: a new one")
     .option('--events <n>', 'how many events, at most 15', '6')
-    .option('--synchronous', 'let the commits of each database wait for the next region')
+    .option('--synchronous', 'let the commits of each database wait for another region')
     .option(...SET)
     .option(...OUT)
     .option(...BASE_PORT)

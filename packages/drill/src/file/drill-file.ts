@@ -211,7 +211,7 @@ export const drillFile = mapping({
   lab: mapping({
     regions: z.int().min(3).max(5).default(3),
     etcdMembers: z.literal([1, 3]).default(1),
-    synchronous: z.boolean().default(false).describe('The commits of each database wait for the next region.'),
+    synchronous: z.boolean().default(false).describe('The commits of each database wait for another region.'),
   })
     .prefault({})
     .describe('The lab that is started if no cluster is named.'),

@@ -24,7 +24,10 @@ export interface WorldPostgres {
   readonly create: (db: Database, position: number) => Promise<void>
   /** For `postgresql.conf`. */
   readonly settings?: Readonly<Record<string, string>>
-  /** The commits of each database wait for the next region, and those of the last for the first. */
+  /**
+   * The commits of the first region wait for the second, and all others for the first. So a tenant that is restricted to these
+   * two, like that of a drill, has its synchronous standby in either.
+   */
   readonly synchronous?: boolean
 }
 
@@ -76,10 +79,8 @@ export function labDatabase(
 ): TopologyDatabase {
   const passwordFile = encodeURIComponent(secretFiles(dataDir).password)
   const others = world.regions.filter(({ id }) => id !== region.id)
-  const candidates = others.filter(({ witness }) => !witness)
-  const next = candidates.find(({ slot }) => slot > region.slot) ?? candidates[0]
   return {
-    ...(synchronous && { synchronousStandby: next?.id }),
+    ...(synchronous && { synchronousStandby: others.find(({ witness }) => !witness)?.id }),
     pool: poolName(keyspace),
     url: `postgres://meridian@${LOOPBACK}:${databasePort(world, region)}/${keyspace}?password_file=${passwordFile}`,
     forwards: Object.fromEntries(
