@@ -12,6 +12,7 @@ import { HASH_KEY } from '../stored/claims/claim-sql.ts'
 import { readClaimDoubts } from '../stored/claims/doubts.ts'
 import type { ClaimDoubt } from '../stored/claims/doubts.ts'
 import { CLAIM_CHANGES } from '../stored/mixed/protocol.ts'
+import { observe } from '../stored/observe.ts'
 import type { Peer } from '../stored/peers.ts'
 import { isBefore, positionOf } from '../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Position } from '../stored/state.ts'
@@ -28,7 +29,7 @@ import { atHome } from '../streams/home/home-copy.ts'
 const RETRY_MS = 100
 const REPORT_AFTER_MS = 5_000
 const PEER_MS_MAX = 30_000
-const LOGIN_MS_MAX = 3_000
+const POLL_MS_MAX = 3_000
 const BATCH = 5_000
 /** More than the clocks of two databases may differ. */
 const CLOCK_MARGIN_MS = 2_000
@@ -116,7 +117,9 @@ export class LostClaims {
     if (typeof peer.state !== 'string') return true
     if (sinceMs === null || node === takenAt?.node) return false
     peer.wake()
-    return await askPeer(peer.address, () => Promise.resolve(true), LOGIN_MS_MAX, signal).catch(() => false)
+    // A login alone also succeeds at a physical standby, or without Meridian's schema. The home would wait for those for ever.
+    const poll = async (db: Database): Promise<boolean> => (await observe(db)).node === node
+    return await askPeer(peer.address, poll, POLL_MS_MAX, signal).catch(() => false)
   }
 
   /** Inserts the claims that the database of `node` knows of, and the home lacks. Returns their number. */
