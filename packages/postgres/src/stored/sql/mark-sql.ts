@@ -1,4 +1,4 @@
-import { GLOBAL_STREAM, GLOBAL_STREAM_KEY } from './readers-sql.ts'
+import { GLOBAL_ROWS_STREAM, GLOBAL_ROWS_KEY } from './readers-sql.ts'
 
 // Sends marks: numbered heartbeat rows that the agent of a database writes several times a second into all its streams (the
 // subscriptions of other regions). Marks arrive in commit order, so a subscriber learns how far it has come, and detects
@@ -70,7 +70,7 @@ declare
   sent tid;
 begin
   insert into meridian.signal select to_jsonb(mark) || meridian.look_for_changes()
-      || jsonb_build_object('echoes', meridian.echoes(), '${GLOBAL_STREAM_KEY}', ${GLOBAL_STREAM}), news
+      || jsonb_build_object('echoes', meridian.echoes(), '${GLOBAL_ROWS_KEY}', ${GLOBAL_ROWS_STREAM}), news
     from meridian.mark where shard = '' and term = ''
     and (select standing <> 'behind' from meridian.boot where ended_ms is null) returning ctid into sent;
   delete from meridian.signal where ctid = sent;

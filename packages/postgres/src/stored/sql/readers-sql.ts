@@ -17,11 +17,11 @@ const SILENT_MS = 1_500
 const UNREAD_MS = 3_000
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
 
-/** The key in a mark for {@link GLOBAL_STREAM}. The schema of 0.7.0 does not send it. */
-export const GLOBAL_STREAM_KEY = 'global_stream'
+/** The key in a mark for {@link GLOBAL_ROWS_STREAM}. The schema of 0.7.0 does not send it. */
+export const GLOBAL_ROWS_KEY = 'global_stream'
 
 /** SQL for the stream that brings the global rows here. It is empty if none does, and NULL if the database has no such rows. */
-export const GLOBAL_STREAM = `(select coalesce(stream, '') from meridian.copy
+export const GLOBAL_ROWS_STREAM = `(select coalesce(stream, '') from meridian.copy
   where start_key = '' and document is not null and document -> 'isEmpty' is null)`
 
 /** The script is idempotent. */

@@ -1,6 +1,6 @@
 import { BY_INDEX } from './copy-sql.ts'
 import { MARK_COLUMNS } from './mark-sql.ts'
-import { GLOBAL_STREAM_KEY } from './readers-sql.ts'
+import { GLOBAL_ROWS_KEY } from './readers-sql.ts'
 import { UNREAD_KEY } from './unread-sql.ts'
 import { FORGET_RESTARTS, NOTE_RESTART } from './worker-restart-sql.ts'
 
@@ -174,7 +174,7 @@ declare
   has_news boolean := new.news is not null and stream ->> 'kind' = 'steady';
   is_next boolean;
   unread text := new.mark -> 'echoes' ->> '${UNREAD_KEY}';
-  global_stream text := new.mark ->> '${GLOBAL_STREAM_KEY}';
+  global_stream text := new.mark ->> '${GLOBAL_ROWS_KEY}';
 begin
   if stream is null then return null; end if;
   if not new.mark ? 'n' then ${NOTE_RESTART} end if;
