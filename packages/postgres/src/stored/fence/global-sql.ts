@@ -60,6 +60,13 @@ begin
     hint = 'Run the transaction again. If that fails too, see: meridian status';
 end $$;
 
+-- Whether this database is the home, even if its fence is closed just now, as after a restart.
+create or replace function meridian.leads_global_rows() returns boolean language plpgsql stable
+  security definer set search_path = pg_catalog, pg_temp as $$
+begin
+  return exists (select from meridian.copy where start_key = '' and document ->> 'state' = 'leading');
+end $$;
+
 -- Raises the error for a refused tenant. If the transaction has written no other tenant, it could run at the owner of this
 -- one, and the error field "column" names the tenant. Otherwise the field "datatype" does. If it could run there
 -- although it has written global rows, the field "constraint" has the value of meridian.replay_value.
@@ -75,10 +82,13 @@ begin
     replay := meridian.replay_value();
   end if;
   if ${IS_TENTATIVE} then relation := ''; end if;
-  -- This database is the home, or was until a moment ago, and the transaction has to stay here for its tenant.
-  if tenant = ${quoteText(homeTenant(type))} and (has_written or current_setting('${MIXED.replayed}', true) <> '')
-      and (meridian.owns(null) or relation <> '' and meridian.transaction_obstacle() is null) then
-    perform meridian.refuse_for_now(code, detail);
+  -- The transaction has to stay here for its tenant. A wait helps it if this database is the home, or was until a moment
+  -- ago and can commit the transaction together with the new one.
+  if tenant = ${quoteText(homeTenant(type))} and (has_written or current_setting('${MIXED.replayed}', true) <> '') then
+    if code <> 'NOT_LEADER' or meridian.leads_global_rows()
+        or (meridian.owns(null) or relation <> '') and meridian.transaction_obstacle() is null then
+      perform meridian.refuse_for_now(code, detail);
+    end if;
   end if;
   if replay is not null then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
@@ -177,5 +187,5 @@ begin
   raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
     hint = 'Do that in a transaction of its own.';
 end $$;
-grant execute on function meridian.refuse_for_now, meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
+grant execute on function meridian.refuse_for_now, meridian.leads_global_rows, meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
 `
