@@ -665,6 +665,9 @@ begin
         is_waiting := true;
       else
         given_up := given_up || behind.reader;
+        if is_named and home is not null and behind.has_marks and behind.is_steady is not true then
+          perform set_config('meridian.reader_is_copying', 'on', true);
+        end if;
         continue when behind.is_overdue or patience_ms = 0 or current_setting('transaction_read_only') = 'on';
         -- In synchronous mode, the commit of this record must not wait for that reader.
         perform meridian.durable();
@@ -2044,6 +2047,14 @@ begin
   return null;
 end $$;
 
+CREATE FUNCTION meridian.leads_global_rows() RETURNS boolean
+    LANGUAGE plpgsql STABLE SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  return exists (select from meridian.copy where start_key = '' and document ->> 'state' = 'leading');
+end $$;
+
 CREATE SEQUENCE meridian.openings
     START WITH 1
     INCREMENT BY 1
@@ -3041,10 +3052,13 @@ begin
     replay := meridian.replay_value();
   end if;
   if current_setting('meridian.tentative', true) <> '' then relation := ''; end if;
-  -- This database is the home, or was until a moment ago, and the transaction has to stay here for its tenant.
-  if tenant = '0' and (has_written or current_setting('meridian.replayed', true) <> '')
-      and (meridian.owns(null) or relation <> '' and meridian.transaction_obstacle() is null) then
-    perform meridian.refuse_for_now(code, detail);
+  -- The transaction has to stay here for its tenant. A wait helps it if this database is the home, or was until a moment
+  -- ago and can commit the transaction together with the new one.
+  if tenant = '0' and (has_written or current_setting('meridian.replayed', true) <> '') then
+    if code <> 'NOT_LEADER' or meridian.leads_global_rows()
+        or (meridian.owns(null) or relation <> '') and meridian.transaction_obstacle() is null then
+      perform meridian.refuse_for_now(code, detail);
+    end if;
   end if;
   if replay is not null then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
