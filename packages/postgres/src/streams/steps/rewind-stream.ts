@@ -1,6 +1,6 @@
 import { value } from '../../db/connection.ts'
 import { durably } from '../../stored/durably.ts'
-import { SPARE_SQL } from '../../stored/names.ts'
+import { newId, SPARE_SQL, streamName } from '../../stored/names.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
 import type { Stream } from '../../stored/state.ts'
 import type { StepContext } from './context.ts'
@@ -18,20 +18,25 @@ import { storeStream, unsubscribe } from './streams.ts'
 const REACHES = `confirmed_flush_lsn <= '0/0'::pg_lsn + $1::numeric and wal_status <> 'lost'`
 
 /** Gives the stream a slot that has all changes that this database lacks. Drops the stream if the source has none. */
-export async function rewindStream({ db, local, connectTo }: StepContext, stream: Stream): Promise<void> {
+export async function rewindStream({ db, self, local, connectTo }: StepContext, stream: Stream): Promise<void> {
   const { name } = stream
   const [source] = await Promise.all([connectTo(stream.source), stopSubscription(db, name)])
   const lsn = await appliedLsn(db, name)
   const rewind = async (): Promise<number | undefined> => {
-    // Without a slot, the next plan drops the stream. So an interruption does no harm.
-    await dropSlot(source, name)
+    // The source must have a slot for this database at every moment. Without one, `meridian.await_readers` would let a
+    // global write go to a home that lacks the source's latest rows. This temporary slot ends with the connection.
+    const interim = streamName(newId(), self)
     await source.query(
-      `select pg_copy_logical_replication_slot(slot_name, $2, false) from pg_replication_slots where slot_name = ${SPARE_SQL} and ${REACHES}`,
-      [lsn, name],
+      `select pg_copy_logical_replication_slot(slot_name, $2, true) from pg_replication_slots where slot_name = ${SPARE_SQL} and ${REACHES}`,
+      [lsn, interim],
     )
     // The spare slot may have advanced while it was copied.
-    const sql = `select meridian.now_ms()::float8 from pg_replication_slots where slot_name = $2 and ${REACHES}`
-    return value<number>(source, sql, [lsn, name])
+    const reaches = `select true from pg_replication_slots where slot_name = $2 and ${REACHES}`
+    if (!(await value(source, reaches, [lsn, interim]))) return undefined
+    // Without a slot, the next plan drops the stream. So an interruption does no harm.
+    await dropSlot(source, name)
+    const copy = 'select meridian.now_ms()::float8 from pg_copy_logical_replication_slot($1, $2, false)'
+    return value<number>(source, copy, [interim, name])
   }
   const madeMs = lsn === undefined ? undefined : await rewind()
   if (madeMs === undefined) return unsubscribe(db, stream)
