@@ -114,6 +114,15 @@ describe('synchronous mode', () => {
     await eu.query(take(57, 'plain'))
     expect(await claimants(regions.us)).toEqual([57])
 
+    // A home that was taken over never gets a confirmation, so the prepared transaction must end without one.
+    const holder = await regions.eu.database.connect('postgres')
+    await holder.query(`set application_name = 'meridian check'; begin; lock meridian.claim in share mode`)
+    const unconfirmed = eu.query(take(57, 'unconfirmed'))
+    await until('the claim has committed', async () => (await claimants(regions.us)).length === 2)
+    expect(await isWaiting(regions.us)).toBe(true)
+    await holder.end()
+    await unconfirmed
+
     // The commit at the home waits for the apply worker of eu, and that for the open transaction.
     await eu.query(`begin; ${take(57, 'first')}`)
     const first = us.query(take(1, 'first'))

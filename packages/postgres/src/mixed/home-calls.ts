@@ -7,7 +7,7 @@ import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
 import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
-import { endPrepared } from './prepared.ts'
+import { endPrepared, WAIT_INSIDE_REGION } from './prepared.ts'
 import type { Request } from './requests.ts'
 import type { Decision } from './two-phase.ts'
 
@@ -25,12 +25,12 @@ const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
 /** Unlike AND, this also waits for the other regions if the origin is too slow. */
 const AWAIT_ALL = `${AWAIT_ORIGIN}::integer + meridian.await_readers()::integer = 2`
 
-/** Opens a connection whose commits wait for the database's synchronous standbys. */
+/** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
 export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
   const options = { applicationName: 'meridian peer', statementTimeoutMs: VOTE_MS_MAX, pipeline: true }
   const client = await connectUntil(address, options, signal)
   // If this region falls silent, its open transaction must not keep its locks at the home.
-  await client.query(`set synchronous_commit = on; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`)
+  await client.query(`${WAIT_INSIDE_REGION}; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`)
   return client
 }
 
@@ -89,10 +89,11 @@ export async function finishAt(
   decision: Decision,
   hasOnlyClaims: boolean,
 ): Promise<Exclude<MixedOutcome, 'lost'>> {
-  if (decision === 'rollback') return endPrepared(db, gid, decision).then(() => 'aborted')
+  const end = (): Promise<unknown> => Promise.all([db.query(WAIT_INSIDE_REGION), endPrepared(db, gid, decision)])
+  if (decision === 'rollback') return end().then(() => 'aborted')
   const [hasLease, , hasCommitted, , isReplicated] = await Promise.all([
     value<boolean>(db, HAS_LEASE),
-    endPrepared(db, gid, decision),
+    end(),
     value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request]),
     db.query('select meridian.ask_readers()'),
     value<boolean>(db, hasOnlyClaims ? AWAIT_ORIGIN : AWAIT_ALL, [origin]),

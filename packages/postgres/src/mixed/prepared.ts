@@ -39,6 +39,13 @@ export function parseGid(gid: string): Gid {
   return { origin, request, tenant: tenant === undefined ? null : decodeURIComponent(tenant) }
 }
 
+/**
+ * Run this before {@link endPrepared}, which then waits for synchronous standbys inside the region, but not for another region.
+ * The prepared transaction would keep its locks during that wait. A home that was taken over gets no confirmation, and cannot
+ * leave synchronous mode before these locks are gone. Only claims are prepared in that mode, and a new home fetches lost ones.
+ */
+export const WAIT_INSIDE_REGION = `select set_config('synchronous_commit', meridian.durable(), false)`
+
 /** Commits or rolls back. The agents of the origin and of the home may both try, so the transaction need not exist any more. */
 export async function endPrepared(db: Database, gid: string, decision: Decision): Promise<void> {
   await db.query(`${decision} prepared ${quoteText(gid)}`).catch((error: unknown) => {

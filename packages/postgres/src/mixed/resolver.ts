@@ -6,7 +6,7 @@ import { quoteText } from '../db/quoting.ts'
 import { doubtClaimsOf } from '../stored/claims/doubts.ts'
 import { GID_PREFIX } from '../stored/mixed/protocol.ts'
 import type { MixedParts } from './coordinator.ts'
-import { endPrepared, parseGid } from './prepared.ts'
+import { endPrepared, parseGid, WAIT_INSIDE_REGION } from './prepared.ts'
 import { resolve } from './two-phase.ts'
 import type { Decision } from './two-phase.ts'
 
@@ -85,7 +85,7 @@ export class Resolver {
       return `only the database of ${origin} knows whether to commit. If it is lost for good, run at ${self}: ROLLBACK PREPARED ${quoteText(gid)}`
     const end = async (db: Database): Promise<void> => {
       if (isTakenOver && tenant !== null) await doubtClaimsOf(db, tenant)
-      await db.query('set synchronous_commit = on')
+      await db.query(WAIT_INSIDE_REGION)
       await endPrepared(db, gid, decision)
       await db.query('set synchronous_commit = local')
     }
