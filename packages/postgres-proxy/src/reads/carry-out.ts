@@ -92,10 +92,9 @@ export function renewSnapshot(state: CheckState, pending: Pending): Admission {
 function goHome(state: CheckState, pending: Pending): Admission {
   const session = state.session
   const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
-  if (pending.analyzed?.verdict.searchesGlobal !== true && pending.expectsRefusal !== true) return route
+  if (pending.analyzed?.verdict.searchesGlobal !== true) return route
   session.meter?.writesGlobalRows()
   state.transaction.wasSentHome = !session.exchange.isIdle
-  state.transaction.globalWriters.hasGoneHome = !session.exchange.isIdle
   // A running transaction is replayed, and the replay has its own wait for the home.
   if (!session.exchange.isIdle || pending.isHomeCurrent === true) return { ...route, reason: 'global' }
   const until = async (): Promise<void> => {

@@ -6,7 +6,6 @@ import type { Statement } from '../sql/statements.ts'
 import type { CheckedSession } from './checked-session.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
 import type { CompleteCopy } from './forwarding.ts'
-import { GlobalWriters } from './global-writers.ts'
 import type { OpenPortals } from './open-portals.ts'
 import type { OwnerSearch } from './owner-search.ts'
 import type { Found } from './owners.ts'
@@ -58,7 +57,6 @@ export class CheckedTransaction {
   isForwarded = false
   search: OwnerSearch | undefined
   portals: OpenPortals | undefined
-  readonly globalWriters = new GlobalWriters()
   readonly results = new ResultGate()
   readonly counter = new StatementCounter()
 }
@@ -79,8 +77,6 @@ export interface Pending {
   visible?: 'all' | 'some' | 'none' | undefined
   /** The copy had every earlier commit when `found` was looked up. */
   isFoundLatest?: boolean
-  /** The fence would probably refuse the statement as a global write. */
-  expectsRefusal?: boolean
   /** The home has what the present database has committed. */
   isHomeCurrent?: boolean
   /** The statement uses no other tenant than the one that its session has named. */

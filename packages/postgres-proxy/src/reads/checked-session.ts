@@ -34,11 +34,10 @@ export interface CheckedSession {
   readonly upstream: Readonly<{
     key: Key | undefined
     isSettled: boolean
-    isOwnedElsewhere(key: Key): boolean
     options: Readonly<{ login: ServerLogin; holdMs: number }>
   }>
   /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
-  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
+  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }> & {
     /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean
     /** Notes that a replay need not repeat the read that was just sent. */

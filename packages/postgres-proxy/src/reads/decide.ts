@@ -39,8 +39,6 @@ export interface Situation {
   readonly hasLatest: boolean
   /** No recent poll shows that the database is up to date with the home. */
   readonly mayLackGlobalRows: boolean
-  /** The statement writes only global rows, and the fence has refused it before. */
-  readonly expectsRefusal?: boolean | undefined
   /** The session or its transaction has named a tenant. */
   readonly hasTenant: boolean
   /** This is the reading database, where sessions without a tenant run, and for which the writers of the proxy's region wait. */
@@ -192,7 +190,6 @@ function decideHome({ locks, homeOnly, searchesGlobal, reach }: Judged, at: Situ
           'this transaction locks global rows, and writes or locks rows in another region than the home',
           SPLIT,
         )
-  if (at.expectsRefusal === true && mayGo) return GO_HOME
   // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
   // so the statement would silently change nothing.
   return searchesGlobal === true && reach === 'none' && at.mayLackGlobalRows && mayGo ? GO_HOME : undefined

@@ -97,7 +97,6 @@ export class ReadCheck {
     const [session, transaction, pending] = [this.#state.session, this.#state.transaction, this.#state.pending]
     this.#state.pending = undefined
     const analysis = pending?.analyzed?.verdict
-    transaction.globalWriters.sent(statement, analysis)
     transaction.search?.end(pending?.named)
     // Reads of different owners may alternate, so only the hops for one statement are limited.
     if (transaction.isForwarded && !session.isReplaying) transaction.hops = 0
@@ -142,8 +141,7 @@ export class ReadCheck {
   noteResponse(type: number, detail: string): void {
     this.#state.write.noteResponse(type, detail)
     this.#prepared.noteResponse(type, this.#state.session.exchange.isAnswered)
-    const { mayHaveWritten, writing, globalWriters } = this.#state.transaction
-    if (type === SERVER.commandComplete) globalWriters.completed(detail)
+    const { mayHaveWritten, writing } = this.#state.transaction
     if (type === SERVER.commandComplete && writing.length > 0)
       this.#state.session.recorder.mayHideWrite ||=
         RUNS_STATEMENTS.has(detail) || (mayHaveWritten && detail.startsWith('SELECT'))
@@ -156,11 +154,6 @@ export class ReadCheck {
   refused(tenant: string): void {
     const [lookUp, ...others] = this.#state.transaction.writing
     if (lookUp !== undefined && others.length === 0) remember(this.#state, lookUp, tenant)
-  }
-
-  /** Notes that the fence has refused a write of global rows. */
-  refusedGlobalWrite(): void {
-    this.#state.transaction.globalWriters.refused()
   }
 
   /** What the transaction has written outside the reading database. */

@@ -62,11 +62,6 @@ function prepare(state: CheckState, statement: Statement, copy: CopyWatch): Admi
   if (analyzed === undefined && destinations.catalog.needsWorker(statement)) return awaitWorker(state, statement)
   const isOff = view !== undefined && !areChecksOn(state, view)
   if (isOff && analyzed === undefined && session.tenancy.current !== undefined) return RUN
-  pending.expectsRefusal =
-    !isOff &&
-    view !== undefined &&
-    analyzed !== undefined &&
-    state.transaction.globalWriters.expectsRefusal(state, statement, analyzed.verdict)
   const hasUnknownName = analyzed?.verdict.hasUnknownName === true
   const isFresh = isCatalogFresh(session, hasUnknownName ? pending.sinceMs : undefined)
   const own = analyzed && runIfOwn(state, statement, analyzed, pending, view)

@@ -16,7 +16,7 @@ const HOPS_MAX = 3
 export function situationOf(
   state: CheckState,
   { verdict: analysis }: AnalyzedText,
-  { statement, view, pending: { sinceMs, expectsRefusal } }: Facts,
+  { statement, view, pending: { sinceMs } }: Facts,
 ): Situation {
   const { destinations, server, tenancy, recorder, isReplaying } = state.session
   const [transaction, settings, nowMs] = [state.transaction, state.settings, systemClock.nowMs()]
@@ -40,7 +40,6 @@ export function situationOf(
     owner: 'unknown',
     hasLatest: hasLatest(state, view),
     mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic && !writesGlobalHere,
-    expectsRefusal,
     hasTenant: tenancy.current !== undefined,
     isReading: server.address === destinations.reading.address,
     copy: asksOwnership ? 'absent' : copy,
@@ -84,7 +83,6 @@ export function mayNeedHome(
   { verdict: analysis }: AnalyzedText,
   view: CopyView | undefined,
 ): boolean {
-  if (state.pending?.expectsRefusal === true) return true
   return (
     (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !isAtHome(state)
   )

@@ -8,7 +8,8 @@ import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { HOME_IS_BEHIND } from '../../reads/admission.ts'
 import type { Reason } from '../../reads/admission.ts'
-import { closeStatement, parseStatement } from '../../server-connection.ts'
+import { closeStatement, parseStatement, statement } from '../../server-connection.ts'
+import type { Row } from '../../server-connection.ts'
 import { localUse } from '../../sql/local-use.ts'
 import { cannotLeave } from '../../sql/obstacles.ts'
 import { NAME_BYTES } from '../../sql/statements.ts'
@@ -39,6 +40,8 @@ import { shouldStay } from './staying.ts'
  * again.
  */
 export const REROUTES_MAX = 8
+
+const SHOW_ISOLATION = statement('show default_transaction_isolation', [])
 
 const TENANT_IS_MOVING = new SqlError(
   SQLSTATE.tryAgain,
@@ -82,7 +85,6 @@ export function reroute(session: SessionContext, { key, isGlobal, awaitsHome, er
   if (awaitsHome) return replayAfterHome(session, key, error)
   session.enter(PASSING)
   session.recorder.reroutes++
-  if (isGlobal) session.reads.refusedGlobalWrite()
   completeAnswer(session, error)
   const visited = (session.recorder.visited ??= [])
   // Each of two owners has refused a row of the other, because they read the rows in different orders.
@@ -193,7 +195,10 @@ export function relocate(
   /** Rolls back, checks that the session may leave, moves it, and starts the replay. The client waits meanwhile. */
   const work = async (): Promise<Resumed> => {
     const hasWritten = mayHaveWritten && (await askHasWritten(session))
-    await session.step((signal) => undoAttempt(session, isSkipping, signal))
+    // The read checks do not ask for the settings of a session that has named its tenant.
+    const asksIsolation = !isReadCommitted && cause === 'global' && taken.sent[0]?.[0] !== CLIENT.query
+    const questions = asksIsolation ? [SHOW_ISOLATION] : []
+    const [[isolation] = []] = await session.step((signal) => undoAttempt(session, isSkipping, questions, signal))
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
     if (refusal !== undefined && isOwnedElsewhere && watch.mayHaveObstacle) {
@@ -231,7 +236,7 @@ export function relocate(
     const recording = (value && withSetting(checked, MIXED.replayed, value)) || checked
     play(session, recording)
     session.transaction.quietSettings.beginReplay(
-      isReadCommitted,
+      isReadCommitted || isolation === 'read committed',
       current === undefined ? statements : [...statements, current],
     )
     const replay = Replay.of(recording)
@@ -312,21 +317,27 @@ function withCommitCheck({ tenancy }: SessionContext, taken: Recording, visitor:
   return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken
 }
 
-/** Rolls the first attempt back. @param isSkipping the database is ignoring messages until the next Sync */
+/**
+ * Rolls the first attempt back, and returns the rows of `questions`, which run afterwards.
+ *
+ * @param isSkipping the database is ignoring messages until the next Sync
+ */
 async function undoAttempt(
   { server, exchange, upstream }: SessionContext,
   isSkipping: boolean,
+  questions: readonly Buffer[],
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Row[]> {
   // A Sync would commit an open batch, unless that has failed.
   if (isSkipping) await server.ask([], signal).catch(unlessRefused)
   // A failed statement outside a block has rolled back already, and a ROLLBACK would log a warning.
   const status = isSkipping ? server.askedStatus : exchange.status
   const rollback = status === IDLE && (isSkipping || !exchange.isInBatch) ? [] : [ROLLBACK]
   // `currval` must not return the ids of an attempt that was undone.
-  await askOwn(server, signal, () => server.ask([...rollback, DISCARD_SEQUENCES], signal))
+  const rows = await askOwn(server, signal, () => server.ask([...rollback, ...questions, DISCARD_SEQUENCES], signal))
   if (upstream.known !== undefined) upstream.known.mayHaveIds = false
   exchange.restart(IDLE)
+  return rows
 }
 
 function replaced(answers: Buffer, refusal: Buffer | undefined, error: SqlError): Buffer {
