@@ -74,6 +74,23 @@ describe('a takeover', () => {
     },
   )
 
+  it('of the home makes the former home copy its global rows again, if it has lost only a claim', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { regions, faults } = await start(stack, { servers: servers.slice(0, 2) })
+    const { us, eu, until } = regions
+    const claim = (tenant: number) => `insert into meridian.claim values ('one_slug', md5('summit')::uuid, ${tenant})`
+    faults.failing = REPAIR
+    regions.cutStreams('us', true)
+    await us.sql(claim(1))
+    regions.cutOff('us', true)
+    await regions.failOver('us')
+    await regions.fenceOpen(eu, 0)
+    await eu.sql(claim(57))
+    regions.cutOff('us', false)
+    await until('the former home has the claim of the new one', async () => (await claimants(us)).join() === '57')
+    expect(regions.log.filter((line) => line.includes('set aside'))).toEqual([])
+  })
+
   it('of the origin keeps the claim of a row that has survived, although its prepared transaction is rolled back', async () => {
     await using stack = new AsyncDisposableStack()
     const { regions, faults, eu } = await start(stack, { servers: servers.slice(0, 2) })

@@ -6,6 +6,7 @@ import { keyOfTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { CLAIMS } from '../../db/tables-file.ts'
 import { durably } from '../../stored/durably.ts'
+import { hasHome } from '../../stored/home-keys.ts'
 import { readInstallation } from '../../stored/installation.ts'
 import { newId } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
@@ -77,6 +78,8 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
   const slot = `meridian_list_${newId()}`
   if (earliest !== undefined) await copySlot(db, slot, { slot: earliest.slot, lsn: firstMissingLsn(earliest) })
   const withLosses = new Set<List>()
+  /** Lost claims get no entry, but the rows differ from the new owner's all the same. */
+  const withLostClaims = new Set<List>()
   let entries = 0
   const store = async (list: List, { id, committedMs, document, statements }: Entry): Promise<void> => {
     const { copy, successor } = list
@@ -89,7 +92,9 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     entries += 1
   }
   const storeAll = async (): Promise<void> => {
-    for await (const entry of earliest === undefined ? [] : decode(db, slot, parts)) await store(entry.part.list, entry)
+    const entriesFound =
+      earliest === undefined ? [] : decode(db, slot, parts, undefined, ({ list }) => withLostClaims.add(list))
+    for await (const entry of entriesFound) await store(entry.part.list, entry)
     for (const list of lists) {
       if (list.gap === undefined) continue
       const document = unlistedDocument(unlistedText(list.gap), list.copy)
@@ -98,7 +103,7 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     await storeCopies(
       db,
       local,
-      lists.map((list) => listed(list, withLosses.has(list))),
+      lists.map((list) => listed(list, withLosses.has(list) || withLostClaims.has(list))),
     )
   }
   await durably(db, storeAll, OUTPUT)
@@ -150,12 +155,14 @@ export interface Applier {
  * shards.
  *
  * @param applier if set, only the transactions that it has applied count, and the LSNs of the parts are the source's.
+ * @param onLostClaim is called for each lost change of a claim, which is not listed
  */
 export async function* decode<P extends Part>(
   db: Database,
   slot: string,
   parts: readonly P[],
   applier?: Applier,
+  onLostClaim?: (part: P) => void,
 ): AsyncGenerator<Entry & { readonly part: P }> {
   const { keyType } = await readInstallation(db)
   const tables = await tableFacts(db)
@@ -173,8 +180,12 @@ export async function* decode<P extends Part>(
     else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
     else if ('oid' in message && lsn !== undefined) {
       const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
+      if (relation === undefined) continue
       // The agents rebuild the claims of unique values from the rows.
-      if (relation === undefined || (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name)) continue
+      if (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name) {
+        for (const part of parts) if (hasHome(keyType, part) && isLost(part, lsn)) onLostClaim?.(part)
+        continue
+      }
       for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
         place += 1
         for (const part of partsOf(change, keyType, parts)) {
