@@ -6,6 +6,7 @@ import type { PostgresServer } from '@meridian/postgres/testing'
 import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
 import { PostgresProxy, routesOf, Users } from '../../packages/postgres-proxy/src/index.ts'
+import type { ProxyOptions } from '../../packages/postgres-proxy/src/index.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { Name, RegionsOptions } from './postgres-regions.ts'
 
@@ -47,6 +48,7 @@ export async function proxyOf(
   database: string,
   Proxy = PostgresProxy,
   wayTo?: (address: string) => Promise<{ via?: string }>,
+  options: Partial<ProxyOptions> = {},
 ) {
   const region = regionId(site)
   const { router } = stack.use(
@@ -61,6 +63,7 @@ export async function proxyOf(
       limits: { holdMs: 60_000, drainMs: 0 },
       log: silentLogger,
       wayTo,
+      ...options,
     }),
   )
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -74,7 +74,7 @@ export class Destinations implements Disposable {
   readonly replayStatistics = new ReplayStatistics()
   readonly receipts: Receipts = new Receipts(this)
   /** Pass the requests of mixed transactions on. A login to a distant database takes longer than the whole commit. */
-  readonly commitConnections = new OwnConnections('meridian commits', 60_000)
+  readonly commitConnections = new OwnConnections('meridian commits', 60_000, 'proxy')
   readonly probes = new OwnConnections('meridian probes', 30_000)
   readonly unused = new UnusedLeases()
   readonly watchUse = new WatchUse()

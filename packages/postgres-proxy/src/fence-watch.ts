@@ -11,11 +11,13 @@ import { mirrorFence, overlapping, PAUSE_CHANNEL, PROXY_SESSIONS, READ_LEASE } f
 import type { FenceMirror, ShardRow } from '@meridian/postgres'
 import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/topology'
 import type { Key, KeyRange, Token } from '@meridian/topology'
+import { openShared } from './login/proxy-login.ts'
+import { LoginRefused } from './login/refusals.ts'
 import { PING_SQL } from './meter/link.ts'
 import { CopyWatch, SAFE_SHARE } from './reads/copy-watch.ts'
 import type { ServedKeyspace } from './routes.ts'
-import { rowOf, ServerConnection } from './server-connection.ts'
-import type { Row, ServerLogin } from './server-connection.ts'
+import { rowOf } from './server-connection.ts'
+import type { Row, ServerConnection, ServerLogin } from './server-connection.ts'
 import { CLIENT, errorOf, Fields, message, SERVER } from './wire/messages.ts'
 import { SqlError, SQLSTATE } from './wire/sql-error.ts'
 
@@ -176,8 +178,10 @@ export class FenceWatch {
     this.#events = events
     this.#run(login, proxyId).catch((error: unknown) => {
       const isFinal = error instanceof SqlError && error.code === SQLSTATE.unknownDatabase
-      this.failure = isFinal ? error : new Error(`the proxy cannot read the fence: ${messageOf(error)}`)
-      if (error instanceof SqlError && error.code.startsWith('28')) this.refusedKeys = login.keysFor
+      this.failure = isFinal
+        ? error
+        : new Error(`the proxy cannot read the fence: ${messageOf(error)}`, { cause: error })
+      if (error instanceof LoginRefused) this.refusedKeys = login.keysFor
       this.#failedAtMs = systemClock.nowMs()
       this.#fence = undefined
       this.copy.end()
@@ -278,8 +282,7 @@ export class FenceWatch {
 
   async #run(login: ServerLogin, proxyId: number): Promise<never> {
     const { signal } = this.#closed
-    const open = (limited: AbortSignal) =>
-      ServerConnection.open(this.#address, ownLogin(login, 'meridian proxy'), limited)
+    const open = (limited: AbortSignal) => openShared(this.#address, ownLogin(login, 'meridian proxy'), limited)
     const server = (this.#server = await withTimeLimit(systemClock, SILENT_MS, open, signal))
     const renewals = setInterval(() => this.#renew(), RENEW_EVERY_MS).unref()
     try {

@@ -2,6 +2,8 @@
 // owns its tenant.
 
 export type { Way } from './dial.ts'
+/** @internal */
+export type { Credentials } from './login/proxy-login.ts'
 export { Users } from './login/users.ts'
 /** @internal */
 export { loginsIn } from './login/users.ts'

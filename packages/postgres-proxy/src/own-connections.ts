@@ -1,6 +1,7 @@
 import { unlessAborted } from '@meridian/loop'
 import { getOrInsert } from '@meridian/topology'
 import { ownLogin } from './fence-watch.ts'
+import { openShared } from './login/proxy-login.ts'
 import { ServerConnection } from './server-connection.ts'
 import type { Row, ServerLogin } from './server-connection.ts'
 
@@ -21,13 +22,16 @@ const poolOf = (address: string, { parameters }: ServerLogin): string => `${addr
 export class OwnConnections {
   readonly #name: string
   readonly #idleMs: number
+  readonly #open: typeof openShared
   readonly #lanes = new Map<string, Lane[]>()
 
   /**
    * @param name the `application_name`
    * @param idleMs an unused connection is closed after this time
+   * @param role `proxy` is only for SQL of the proxy itself
    */
-  constructor(name: string, idleMs: number) {
+  constructor(name: string, idleMs: number, role: 'client' | 'proxy' = 'client') {
+    this.#open = role === 'proxy' ? openShared : (...given) => ServerConnection.open(...given)
     this.#name = name
     this.#idleMs = idleMs
   }
@@ -41,8 +45,7 @@ export class OwnConnections {
     const run = async (before: Lane['last']): Promise<Row[]> => {
       await before
       signal.throwIfAborted()
-      if (lane.server?.peer.isClosed !== false)
-        lane.server = await ServerConnection.open(address, this.#loginOf(login), signal)
+      if (lane.server?.peer.isClosed !== false) lane.server = await this.#open(address, this.#loginOf(login), signal)
       return lane.server.ask(statements, signal)
     }
     lane.users++

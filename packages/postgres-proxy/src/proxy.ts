@@ -16,6 +16,9 @@ import type { KeysFor } from './login/client-login.ts'
 import { forcedWarning } from './login/forced-warning.ts'
 import { readOpening } from './login/opening.ts'
 import type { Startup } from './login/opening.ts'
+import { ProxyLogin } from './login/proxy-login.ts'
+import type { Credentials } from './login/proxy-login.ts'
+import { LoginRefused } from './login/refusals.ts'
 import type { Users } from './login/users.ts'
 import { SessionMeter } from './meter/session-meter.ts'
 import type { ProxyMeter } from './meter/session-meter.ts'
@@ -65,6 +68,8 @@ export interface ProxyOptions {
   readonly clientTls?: { readonly context: () => SecureContext; readonly isRequired: boolean } | undefined
   /** Returns how to reach the database at the client address of a route. Default: directly, in plain text. */
   readonly wayTo?: (address: string) => Promise<Way>
+  /** Returns the proxy's own role in that database. Without one, the connections that all sessions share use a session's. */
+  readonly credentialsAt?: (address: string) => Promise<Credentials>
   /** The `host:port` of the proxies behind the same address. They get the cancel requests for sessions that this proxy lacks. */
   readonly peers?: readonly string[]
   readonly cancelAtSiblings?: CancelAtSiblings
@@ -90,6 +95,7 @@ export class PostgresProxy implements AsyncDisposable {
   readonly #limits: ProxyLimits
   readonly #destinations: Destinations
   readonly #cancels: Cancels
+  readonly #proxyLogin: ProxyLogin | undefined
   readonly #sessions = new Set<Session>()
   /** Connections that have not proved a password, oldest first. */
   readonly #unauthenticated = new Set<Socket>()
@@ -113,6 +119,7 @@ export class PostgresProxy implements AsyncDisposable {
       options.statements,
     )
     this.#cancels = new Cancels(options.peers ?? [], options.cancelAtSiblings)
+    this.#proxyLogin = options.credentialsAt && new ProxyLogin(options.credentialsAt)
     // Accepting can fail, as when no file descriptor is free. The listener goes on.
     this.server.once('listening', () => this.server.on('error', (err) => options.log.warn({ err }, 'accept failed')))
   }
@@ -161,7 +168,8 @@ export class PostgresProxy implements AsyncDisposable {
       if (greeted === undefined) return client.end()
       log = log.child({ user: greeted.startup.user })
       await this.#open(client, greeted.startup, greeted.keysFor, log)
-    } catch (error) {
+    } catch (failure) {
+      const error = failure instanceof LoginRefused ? failure.atLogin : failure
       client.end(error instanceof SqlError ? fatal(error) : undefined)
       // Load balancers connect and leave all the time.
       if (client.isClosed && !(error instanceof SqlError)) log.debug({ err: error }, 'client left before its login')
@@ -236,7 +244,7 @@ export class PostgresProxy implements AsyncDisposable {
       .set(GLOBAL_WRITES.watched, 'on')
       .set(MIXED.relayed, 'on')
     if (tenant !== undefined) for (const setting of destinations.keyNames.all) parameters.set(setting, asBytes(tenant))
-    const login = { parameters, keysFor, wayTo }
+    const login = { parameters, keysFor, wayTo, proxyLogin: this.#proxyLogin }
     // Pools give up and connect again. Their earlier logins must not keep the places, nor reach the database.
     using wanted = new LinkedAbort(this.#stopping.signal)
     const leave = (): void => wanted.abort(new Error('the client has left'))

@@ -2,6 +2,8 @@ import { unlessAborted } from '@meridian/loop'
 import { dial, sendCancel } from './dial.ts'
 import type { Way } from './dial.ts'
 import type { KeysFor } from './login/client-login.ts'
+import type { ProxyLogin } from './login/proxy-login.ts'
+import { LoginRefused } from './login/refusals.ts'
 import { attempt, SCRAM } from './login/scram.ts'
 import {
   AUTHENTICATION,
@@ -45,6 +47,8 @@ export interface ServerLogin {
   readonly parameters: ReadonlyMap<string, string>
   readonly keysFor: KeysFor
   readonly wayTo: (address: string) => Promise<Way>
+  /** Replaces these credentials in `openShared`. */
+  readonly proxyLogin?: ProxyLogin | undefined
 }
 
 export const closeStatement = (name: string): Buffer => message(CLIENT.close, `S${name}`)
@@ -82,6 +86,8 @@ export class ServerConnection {
   isAsking = false
   /** The transaction status after the messages of the last `ask`, before its optional batch. */
   askedStatus = IDLE
+  /** The result of the `firstSql` of `open`. It is empty if that has failed. */
+  firstRows: readonly Row[] = []
   onNotification: ((whole: Buffer) => void) | undefined
   readonly #way: Way
   #cancelKey: Buffer | undefined
@@ -100,7 +106,7 @@ export class ServerConnection {
    * Connects and logs in.
    *
    * @param firstSql a Query that is sent with the last message of the login, so that it costs no round trip. It may fail
-   * @throws SqlError if the database or the proxy refuses; Error if the connection fails
+   * @throws LoginRefused if the credentials are refused; SqlError for any other refusal; Error if the connection fails
    */
   static async open(
     address: string,
@@ -114,11 +120,14 @@ export class ServerConnection {
       peer.socket.write(packet(OPENING.version3, ...[...new Map([...KEEPALIVES, ...login.parameters])].flat(), ''))
       await logIn(peer, login.keysFor, firstSql === undefined ? Buffer.of() : message(CLIENT.query, firstSql), signal)
       await server.#answer(signal, true)
-      if (firstSql !== undefined) await server.#answer(signal)
+      const first = firstSql === undefined ? [] : await server.#answer(signal)
+      if (!(first instanceof SqlError)) server.firstRows = first
       // This is a former primary that has come back. The route changes to the promoted server as soon as that has
       // registered.
       if (server.parameters.get('in_hot_standby') === 'on') throw new SqlError(SQLSTATE.notNow, 'it is not the primary')
       return server
+    }).catch((error: unknown) => {
+      throw error instanceof SqlError && error.code.startsWith('28') ? new LoginRefused(address, error) : error
     })
   }
 

@@ -1,6 +1,8 @@
 export { formatAddress, parseAddress } from './db/address.ts'
 export type { DatabaseAddress } from './db/address.ts'
 export { connect, passwordOf, rows, tlsOf, transaction, value, withDatabase } from './db/connection.ts'
+/** @internal */
+export { IS_FULL_FOR_OTHERS_SQL } from './db/connection-slots.ts'
 export type { ConnectOptions, Database } from './db/connection.ts'
 export {
   closeShard,

@@ -135,7 +135,8 @@ export class HeldLocks {
       if (this.#connection?.isClosed !== false) {
         this.journal.forgetConnection()
         this.#connection = await LockConnection.open(options, signal, onLoss).catch((error: unknown) => {
-          throw error instanceof SqlError && error.code === SQLSTATE.notNow ? NO_HOME : error
+          if (!(error instanceof SqlError) || error.code !== SQLSTATE.notNow) throw error
+          throw new SqlError(NO_HOME.code, `${NO_HOME.message} (${error.message})`, NO_HOME.hint)
         })
         if (session.hasEnded) this.#connection.close()
       }

@@ -6,6 +6,7 @@ import { createHmac, randomBytes } from 'node:crypto'
 import type { HomeLogin } from '@meridian/postgres/roles'
 import { linesOf, MeridianError } from '@meridian/topology'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { PasswordsDiffer } from './refusals.ts'
 import { deriveKeys, isSameSalting, parseSecret } from './scram.ts'
 import type { Keys, Salting, Secret } from './scram.ts'
 
@@ -112,12 +113,19 @@ export class Users {
     const byPassword = parseSecret(entry ?? '') === undefined ? listed : undefined
     const secret = parseSecret(login?.secret ?? '')
     if (secret === undefined) return login?.hasUnknownPassword === true ? byPassword : listed
-    const current = withSecret(name, secret)
-    // The file's password no longer admits a client, but still opens a database that has another salt.
     return {
-      ...current,
-      keysFor: (salting, proven) =>
-        (isSameSalting(salting, proven) ? current : (byPassword ?? current)).keysFor(salting, proven),
+      secret: () => Promise.resolve(secret),
+      keysFor: async (salting, proven) => {
+        if (isSameSalting(salting, proven)) return proven
+        // The file's password no longer admits a client, but still opens a database that has another salt.
+        if (byPassword !== undefined) return byPassword.keysFor(salting, proven)
+        if (this.#atHome(name)?.secret === login?.secret) throw new PasswordsDiffer(name)
+        throw new SqlError(
+          SQLSTATE.wrongPassword,
+          `the password of user ${JSON.stringify(name)} has changed`,
+          'Connect again with the new password.',
+        )
+      },
     }
   }
 }

@@ -14,11 +14,12 @@ import { messageOf } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { ownLogin } from '../fence-watch.ts'
 import { lockStatementOf } from '../locks/lock-statement.ts'
+import { openShared } from '../login/proxy-login.ts'
 import { ScanPool } from '../scan/scan-pool.ts'
 import { INLINE_BYTES_MAX } from '../scan/scan.ts'
 import type { Scan, ScanContext } from '../scan/scan.ts'
-import { ServerConnection, statement } from '../server-connection.ts'
-import type { ServerLogin } from '../server-connection.ts'
+import { statement } from '../server-connection.ts'
+import type { ServerConnection, ServerLogin } from '../server-connection.ts'
 import { SessionCatalog } from '../sql/session-catalog.ts'
 import type { Statement } from '../sql/statements.ts'
 import { decodeSql } from '../wire/decode-sql.ts'
@@ -190,7 +191,7 @@ export class SharedCatalog {
     this.#nextLoadMs = Infinity
     const atMs = systemClock.nowMs()
     const read = async (signal: AbortSignal): Promise<void> => {
-      const server = await ServerConnection.open(address, ownLogin(login, 'meridian catalog'), signal)
+      const server = await openShared(address, ownLogin(login, 'meridian catalog'), signal)
       try {
         const ask = async (sql: string): Promise<string> =>
           (await server.ask([statement(asBytes(sql), [])], signal))[0]?.[0] ?? ''

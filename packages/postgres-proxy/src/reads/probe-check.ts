@@ -7,6 +7,7 @@ import { COPY_LEASE, holds, union } from '@meridian/postgres'
 import { Probing } from '@meridian/postgres/statements'
 import type { AnalyzedText, Bound, ProbedDatabases, Results, StatementAnalysis } from '@meridian/postgres/statements'
 import { messageOf } from '@meridian/topology'
+import { LoginRefused, PasswordsDiffer } from '../login/refusals.ts'
 import { statement as question } from '../server-connection.ts'
 import { STATEMENT_BYTES_MAX } from '../sql/statement-watch.ts'
 import { asBytes, CLIENT, IN_TRANSACTION } from '../wire/messages.ts'
@@ -169,7 +170,9 @@ async function probe(
       )
       return rows.slice(1).map((row) => tenantIn(row))
     }
-    return session.step(ask).catch((error: unknown) => Promise.reject(new Unanswered(messageOf(error))))
+    return session.step(ask).catch((error: unknown) => {
+      throw error instanceof LoginRefused ? error : new Unanswered(messageOf(error), { cause: error })
+    })
   }
   // The other owners are asked as the session's present role.
   if (extent === 'remote') await askHere([])
@@ -199,7 +202,15 @@ async function probe(
   // transaction has deleted, which another connection still sees.
   const isDoubtful =
     session.recorder.hasWritten || !session.destinations.probes.isConnected(address, session.upstream.options.login)
-  return isDoubtful && databases.areHere(tenants) && !(await confirmation()) ? UNKNOWN : { tenants, confirmation }
+  const isHopeless = isDoubtful && databases.areHere(tenants) && !(await confirm().catch(unlessLoginFailed))
+  return isHopeless ? UNKNOWN : { tenants, confirmation }
+}
+
+/** Rethrows a failed login, which says nothing about the statement, and so must not lead to a permanent refusal. */
+function unlessLoginFailed(error: unknown): false {
+  if (error instanceof LoginRefused || (error instanceof Unanswered && error.cause instanceof PasswordsDiffer))
+    throw error
+  return false
 }
 
 type AskAt = (address: string, queries: readonly string[]) => Promise<Results>

@@ -21,7 +21,7 @@ const IDLE_MS = 3_000
  */
 export class Receipts {
   readonly #destinations: Destinations
-  readonly #connections = new OwnConnections('meridian receipts', IDLE_MS)
+  readonly #connections = new OwnConnections('meridian receipts', IDLE_MS, 'proxy')
   /** When the last round for each copy began. */
   readonly #askedAtMs = new Map<string, number>()
   readonly #closed = new AbortController()

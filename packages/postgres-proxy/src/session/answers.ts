@@ -58,6 +58,8 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // reason.
   const ofStandIn = isError ? session.refusals.errorFor(reader) : undefined
   let replacement = isError ? (ofStandIn ?? rejectionError(reader)) : translated
+  const unsent = isError ? session.transaction.globalWrite.reasonFor(detail) : undefined
+  if (unsent !== undefined) replacement ??= errorResponse('ERROR', unsent)
   if (isError && session.hasMoved) replacement ??= lostId(reader, detail)
   if (type === SERVER.parameter) {
     const whole = reader.whole(PARAMETER_BYTES_MAX)

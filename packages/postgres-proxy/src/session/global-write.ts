@@ -2,6 +2,8 @@ import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
 import type { SqlShape } from '../sql/shape.ts'
 import type { MessageReader } from '../wire/message-reader.ts'
 import { SERVER } from '../wire/messages.ts'
+import { SQLSTATE } from '../wire/sql-error.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 import { fieldsOf } from './fence-messages.ts'
 
 /** What a database sends at the commit of global rows outside the home. See `mixed-commit.ts`. */
@@ -27,6 +29,8 @@ export class GlobalWrite {
   /** The ids of the requests whose commits have not failed. Pipelined transactions may have several. */
   readonly #requests: string[] = []
   #isCommitting = false
+  /** Why the proxy could not pass on the request for which the commit is waiting. */
+  #unsent: SqlError | undefined
   #mayGoOnAfterCommit = false
   #hasProcedure = false
   #isHomeMoving = false
@@ -55,6 +59,18 @@ export class GlobalWrite {
 
   get hasRequest(): boolean {
     return this.#requests.length > 0
+  }
+
+  /** Notes that a request could not be passed on. Returns whether its commit is still waiting. */
+  noteUnsent(id: string, error: SqlError): boolean {
+    const isWaiting = this.#isCommitting && this.#requests.at(-1) === id
+    if (isWaiting) this.#unsent = error
+    return isWaiting
+  }
+
+  /** Returns the real reason, if the database's current error only says that a commit has stopped waiting for the home. */
+  reasonFor(sqlstate: string): SqlError | undefined {
+    return sqlstate === SQLSTATE.canceled || sqlstate === SQLSTATE.notNow ? this.#unsent : undefined
   }
 
   /** Whether the last text that was sent may run statements after a commit. */
@@ -103,6 +119,7 @@ export class GlobalWrite {
       if (this.#isCommitting && type === SERVER.error) this.#requests.pop()
       if (type === SERVER.error) this.#requestText = ''
       this.#isCommitting = false
+      this.#unsent = undefined
       return false
     }
     if (!isOwnNotice) return false

@@ -6,6 +6,8 @@
 import { systemClock } from '@meridian/loop'
 import { COPY_LEASE, MIXED } from '@meridian/postgres'
 import type { MixedRefusal } from '@meridian/postgres'
+import { messageOf } from '@meridian/topology'
+import { LoginRefused } from '../login/refusals.ts'
 import { lookUpList, tenantIn } from '../reads/owners.ts'
 import { statement } from '../server-connection.ts'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
@@ -24,7 +26,7 @@ const IS_PIPELINED: MixedRefusal = {
   hint: 'Run the transaction again.',
 }
 
-/** Passes the request on. If that fails, the commit fails by itself when its wait ends. */
+/** Passes the request on. If that fails, the commit fails with the reason. */
 export function submit(session: SessionContext, request: MixedRequest): void {
   const { destinations, server, upstream } = session
   const refusal = request.isVisible ? refusalOf(session) : undefined
@@ -34,9 +36,26 @@ export function submit(session: SessionContext, request: MixedRequest): void {
       destinations.commitConnections.ask(server.address, upstream.options.login, [query], signal),
     )
   // An idle connection may have broken unnoticed.
-  send()
-    .catch(send)
-    .catch(() => {})
+  void send().catch((first: unknown) =>
+    send().catch((error: unknown) => failCommit(session, request.id, error, [first, error].every(isRefusal))),
+  )
+}
+
+const isRefusal = (error: unknown): boolean => error instanceof SqlError
+
+/** @param isCertain the database cannot have stored the request. Otherwise the commit may still succeed, and is left to wait */
+async function failCommit(session: SessionContext, id: string, error: unknown, isCertain: boolean): Promise<void> {
+  const { server, transaction, events } = session
+  const reason = new SqlError(
+    SQLSTATE.notNow,
+    `meridian: the commit needs a second connection to the database at ${server.address}, and that has failed: ${messageOf(error)}`,
+    'Nothing has committed. Run the transaction again.',
+  )
+  if (session.hasEnded || !transaction.globalWrite.noteUnsent(id, error instanceof LoginRefused ? error : reason))
+    return
+  if (isCertain) await session.step((signal) => server.cancel(signal)).catch(() => {})
+  if (error instanceof LoginRefused) events.onEnd(error)
+  else events.onResume()
 }
 
 /** A statement that runs right after the commit would miss the global rows, which have yet to come back from the home. */

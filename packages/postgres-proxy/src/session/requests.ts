@@ -7,6 +7,7 @@
 // fence is a database's check of tenant ownership; when it refuses a write, the transaction is replayed at the owner.
 
 import { LinkedAbort, systemClock } from '@meridian/loop'
+import { LoginRefused } from '../login/refusals.ts'
 import { RUN } from '../reads/admission.ts'
 import type { Meaning } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
@@ -263,7 +264,7 @@ async function wait(session: SessionContext, until: (signal: AbortSignal) => Pro
     // A query of the proxy that fails or is interrupted may have closed the connection, so no statement can follow.
     if (session.server.isAsking && session.server.peer.socket.destroyed)
       throw error instanceof SqlError ? error : new ConnectionLost(error)
-    if (!interruption.signal.aborted && !(error instanceof SqlError)) throw error
+    if (error instanceof LoginRefused || (!interruption.signal.aborted && !(error instanceof SqlError))) throw error
     if (error instanceof SqlError) session.refusals.failCurrent(error)
   }
   session.endWait()

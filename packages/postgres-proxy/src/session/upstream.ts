@@ -363,6 +363,8 @@ export class Upstream {
       throw new SqlError(SQLSTATE.connectionFailure, `the connection to the database at ${server.address} was lost`)
     if (this.isSettled) return server
     if (fence.failure instanceof SqlError) throw fence.failure
+    // Neither the proxy's role nor this session's can log in, so only a new session can open the watch again.
+    if (fence.refusedKeys === this.#options.login.keysFor) throw fence.failure?.cause
     if (fence.leaseOf(key)?.state === 'expired')
       return {
         why: 'the database of its owner has no lease (see meridian status, and meridian postgres force-open)',

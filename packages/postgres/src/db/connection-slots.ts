@@ -23,6 +23,9 @@ select count(*) >= current_setting('max_connections')::int - current_setting('su
   - coalesce(current_setting('reserved_connections', true)::int, 0)
 from pg_stat_activity where datid is not null and usesysid is not null and coalesce(backend_type, 'client backend') = 'client backend'`
 
+/** Whether the server was full without the present session, which has therefore taken a reserved slot. */
+export const IS_FULL_FOR_OTHERS_SQL: string = `${IS_FULL} and pid <> pg_backend_pid()`
+
 /** A line for `status` while the server refuses the logins of applications. */
 export async function fullServerLines(db: Database): Promise<string[]> {
   const line =

@@ -4,7 +4,8 @@ import type { ProxyPlace } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
 import type { SideDuty } from '@meridian/loop'
-import { fencedShards, parseAddress, tlsOf, withDatabase } from '@meridian/postgres'
+import { fencedShards, parseAddress, passwordOf, tlsOf, withDatabase } from '@meridian/postgres'
+import type { DatabaseAddress } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/statements'
 import { DEFAULT_LIMITS, PostgresProxy, routesOf } from '@meridian/postgres-proxy'
 import type { ServedKeyspace } from '@meridian/postgres-proxy'
@@ -42,10 +43,11 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
   const { region } = config
   const address = parseAddress(place.url)
   const users = usersOf(place, address)
-  const logins = new HomeLogins(dataDir, () => {
+  const databases = (): DatabaseAddress[] => {
     const others = Object.values(config.agents?.find(({ pool }) => pool === place.pool)?.peers ?? {})
     return [address, ...others.map((url) => parseAddress(url))]
-  })
+  }
+  const logins = new HomeLogins(dataDir, databases)
   const folder = tls?.folder ?? place.certificate
   const certificate = folder === undefined ? undefined : new PresentedCertificate(() => reloaded.place, folder)
   const name = certificateName(id)
@@ -142,6 +144,12 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
         via: reloaded.place.via?.[to],
         tls: (await tlsOf(address, splitHostPort(to).host)) || undefined,
       }),
+      credentialsAt: async (to) => {
+        const dialled = reloaded.place.via?.[to] ?? to
+        const agent =
+          databases().find(({ hosts }) => hosts.some(({ host, port }) => hostPort(host, port) === dialled)) ?? address
+        return { user: agent.user, password: await passwordOf(agent) }
+      },
       peers,
       cancelAtSiblings: sharedPort.cancelAtSiblings,
       placesAtSiblings: () =>
