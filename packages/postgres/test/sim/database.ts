@@ -181,8 +181,10 @@ export class Database {
   openTransactionSinceMs: number | undefined
   /** The time at which the lease of each fence row ends. */
   readonly leases = new Map<ShardId, number>()
+  /** When the server's physical standbys were started. They cannot follow a restored server, so a restore replaces them. */
+  physicalStandbysSinceMs = -Infinity
   #parsed: { readonly rows: readonly CopyRow[]; readonly copies: readonly Copy[] } | undefined
-  #start = { id: 'first', replayed: 0, isPromoted: false }
+  #start = { id: 'first', replayed: 0, wasStandby: false }
 
   constructor(node: NodeId, major: number, clock: { nowMs: number }) {
     this.node = node
@@ -277,10 +279,10 @@ export class Database {
     for (const lost of [this.workers, this.transactions, this.leases]) lost.clear()
   }
 
-  start(isPromoted: boolean): void {
+  start(wasStandby: boolean): void {
     this.isUp = true
     this.close(this.disk.fenceRows)
-    this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, isPromoted }
+    this.#start = { id: `boot-${this.clock.nowMs}`, replayed: this.disk.wal.length, wasStandby }
   }
 
   /**
@@ -297,13 +299,17 @@ export class Database {
     ]
   }
 
-  /** Records a new start of the server, as `proof/boots.ts` does. A missing spare slot is the sign of a restore. */
+  /**
+   * Records a new start of the server, as `proof/boots.ts` does. A missing spare slot is the sign of a restore. A promoted
+   * server counts as restored too, unless it was already running when an agent last wrote to the database.
+   */
   recordBoot(): void {
     const { boot, slots, mark, probedMs, ended } = this.disk
-    const { id, replayed, isPromoted } = this.#start
+    const { id, replayed, wasStandby } = this.#start
     if (boot.id === id) return
     const lostSlots = this.copies.length > 0 && !slots.has(SPARE)
     const endedMs = Math.max(probedMs, mark.wallMs)
+    const isPromoted = wasStandby && endedMs > this.physicalStandbysSinceMs
     const endedLsn = lostSlots || isPromoted ? replayed : null
     ended.push({ id: boot.id, system: null, endedMs, endedLsn, endedByPromotion: isPromoted })
     const stays = boot.standing === 'behind' || boot.standing === 'restored' || isPromoted

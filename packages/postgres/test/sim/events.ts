@@ -67,6 +67,7 @@ function restoreFrom(world: World, db: Database, disk: Disk | undefined, how: 'b
   db.disk = db.snapshot()
   if (how !== 'disk') db.disk.slots.clear()
   if (how === 'promotion') db.disk.timeline = world.clock.nowMs
+  else db.physicalStandbysSinceMs = world.clock.nowMs
   db.start(how === 'promotion')
   world.ledger.afterRestore(db, before, how === 'promotion')
   world.ledger.unrecoverable.push(...unrecoverableKeys(world))
