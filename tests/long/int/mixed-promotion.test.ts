@@ -1,7 +1,7 @@
 import { startPostgres } from '@meridian/postgres/testing'
 import { expect, it } from 'vitest'
 import { leaveBehind, runAsAdmin } from '../../support/physical-standby.ts'
-import { startMixed, STEPS } from '../../support/postgres-mixed.ts'
+import { FINISHING, startMixed, STEPS } from '../../support/postgres-mixed.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 const others = sharedServers(2)
@@ -26,8 +26,11 @@ it('after a lossy promotion at the home, the global rows of each mixed transacti
   for (const site of sites) await shop.arrived(site, 'users', acknowledged.id + 1)
 
   await first.kill()
-  faults.failing = undefined
+  // While the first transaction stays prepared, it may yet commit, and no standby lists it.
+  faults.failing = FINISHING
   await runAsAdmin(second, 'select pg_promote()')
+  await until('a standby waits', () => shop.log.some((line) => line.includes('has ended a prepared transaction')))
+  faults.failing = undefined
   await unconfirmed
   await until(
     'eu has listed its half',

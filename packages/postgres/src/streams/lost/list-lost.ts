@@ -1,13 +1,7 @@
-import { getOrInsert, isMeridianError, keyBytes, lastAtOrBelow, rangeContains } from '@meridian/topology'
-import type { KeyRange, NodeId } from '@meridian/topology'
-import type { Database } from '../../db/connection.ts'
+import { keyBytes } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
 import { byStart, keysOf } from '../../db/key-sets.ts'
-import { keyOfTenant } from '../../db/keys.ts'
-import type { KeyType } from '../../db/keys.ts'
-import { CLAIMS } from '../../db/tables-file.ts'
 import { durably } from '../../stored/durably.ts'
-import { hasHome } from '../../stored/home-keys.ts'
-import { readInstallation } from '../../stored/installation.ts'
 import { newId } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import { firstMissingLsn } from '../../stored/state-queries.ts'
@@ -16,13 +10,8 @@ import type { ActionOf } from '../plan/step.ts'
 import type { StepContext } from '../steps/context.ts'
 import { storeCopies, voided } from '../steps/copies.ts'
 import { copySlot } from '../steps/slots.ts'
-import { changeOf, DROPPED, tableFacts } from './changes.ts'
-import type { Change } from './changes.ts'
-import { peekMessages } from './peek-messages.ts'
-import type { Relation } from './pgoutput.ts'
-import { scriptOf } from './script.ts'
-import { lossTest } from './skipped.ts'
-import type { Applied } from './skipped.ts'
+import { decodeLost, entryOf, OUTPUT, ownLsn } from './decode.ts'
+import type { Entry } from './decode.ts'
 
 // Prevents a takeover (region failover) from losing acknowledged transactions silently.
 //
@@ -32,14 +21,6 @@ import type { Applied } from './skipped.ts'
 //
 // An ownership is the time for which one database takes the writes of a key range, and its successor is the next
 // owner's. A list has a `gap` if some of its transactions cannot be decoded.
-
-/** A transaction, or a part of a large one. */
-interface Entry {
-  readonly id: string
-  readonly committedMs: number
-  readonly document: string
-  readonly statements: string
-}
 
 /** The id of the entry that says that the list is not complete. */
 export const UNLISTED = 'unlisted'
@@ -53,17 +34,6 @@ export const unlistedText = (why: string): string => `Transactions may be missin
 export function unlistedDocument(unlisted: string, { start, end }: KeyRange, changes?: readonly object[]): string {
   const keys = [start, end].map((key) => Buffer.from(keyBytes(key)).toString('hex'))
   return JSON.stringify({ unlisted, keys, changes })
-}
-
-/** An entry ends after this many characters. A character has up to three bytes. */
-const ENTRY_CHARS_MAX = 256 * 1024
-/** Settings under which values are printed in forms that every server parses alike. `meridian.replay` sets the same. */
-export const OUTPUT = {
-  datestyle: 'ISO',
-  intervalstyle: 'iso_8601',
-  extra_float_digits: '3',
-  bytea_output: 'hex',
-  timezone: 'UTC',
 }
 
 type List = ActionOf<'list-lost'>
@@ -92,9 +62,10 @@ export async function listLost({ db, local, log }: StepContext, lists: readonly 
     entries += 1
   }
   const storeAll = async (): Promise<void> => {
-    const entriesFound =
-      earliest === undefined ? [] : decode(db, slot, parts, undefined, ({ list }) => withLostClaims.add(list))
-    for await (const entry of entriesFound) await store(entry.part.list, entry)
+    for await (const piece of earliest === undefined ? [] : decodeLost(db, slot, parts, ownLsn)) {
+      if (piece.changes.size === 0) withLostClaims.add(piece.part.list)
+      else await store(piece.part.list, entryOf(piece, { id: String(piece.commit.xid) }))
+    }
     for (const list of lists) {
       if (list.gap === undefined) continue
       const document = unlistedDocument(unlistedText(list.gap), list.copy)
@@ -128,108 +99,4 @@ export function listed({ copy, successor, unchanged, gap, savesRows }: List, has
   return hasLost || unchanged === undefined
     ? voided(still, successor.position)
     : { ...still, state: 'sealed', position: unchanged }
-}
-
-/** A key range, and how much of its transactions the new owner has applied. */
-type Part = KeyRange & Applied
-
-/** What is the same in every database that lists a transaction. All but the id goes into its document. */
-export interface Identity {
-  readonly id: string
-  readonly source?: NodeId
-  /** The id of a mixed transaction's request, if these are its global rows. */
-  readonly request?: string
-}
-
-/** The apply worker of one subscription. */
-export interface Applier {
-  /** The name of its replication origin. */
-  readonly origin: string
-  /** Names the transaction whose commit ends at this LSN of the source. Undefined if it is not lost after all. */
-  readonly identify: (lsn: number) => Identity | undefined
-}
-
-/**
- * Decodes the transactions that changed rows of these parts, in commit order. Call it in a transaction. Each document
- * has its commit LSN and the ordinal of each change, so that a reader can reassemble a transaction that spans several
- * shards.
- *
- * @param applier if set, only the transactions that it has applied count, and the LSNs of the parts are the source's.
- * @param onLostClaim is called for each lost change of a claim, which is not listed
- */
-export async function* decode<P extends Part>(
-  db: Database,
-  slot: string,
-  parts: readonly P[],
-  applier?: Applier,
-  onLostClaim?: (part: P) => void,
-): AsyncGenerator<Entry & { readonly part: P }> {
-  const { keyType } = await readInstallation(db)
-  const tables = await tableFacts(db)
-  const isLost = await lossTest(db, slot, parts)
-  const relations = new Map<number, Relation>()
-  let head = { commitLsn: 0, committedMs: 0, xid: 0 }
-  /** The LSN of the present transaction in the database that first committed it. Undefined if the transaction does not count. */
-  let lsn: number | undefined
-  const found = new Map<P, Map<number, Change>>()
-  let place = 0
-  let chars = 0
-  for await (const message of peekMessages(db, slot)) {
-    if (message.kind === 'begin') [head, place, lsn] = [message, 0, applier ? undefined : message.commitLsn]
-    else if (message.kind === 'origin' && message.name === applier?.origin) lsn = message.lsn
-    else if (message.kind === 'relation') relations.set(message.relation.oid, message.relation)
-    else if ('oid' in message && lsn !== undefined) {
-      const [relation, table = DROPPED] = [relations.get(message.oid), tables.get(message.oid)]
-      if (relation === undefined) continue
-      // The agents rebuild the claims of unique values from the rows.
-      if (relation.schema === CLAIMS.schema && relation.name === CLAIMS.name) {
-        for (const part of parts) if (hasHome(keyType, part) && isLost(part, lsn)) onLostClaim?.(part)
-        continue
-      }
-      for (const change of byPart(changeOf(message, relation, table, keyType), keyType, parts)) {
-        place += 1
-        for (const part of partsOf(change, keyType, parts)) {
-          if (!isLost(part, lsn)) continue
-          getOrInsert(found, part, () => new Map()).set(place, change)
-          // Count twice, because the change's SQL statement is about as long as its JSON.
-          chars += 2 * JSON.stringify(change).length
-        }
-      }
-    }
-    // Yield at each commit, and inside a transaction that is too large for one entry.
-    if (message.kind !== 'commit' && chars < ENTRY_CHARS_MAX) continue
-    const identity = applier ? applier.identify(lsn ?? 0) : { id: String(head.xid) }
-    for (const [part, byPlace] of found) {
-      if (identity === undefined) break
-      const { id, ...named } = identity
-      const changes = [...byPlace.values()]
-      const document = JSON.stringify({ changes, lsn: head.commitLsn, places: [...byPlace.keys()], ...named })
-      const statements = scriptOf(changes, [...tables.values()])
-      yield { part, id, committedMs: head.committedMs, document, statements }
-    }
-    found.clear()
-    chars = 0
-  }
-}
-
-/** A row that passes from one part to another is a delete and an insert: a takeover may have lost only one of them. */
-function byPart(change: Change, type: KeyType, parts: readonly Part[]): Change[] {
-  const { schema, table, newTenant: tenant, new: row, ...rest } = change
-  if (tenant === undefined) return [change]
-  const inserted: Change = { operation: 'insert', schema, table, tenant, new: { ...change.old, ...row } }
-  if (partsOf(inserted, type, parts)[0] === partsOf(change, type, parts)[0]) return [change]
-  return [{ ...rest, schema, table, operation: 'delete' }, inserted]
-}
-
-/** The part that a change belongs to. If its table was dropped or its tenant column renamed, it is listed for all parts. */
-function partsOf<P extends Part>({ tenant }: Change, type: KeyType, parts: readonly P[]): readonly P[] {
-  if (tenant === null) return parts
-  try {
-    const key = keyOfTenant(type, tenant)
-    const part = parts[lastAtOrBelow(parts, key)]
-    return part !== undefined && rangeContains(part, key) ? [part] : []
-  } catch (error) {
-    if (isMeridianError(error)) return parts
-    throw error
-  }
 }

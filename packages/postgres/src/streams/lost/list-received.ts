@@ -1,4 +1,4 @@
-import { messageOf } from '@meridian/topology'
+import { isMeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
 import { transaction } from '../../db/connection.ts'
 import { keysOf } from '../../db/key-sets.ts'
@@ -13,8 +13,9 @@ import type { StepContext } from '../steps/context.ts'
 import { isOutdatedPlan, storeCopies } from '../steps/copies.ts'
 import { progressOf, reachedBy, sealed } from '../steps/detach.ts'
 import { copySlot } from '../steps/slots.ts'
-import { decode, OUTPUT, UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
-import type { Identity } from './list-lost.ts'
+import { formatLsn } from './clean-shutdown.ts'
+import { appliedUnder, decodeLost, entryOf, OUTPUT } from './decode.ts'
+import { UNLISTED, unlistedDocument, unlistedText } from './list-lost.ts'
 import { committedAgain } from './lost-mixed.ts'
 import { peekMessages } from './peek-messages.ts'
 import type { Relation } from './pgoutput.ts'
@@ -94,15 +95,14 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     const { source } = stream
     const requests = [...mixed.values()].map(({ request }) => request)
     const notLost = await committedAgain(context, source, requests)
-    const identify = (lsn: number): Identity | undefined => {
-      const named = mixed.get(lsn)
-      return named && notLost.has(named.request) ? undefined : { id: formatLsn(lsn), source, ...named }
-    }
     await copySlot(db, slots[1], { slot: slots[0], lsn: start.localLsn })
     const storeAll = async (): Promise<number> => {
       let entries = 0
-      for await (const entry of decode(db, slots[1], parts, { origin, identify })) {
-        const { shard, position } = entry.part.copy
+      for await (const piece of decodeLost(db, slots[1], parts, appliedUnder(origin))) {
+        const named = mixed.get(piece.lsn)
+        if (piece.changes.size === 0 || (named && notLost.has(named.request))) continue
+        const entry = entryOf(piece, { id: formatLsn(piece.lsn), source, ...named })
+        const { shard, position } = piece.part.copy
         await db.query(
           `insert into meridian.lost (shard, generation, superseded_by, id, committed_ms, document, statements)
            values ($1, $2, $2, $3, $4, $5, $6)`,
@@ -123,7 +123,8 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
     entries = await list()
   } catch (error) {
     // For example, no slot is free. Replication must not wait for that, and no row is deleted without being saved.
-    if (signal.aborted || isOutdatedPlan(error)) throw error
+    // But a source that cannot say yet what it has lost is waited for, because no new stream could begin before that either.
+    if (signal.aborted || isOutdatedPlan(error) || isMeridianError(error, 'RANGE_BUSY')) throw error
     log.warn({ source: stream.source, reason: messageOf(error) }, 'cannot list what a promotion has lost')
   } finally {
     // These slots are temporary, so they also end with a broken connection.
@@ -133,16 +134,13 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
   else log.warn({ source: stream.source, entries }, 'transactions that a promotion has lost put into quarantine')
 }
 
-const formatLsn = (lsn: number): string =>
-  [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32].map((half) => half.toString(16).toUpperCase()).join('/')
-
 interface Loss {
   readonly start: AppliedMark | undefined
   /**
    * The mixed transactions whose commit the source has lost, by its LSN. The database of the tenant may list such a
    * transaction too, under the same id.
    */
-  readonly mixed: ReadonlyMap<number, Required<Pick<Identity, 'id' | 'request'>>>
+  readonly mixed: ReadonlyMap<number, { readonly id: string; readonly request: string }>
 }
 
 /** Decodes the marks and the names of mixed transactions that the stream has brought. Call it in a transaction. */

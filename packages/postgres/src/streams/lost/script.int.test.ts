@@ -12,7 +12,7 @@ import { ALL_ROWS } from '../../stored/names.ts'
 import { startPostgres } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { publish } from '../steps/publications.ts'
-import { decode, OUTPUT } from './list-lost.ts'
+import { decodeLost, entryOf, OUTPUT, ownLsn } from './decode.ts'
 import { listQuarantine } from './quarantine.ts'
 import { readChunk } from './read-chunk.ts'
 
@@ -115,7 +115,8 @@ async function owner() {
 async function lose(db: Database, work: () => Promise<unknown>) {
   await db.query(`select pg_create_logical_replication_slot('lost', 'pgoutput', true)`)
   await work()
-  const entries = await transaction(db, () => Array.fromAsync(decode(db, 'lost', [{ ...EVERY_KEY, lsn: 0 }])), OUTPUT)
+  const decode = () => Array.fromAsync(decodeLost(db, 'lost', [{ ...EVERY_KEY, lsn: 0 }], ownLsn))
+  const entries = (await transaction(db, decode, OUTPUT)).map((piece) => entryOf(piece, { id: '1' }))
   await db.query(`select pg_drop_replication_slot('lost')`)
   return entries
 }
