@@ -3754,7 +3754,8 @@ CREATE TABLE meridian.boot (
     rejoins boolean DEFAULT false NOT NULL,
     ended_ms bigint,
     ended_lsn numeric,
-    ended_by_promotion boolean
+    ended_by_promotion boolean,
+    ended_cleanly boolean
 );
 
 CREATE TABLE meridian.burial (

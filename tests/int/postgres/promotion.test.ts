@@ -9,6 +9,7 @@ import { sharedServers, startPostgresRegions } from '../../support/postgres-regi
 import type { Site } from '../../support/postgres-regions.ts'
 
 const others = sharedServers(2)
+const MAY_LACK = expect.stringMatching(/us-pg was promoted without proof of a clean shutdown/)
 
 /** A primary with a synchronous standby. */
 async function startPair(
@@ -64,7 +65,7 @@ it.skipIf(findPostgres()[0].major < 17)(
     await bank.wrote(eu)
     await regions.settled()
     expect(await bank.missing()).toEqual([])
-    expect(await regions.lost()).toEqual([])
+    expect(await regions.lost()).toMatchObject([{ id: 'unlisted', document: { unlisted: MAY_LACK } }])
     expect(eu.count('copy-rows')).toBe(1)
 
     await run(standby, `select pg_create_physical_replication_slot('absent_replica')`)
@@ -116,6 +117,8 @@ it('without failover slots, the standby copies again after a promotion of the ow
   expect(us.positions()[0]?.promised?.epoch).toBeGreaterThan(epoch)
   expect(await regions.command('node list --region us --json')).toContain(`"127.0.0.1:${usSecond.port}"`)
   expect(await bank.missing()).toEqual([])
+  // A database that owns nothing loses no write.
+  expect(await eu.sql('select from meridian.lost')).toEqual([])
 })
 
 const SHOP = {
@@ -129,6 +132,35 @@ interface Listed {
   readonly unlisted: string | null
   readonly document: { readonly changes?: readonly Record<string, never>[] }
 }
+
+it('calls the list complete after a switchover, and incomplete after a loss that no other region has seen', async () => {
+  await using stack = new AsyncDisposableStack()
+  const first = stack.use(await startPostgres())
+  const second = stack.use(await startPostgres({ standbyOf: first }))
+  const third = stack.use(await startPostgres({ standbyOf: second }))
+  const servers = [first, ...others.slice(0, 1)]
+  await using regions = await startPostgresRegions({ ...SHOP, servers, members: { us: [second, third] } })
+  const { us, until, command } = regions
+  const write = (id: number) =>
+    until('us takes writes', () => us.sql(`insert into notes values (7, ${id})`).catch(() => undefined))
+  await regions.open([])
+  await write(1)
+  await first.stop()
+  await run(second, 'select pg_promote()')
+  await write(2)
+  expect(await regions.lost()).toEqual([])
+
+  // The clean shutdown proves nothing to a standby that has not received it.
+  await leaveBehind(second, third, until)
+  await write(3)
+  await second.stop()
+  await run(third, 'select pg_promote()')
+  await write(4)
+  await us.stopAgent()
+  await us.startAgent()
+  expect(await regions.lost()).toMatchObject([{ id: 'unlisted', document: { unlisted: MAY_LACK } }])
+  expect(await command('quarantine list shop', [6])).toContain('unlisted')
+})
 
 it('after a lossy promotion, the standbys list exactly what they had received, and follow again by themselves', async () => {
   await using stack = new AsyncDisposableStack()
@@ -184,7 +216,7 @@ it('after a lossy promotion, the standbys list exactly what they had received, a
     [{ operation: 'delete', table: 'notes', key: { id: '2' } }],
   ])
   expect(notices.map(({ unlisted }) => unlisted)).toEqual(
-    standbys.map(() => expect.stringMatching(/those that had reached no other region cannot be listed\.$/)),
+    sites.map(() => expect.stringMatching(/those that had reached no other region cannot be listed\.$/)),
   )
 
   // A transaction that came twice would fail at its primary key.

@@ -65,7 +65,10 @@ it(
     await bank.wrote(eu)
     await regions.settled()
     expect(await bank.missing()).toEqual([])
-    expect(await regions.lost()).toEqual([])
+    // The promoted server cannot know that it was a synchronous standby.
+    expect(await regions.lost()).toMatchObject([
+      { id: 'unlisted', document: { unlisted: expect.stringMatching(/was promoted/) } },
+    ])
     expect(eu.count('copy-rows')).toBe(hasFailoverSlots ? 1 : 2)
   },
 )

@@ -16,6 +16,7 @@ import type { Copy, DatabaseState } from '../stored/state.ts'
 import { hasWaitingAgent } from '../streams/agent-lock.ts'
 import { ApplyLoad } from '../streams/apply-load.ts'
 import { AssignmentSet, ledPairs } from '../streams/assignments.ts'
+import { notePromotions } from '../streams/lost/note-promotion.ts'
 import { countLost } from '../streams/lost/quarantine.ts'
 import { needsPeers } from '../streams/plan/owner.ts'
 import { AGENT_LIMITS } from '../streams/plan/step.ts'
@@ -137,6 +138,7 @@ export class AgentRun {
       clock,
       log,
       random: Math.random,
+      beforeFirstPlan: (first) => notePromotions(session, first, log, signal),
       onState: () => this.readings.emit('state'),
     })
     const { peers } = this.reconciler

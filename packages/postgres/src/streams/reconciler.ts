@@ -55,6 +55,8 @@ export interface ReconcilerOptions extends Pick<StepContext, 'self' | 'leaseLeft
   readonly clock: Clock
   readonly log: Logger
   readonly random: () => number
+  /** Awaited before the first plan. */
+  readonly beforeFirstPlan?: (assignments: readonly Assignment[]) => Promise<void>
   /** Called before each plan. */
   readonly onState?: (local: DatabaseState) => void
 }
@@ -180,6 +182,7 @@ export class Reconciler {
   /** Runs until the signal aborts, and rejects if the local database cannot be read. */
   async run(signal: AbortSignal): Promise<void> {
     const { observed, assignments: assignmentsNow, clock } = this.#options
+    let { beforeFirstPlan } = this.#options
     await this.#upkeep.start(signal)
     for (;;) {
       // Note the running steps before the read. One that ends during the read may be missing from the state, and be planned
@@ -188,6 +191,12 @@ export class Reconciler {
       const local = this.#restMs > 0 ? observed() : await this.#read()
       this.#options.onState?.(local)
       const assignments = assignmentsNow()
+      if (assignments !== undefined && beforeFirstPlan !== undefined) {
+        await beforeFirstPlan(assignments)
+        beforeFirstPlan = undefined
+        // The assignments may have changed meanwhile.
+        continue
+      }
       if (assignments !== undefined) {
         const begunMs = clock.nowMs()
         this.#cancelObsolete(assignments)

@@ -5,6 +5,7 @@ import type { NodeId } from '@meridian/topology'
 import type { Client } from 'pg'
 import type { DatabaseAddress } from '../db/address.ts'
 import { rows, value } from '../db/connection.ts'
+import type { ConnectOptions } from '../db/connection.ts'
 import { Connections, connectUntil, shared } from '../db/connections.ts'
 import { REPAIR_SEQUENCES } from '../stored/agent-sql.ts'
 import { durably } from '../stored/durably.ts'
@@ -56,16 +57,19 @@ export class Session {
   readonly boot: string
   /** Opens a connection for one long task. It is closed when the signal aborts. */
   readonly connect: (signal: AbortSignal) => Promise<Client>
+  /** Opens a connection for the commands of the replication protocol. It is closed when the signal aborts. */
+  readonly connectForReplication: (signal: AbortSignal) => Promise<Client>
   readonly #control: Client
 
   private constructor(
     control: Client,
-    open: (signal?: AbortSignal) => Promise<Client>,
+    open: (signal?: AbortSignal, options?: ConnectOptions) => Promise<Client>,
     state: DatabaseState,
     stored: Stored,
   ) {
     this.#control = control
     this.connect = open
+    this.connectForReplication = (signal) => open(signal, { replication: true })
     this.connections = new Connections(open)
     this.forSteps = new Connections(open)
     this.state = state
@@ -138,10 +142,16 @@ export class Session {
     await control.query(`listen ${COPIES_CHANNEL}; listen ${MIXED_CHANNEL}`)
     // If a schema change had paused writes, extend the pause: the other databases may have committed that change meanwhile.
     await control.query(resumePauseSql(RESUMED_PAUSE_MS))
-    const open = async (until?: AbortSignal): Promise<Client> => {
-      const client = await connectUntil(address, options, until ? AbortSignal.any([signal, until]) : signal)
-      const holds = `select true from pg_locks where locktype = 'advisory' and classid = $1 and pid = $2 and granted`
-      if (await value(client, holds, [AGENT_LOCK, stored.pid])) return client
+    const open = async (until?: AbortSignal, more?: ConnectOptions): Promise<Client> => {
+      const client = await connectUntil(
+        address,
+        { ...options, ...more },
+        until ? AbortSignal.any([signal, until]) : signal,
+      )
+      // A replication connection takes no query with parameters.
+      const holds = `select true from pg_locks
+        where locktype = 'advisory' and classid = ${AGENT_LOCK} and pid = ${stored.pid} and granted`
+      if (await value(client, holds)) return client
       await client.end()
       throw new MeridianError('UNAVAILABLE', 'the agent has lost its lock in the database')
     }

@@ -19,7 +19,8 @@ create table if not exists meridian.boot (
   ended_ms bigint,
   ended_lsn numeric
 );
-alter table meridian.boot add if not exists ended_by_promotion boolean;
+-- ended_cleanly: the promoted server has all WAL of the former primary. NULL until the agent has checked that.
+alter table meridian.boot add if not exists ended_by_promotion boolean, add if not exists ended_cleanly boolean;
 insert into meridian.boot (id, standing) values ('', 'resumed') on conflict do nothing;
 -- What is left to do after a restore. ids_checked: see Overview in state.ts. prepared_in is the boot in which
 -- "postgres rejoin --all" has finished its changes.
