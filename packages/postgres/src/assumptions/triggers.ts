@@ -14,6 +14,7 @@ import { findInstallation } from '../stored/installation.ts'
 import type { Installation } from '../stored/installation.ts'
 import { compileChildSql, ORIGINAL_NAME } from '../stored/sql/child-compile-sql.ts'
 import { CHILD_TRIGGERS, childTriggerSql } from '../stored/sql/child-sql.ts'
+import { TABLE_GUARDS_SQL } from '../stored/table-guards.ts'
 import { withShortLockWait } from '../stored/table-locks.ts'
 
 // Restores Meridian's triggers after someone has disabled, renamed, replaced or dropped them. After `ALTER TABLE orders
@@ -125,7 +126,7 @@ export async function repairTriggers(
   return true
 }
 
-const OWN_MODES = modesIn(agentSql('bigint'))
+const OWN_MODES = modesIn(agentSql('bigint') + TABLE_GUARDS_SQL)
 
 /** Switches on the triggers of the tables in the schema `meridian`. @returns whether one was wrong */
 export async function repairOwnTriggers(db: Database): Promise<boolean> {

@@ -1,9 +1,11 @@
 import type { KeyType } from '../db/keys.ts'
+import { quoteText } from '../db/quoting.ts'
 import { claimSql } from './claims/claim-sql.ts'
 import { deletesSql } from './global/global-triggers.ts'
 import { mixedCommitSql } from './mixed/commit-sql.ts'
 import { GENERATED_SQL } from './mixed/generated-sql.ts'
 import { ROW_CHANGES_SQL } from './mixed/row-changes-sql.ts'
+import { PRIVILEGES_SQL } from './privileges.ts'
 import { APPLIED_MIXED_SQL } from './sql/applied-mixed-sql.ts'
 import { COPY_LEASE_SQL } from './sql/copy-lease-sql.ts'
 import { COPY_SQL } from './sql/copy-sql.ts'
@@ -20,6 +22,7 @@ import { RECEIVER_SQL } from './sql/receiver-sql.ts'
 import { REPLAY_SQL } from './sql/replay-sql.ts'
 import { ROLE_SQL } from './sql/role-sql.ts'
 import { SCHEMA_SQL } from './sql/schema-sql.ts'
+import { ONLY_AGENT_SQL } from './table-guards.ts'
 import { PIN_OLD_MARKS } from './upgrade/old-sql.ts'
 
 // Assembles the part of the schema `meridian` that the agent needs, the process that manages one database and its logical
@@ -71,8 +74,7 @@ begin
 exception when others or query_canceled then
   raise exception using errcode = sqlstate, message = sqlerrm;
 end $$;
-revoke all on function meridian.secretly from public;
-${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${claimSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
+${ONLY_AGENT_SQL}${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${PROOF_SQL}${OUTAGE_SQL}${ERASURE_SQL}${ROLE_SQL}${MATERIALIZED_VIEW_SQL}${RECEIVER_SQL}${APPLIED_MIXED_SQL}${PROXY_SQL}${COPY_LEASE_SQL}${deletesSql(type)}${GENERATED_SQL}${ROW_CHANGES_SQL}${mixedCommitSql(type)}${claimSql(type)}${PIN_OLD_MARKS}${IDENTITY_SQL}`
 
 /**
  * Recreates Meridian's unlogged sequences if they cannot be read. PostgreSQL 15.18 leaves a page of zeros in one that was
@@ -80,7 +82,7 @@ ${COPY_SQL}${MARK_SQL}${FILTER_SQL}${guardSql(type)}${REPLAY_SQL}${SCHEMA_SQL}${
  * the right to write from these sequences) goes on refusing writes.
  */
 export const REPAIR_SEQUENCES = `
-do $$
+do $repair$
 declare
   s record;
 begin
@@ -89,8 +91,8 @@ begin
     begin
       perform pg_sequence_last_value(s.oid);
     exception when internal_error then
-      execute format('drop sequence %1$s; create unlogged sequence %1$s minvalue %2$s start %3$s; grant select on %1$s to public',
-        s.name, s.seqmin, s.seqstart);
+      execute format('drop sequence %1$s; create unlogged sequence %1$s minvalue %2$s start %3$s', s.name, s.seqmin, s.seqstart);
+      execute ${quoteText(PRIVILEGES_SQL)};
     end;
   end loop;
-end $$`
+end $repair$`

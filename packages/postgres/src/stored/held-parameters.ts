@@ -2,6 +2,8 @@ import type { Version } from '@meridian/topology'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { durably } from './durably.ts'
+import { PRIVILEGES_SQL } from './privileges.ts'
+import { TABLE_GUARDS_SQL } from './table-guards.ts'
 
 // The record of the server parameters that Meridian has set in this database's server. A rollout brings numbered versions
 // of a parameter set to all regions, and each database's agent applies them with ALTER SYSTEM. With this record, the agent
@@ -46,14 +48,17 @@ export const serverOf = async (db: Database): Promise<string> =>
 export const isApplied = async (db: Database, held: ParameterRecord): Promise<boolean> =>
   held.isSettled && held.server === (await serverOf(db))
 
+const hasTable = async (db: Database): Promise<boolean> =>
+  (await value(db, `select to_regclass('meridian.parameters')`)) !== undefined
+
 export async function readParameterRecord(db: Database): Promise<ParameterRecord | undefined> {
-  if ((await value(db, `select to_regclass('meridian.parameters')`)) === undefined) return undefined
+  if (!(await hasTable(db))) return undefined
   return value<ParameterRecord>(db, 'select document from meridian.parameters')
 }
 
 export async function storeParameterRecord(db: Database, held: ParameterRecord): Promise<void> {
   await durably(db, async () => {
-    await db.query(PARAMETERS_SQL)
+    if (!(await hasTable(db))) await db.query(PARAMETERS_SQL + PRIVILEGES_SQL + TABLE_GUARDS_SQL)
     await db.query(
       'insert into meridian.parameters (document) values ($1) on conflict (single) do update set document = $1',
       [JSON.stringify(held)],

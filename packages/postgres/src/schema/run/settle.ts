@@ -24,6 +24,8 @@ import type { Installation } from '../../stored/installation.ts'
 import { ACCEPT_CHANGES } from '../../stored/sql/changes-sql.ts'
 import { COMPILE_CHILDREN, ORIGINAL_NAME } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL, recordedColumn } from '../../stored/sql/child-sql.ts'
+import { PRIVILEGES_SQL } from '../../stored/privileges.ts'
+import { TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import type { Filter } from '../../stored/state.ts'
 import { conditionsOf } from '../../streams/steps/publications.ts'
 import { FORGET_DROPPED } from '../apply/target/hidden.ts'
@@ -243,6 +245,7 @@ async function fillChildren(
   for (const { table, steps } of await childPlans(db, await withAncestors(db, all, children)))
     if (children.some((each) => isSame(each, table)))
       for (const { sql } of steps) await run(`${withoutConcurrently(sql)}; set local session_replication_role = origin`)
+  await run(PRIVILEGES_SQL + TABLE_GUARDS_SQL)
 }
 
 /** Returns the children and the tables from which they get their tenant. Planning any other child would only add round trips. */

@@ -12,10 +12,11 @@ import { agentRights } from '../install/agent-role.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
+export { exposureFindings } from './exposure-findings.ts'
+
 // The part of `meridian postgres check` about roles. It runs as the role of the agent, the process that manages the
-// database and its logical replication ("streams"). It reports the privileges that this role lacks, and the ways in which
-// others could get its password or privileges. A provider is a managed service such as Amazon RDS, which gives no
-// superuser.
+// database and its logical replication ("streams"). It reports the privileges that this role lacks, and the settings that
+// could log its password. A provider is a managed service such as Amazon RDS, which gives no superuser.
 
 /** Functions that the agent calls, and that a provider may have removed or forbidden. A null argument tests only the privilege. */
 const CALLS = [
@@ -129,29 +130,6 @@ async function nameFindings(db: Database): Promise<Finding[]> {
   return [needing(warning('search-path', 'role meridian', message, fix), 'superuser')]
 }
 
-/** Names the logins that can get the agent's rights without having them. @param owners of the sharded tables */
-export async function exposureFindings(db: Database, owners: readonly string[]): Promise<Finding[]> {
-  const logins = await rows<{ name: string; reads: boolean; owns: boolean }>(
-    db,
-    `select rolname as name,
-       pg_has_role(oid, 'pg_read_all_data', 'member') or has_column_privilege(oid, 'pg_subscription', 'subconninfo', 'select') as reads,
-       exists (select from unnest($1::name[]) owner where pg_has_role(oid, owner, 'member')) as owns
-     from pg_roles where rolcanlogin and not pg_has_role(oid, current_user, 'member') order by 1`,
-    [[...new Set(owners)]],
-  )
-  const ways = [
-    ['reads', "can read the agent's password in pg_subscription. Grant SELECT on tables in place of pg_read_all_data."],
-    [
-      'owns',
-      'can add triggers to sharded tables, and streams run them as the agent. Let applications log in with a role that owns no table.',
-    ],
-  ] as const
-  return ways.flatMap(([way, message]) => {
-    const names = logins.filter((login) => login[way]).map(({ name }) => name)
-    return names.length === 0 ? [] : [warning('agent-exposed', `role ${names.join(', ')}`, message)]
-  })
-}
-
 /**
  * Warns of likely backup roles (logins that read all these tables and write none) whose pg_dump would fail. `install` lets
  * only owners read the tables in the schema `meridian`.
@@ -173,7 +151,7 @@ export async function dumpFindings(db: Database, tables: readonly QualifiedName[
   )
   const isInstalled = agent !== undefined
   const message = isInstalled
-    ? 'cannot run pg_dump, which also reads the schema meridian. If it makes backups, run the fix. It then sees lost transactions too.'
+    ? 'cannot run pg_dump, which also reads the schema meridian. If it makes backups, run the fix. It then sees lost transactions and keys too.'
     : 'will not be able to run pg_dump, which also reads the schema meridian. If it makes backups, check again after install.'
   return readers.map(({ name }) => {
     const fix = ['tables', 'sequences'].flatMap((kind) => [

@@ -13,11 +13,6 @@ declare
   reader regrole;
   object text;
 begin
-  -- Default privileges may have given other roles the table with the key of the claims' hashes.
-  for object in select distinct case grantee when 0 then 'public' else grantee::regrole::text end
-      from pg_class, aclexplode(relacl) where oid = 'meridian.claim'::regclass and grantee <> relowner and not exists (select from meridian.claim) loop
-    execute 'revoke all on meridian.claim from ' || object;
-  end loop;
   for reader in
     with listed as (select c.* from meridian.listed_table join pg_class c on c.oid = relation
                     where tenant_column is not null and relnamespace <> 'meridian'::regnamespace)

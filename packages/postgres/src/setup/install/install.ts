@@ -20,9 +20,11 @@ import {
 import { TENANT_TRIGGERS } from '../../stored/fence/tenant-change-sql.ts'
 import { deleteTriggerSql, hasGlobalRows, SKIP_TRIGGER } from '../../stored/global/global-triggers.ts'
 import { findInstallation, SCHEMA_VERSION } from '../../stored/installation.ts'
+import { GRANTS_SQL, PRIVILEGES_SQL } from '../../stored/privileges.ts'
 import { COMPILE_CHILDREN } from '../../stored/sql/child-compile-sql.ts'
 import { CHILD_SQL } from '../../stored/sql/child-sql.ts'
 import { GUARD_TRIGGERS, guardTriggerSql } from '../../stored/sql/guard-sql.ts'
+import { MISSING_GUARDS, TABLE_GUARDS_SQL } from '../../stored/table-guards.ts'
 import { childPlans } from '../children/child-steps.ts'
 import { ddlGuardStep } from './ddl-guard.ts'
 import { DUMP_RIGHTS_SQL } from './dump-rights.ts'
@@ -47,6 +49,16 @@ export interface InstallOptions extends StepOptions {
   readonly adopt?: boolean
   /** Whether unique values are claimed. Only the first installation uses this. By default, the agent asks the other databases. */
   readonly claims?: ClaimSettings | undefined
+}
+
+/** Guards the tables of a live schema, each in a transaction of its own. */
+const TABLE_GUARDS_STEP: Step = {
+  title: 'guard the tables of the schema meridian',
+  sql: TABLE_GUARDS_SQL,
+  async *parts(db: Database): AsyncIterable<Step> {
+    for (const { name, sql } of await rows<{ name: string; sql: string }>(db, MISSING_GUARDS))
+      yield { title: TABLE_GUARDS_STEP.title, sql, locks: name }
+  },
 }
 
 /** Installs the fence and the agent's tables, or adds what is missing. It checks nothing: `check` comes first. */
@@ -87,10 +99,23 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     sql: [...(asOwner ? [asOwner] : []), ...sql].join('\n'),
   })
   // An upgrade takes two transactions. A running agent waits for the fence's tables while it has locks on its own tables,
-  // so one transaction would seldom get the locks on both.
+  // so one transaction would seldom get the locks on both. Only its last step revokes privileges, which old triggers may need.
   const steps = before?.isOutdated
-    ? [step('upgrade the fence', fenceSql(keyType)), step('upgrade the schema meridian', agentSql(keyType))]
-    : [step('create the schema meridian', fenceSql(keyType), agentSql(keyType), ...initialRows)]
+    ? [
+        step('upgrade the fence', fenceSql(keyType), GRANTS_SQL),
+        step('upgrade the schema meridian', agentSql(keyType), GRANTS_SQL),
+        TABLE_GUARDS_STEP,
+      ]
+    : [
+        step(
+          'create the schema meridian',
+          fenceSql(keyType),
+          agentSql(keyType),
+          ...initialRows,
+          PRIVILEGES_SQL,
+          TABLE_GUARDS_SQL,
+        ),
+      ]
   const hasTombstones = await hasGlobalRows(db, file)
   const copied = copiedTables({ ...file, hasTombstones, hasClaims: hasTombstones && claims?.wasOn === true })
   const children = await childPlans(db, file.tables)
@@ -98,7 +123,7 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     if (!children.some((child) => quoteTable(child.table) === quoteTable(table)))
       steps.push(...(await fenceSteps(db, keyType, table)))
   }
-  if (children.length > 0) steps.push(step('prepare for child tables', CHILD_SQL))
+  if (children.length > 0) steps.push(step('prepare for child tables', CHILD_SQL, TABLE_GUARDS_SQL))
   for (const child of children) steps.push(...child.steps, ...(await fenceSteps(db, keyType, child.table, child)))
   steps.push(ddlGuardStep(file.keyspace))
   const listed = [
@@ -118,7 +143,7 @@ insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTabl
 delete from meridian.tenant_setting;
 insert into meridian.tenant_setting select ${texts(file.setting === undefined ? [] : [file.setting])};
 ${COMPILE_CHILDREN};
-update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${DUMP_RIGHTS_SQL}`,
+update meridian.installation set complete = true, version = ${SCHEMA_VERSION};${PRIVILEGES_SQL}${DUMP_RIGHTS_SQL}`,
   })
   return [...steps, UPDATE_OF_STEP]
 }

@@ -230,8 +230,7 @@ export const admitIntegerSql = (type: KeyType): string =>
 create or replace function meridian.admit_integer(tenant integer) returns boolean language plpgsql stable as $$
 begin
   return meridian.admit(tenant);
-end $$;
-grant execute on function meridian.admit_integer to public;`
+end $$;`
     : ''
 
 /** The entry points of the fence. Release 0.4.0 has functions with these names, which stay in place while its agent may run. */

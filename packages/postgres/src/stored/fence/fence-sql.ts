@@ -87,7 +87,7 @@ do $$ begin
   create index on meridian.shard (opening);
   create index on meridian.shard (version);
   for n in 1..${LEASES} loop
-    execute format('create unlogged sequence meridian.lease_%1$s minvalue 0; grant select on meridian.lease_%1$s to public', n);
+    execute format('create unlogged sequence meridian.lease_%1$s minvalue 0', n);
   end loop;
 end $$;
 create unlogged sequence if not exists meridian.calm minvalue ${-(2n ** 63n)};
@@ -98,11 +98,7 @@ create unlogged sequence if not exists meridian.regrouped;
 create unlogged sequence if not exists meridian.lease_${EARLIEST} minvalue 0;
 create unlogged sequence if not exists meridian.recalls;
 -- Until this time, the shards are frozen for a change of the schema, or about to be.
-create unlogged sequence if not exists meridian.paused_until minvalue 0;
-grant usage on schema meridian to public;
-grant select on meridian.installation, meridian.listed_table, meridian.tenant_setting, meridian.shard, meridian.fence, meridian.removed_shards,
-  meridian.calm, meridian.narrowed, meridian.revoked, meridian.replaced, meridian.regrouped, meridian.lease_${EARLIEST},
-  meridian.paused_until to public;${FORCED_SQL}
+create unlogged sequence if not exists meridian.paused_until minvalue 0;${FORCED_SQL}
 
 create or replace function meridian.now_ms() returns bigint language sql volatile
   return (date_part('epoch', clock_timestamp()) * 1000)::bigint;
@@ -146,8 +142,6 @@ create or replace function meridian.open_token(tenant text) returns text languag
                 where low${exact} <= tenant::${type} order by low${exact} desc limit 1) below
           where gate is not null and (high is null or tenant::${type} < high${exact}));
 
-grant execute on function meridian.now_ms, meridian.gauge, meridian.refuse, meridian.admit, meridian.open_token,
-  meridian.lease_end, meridian.look_up, meridian.check_gates, meridian.fence_changes, meridian.watch_fence to public;
 `
 }
 

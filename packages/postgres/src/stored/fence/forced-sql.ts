@@ -18,8 +18,7 @@ create table if not exists meridian.forced (
   reason text not null,
   who text not null,
   openings bigint[] not null
-);
-grant select on meridian.forced to public;`
+);`
 
 /** SQL for the HINT of a refused write. `code` is SQL for Meridian's error code. */
 export const hintSql = (code: string): string => `case ${code} when 'NO_REGION_LEASE'

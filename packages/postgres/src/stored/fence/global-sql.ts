@@ -39,7 +39,6 @@ export const globalSql = (type: KeyType): string => `${MIXED_ADMISSION_SQL}
 -- its rows into mixed_count.
 create unlogged table if not exists meridian.mixed_write (xid xid8 not null, at_ms bigint not null, gates text not null,
   globals text not null, cascaded text not null) with (vacuum_truncate = false);
-grant insert on meridian.mixed_write to public;
 -- The number of mixed writes by tenant and global table. A text tenant is in hex, as in meridian.gates.
 create unlogged table if not exists meridian.mixed_count (
   tenant text collate "C",
@@ -187,5 +186,4 @@ begin
   raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
     hint = 'Do that in a transaction of its own.';
 end $$;
-grant execute on function meridian.refuse_for_now, meridian.leads_global_rows, meridian.refuse_tenant, meridian.admit_global, meridian.admit_row, meridian.local_names, meridian.check_relocated to public;
 `

@@ -69,7 +69,6 @@ create or replace function meridian.lease_ends() returns bigint[] language plpgs
 begin
   return ${endsSql(ENDS)};
 end $$;
-grant execute on function meridian.lease_ends to public;
 
 create or replace function meridian.fence_changes(seen integer) returns jsonb language plpgsql
 set plan_cache_mode = force_generic_plan set jit = off as $$

@@ -45,5 +45,4 @@ begin
       detail = 'Its rows would not reach the other regions.',
       hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
   end if;
-end $$;
-grant execute on function meridian.has_origin_as_agent, meridian.refuse_origin to public;`
+end $$;`

@@ -16,8 +16,7 @@ create or replace function meridian.note_session(proxy_id integer) returns void 
   security definer set search_path = pg_catalog, pg_temp as $$
   insert into meridian.proxy_session values (pg_backend_pid(), session_user, proxy_id)
     on conflict (pid) do update set login = excluded.login, proxy = excluded.proxy
-$$;
-grant execute on function meridian.note_session to public;`
+$$;`
 
 /** What a proxy sends so that its sessions do not outlive it. */
 export const PROXY_SESSIONS = {

@@ -32,12 +32,12 @@ export const tenantChangeSql = (type: KeyType): string => {
   const home = `${quoteText(homeTenant(type))}::${type}`
   const isKept =
     type === 'text' ? 'was::text collate "C" is not distinct from becomes::text' : 'was is not distinct from becomes'
+  const admitChange = `if (${IS_MIGRATING}) is not true then perform meridian.admit_change(part, was::${type}, becomes::${type}); end if;`
   return `
 -- The transactions that changed the tenant of a row, which the agent sums into tenant_change_count. A text tenant is in
 -- hex, as in meridian.gates, and a count is kept under each of the two tenants.
 create unlogged table if not exists meridian.tenant_change (xid xid8 not null, at_ms bigint not null, relation oid not null,
   tags text not null) with (vacuum_truncate = false);
-grant insert on meridian.tenant_change to public;
 create unlogged table if not exists meridian.tenant_change_count (
   tenant text collate "C",
   other text collate "C",
@@ -130,51 +130,68 @@ begin
   perform set_config('meridian.changed', change, true);
 end $$;
 
--- Sends a signal right before the row is written, and one right after it: see changedTenantSql. Returns whether the table has children.
-create or replace function meridian.tell_change(moment text, part regclass, place tid, was ${type}, becomes ${type})
-  returns boolean language plpgsql ${AS_AGENT} as $$
+-- Up to release 0.7.0, every role could send both signals through these functions.
+drop function if exists meridian.changes_tenant, meridian.tell_change(text, regclass, tid, ${type}, ${type});
+
+-- Sends the signal right before a row is written, or the one right after it: see changedTenantSql.
+create or replace function meridian.signal_change(moment text, root regclass, was text, becomes text) returns void language plpgsql as $$
 declare
-  root regclass := ${rootOf('part')};
-  has_children boolean := false;
   sent tid;
 begin
-  if ${HAS_CHILD_TABLES} then has_children := exists (select from meridian.child_table where parent = root); end if;
-  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new
-  -- tenant.
-  if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
-  if ${IS_MIGRATING} then return has_children; end if;
-  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
+  if ${IS_MIGRATING} then return; end if;
+  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was, 'becomes', becomes))
     returning ctid into sent;
   delete from meridian.signal where ctid = sent;
-  return has_children;
 end $$;
 
--- The work of both triggers. A row that goes to another partition fires only the BEFORE trigger, and a tenant that a later
--- trigger changes is seen only by the AFTER trigger.
-create or replace function meridian.changes_tenant(moment text, part regclass, place tid, was ${type}, becomes ${type})
-  returns boolean language plpgsql as $$
+-- Sends the second signal, and returns whether the table has children. Only the WHEN condition of a trigger runs right after the
+-- write, so every role may call this. A false signal would make a standby copy a tenant again, so the caller must have updated
+-- the table. A lock would not prove that, because PREPARE takes it without any privilege.
+create or replace function meridian.tell_change(part regclass, was ${type}, becomes ${type}) returns boolean language plpgsql ${AS_AGENT} as $$
+declare
+  root regclass := ${rootOf('part')};
 begin
-  if (${IS_MIGRATING}) is not true then perform meridian.admit_change(part, was, becomes); end if;
-  return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
+  if pg_current_xact_id_if_assigned() is not null and exists (select from meridian.listed_table where relation = root and tenant_column <> '')
+    and (pg_stat_get_xact_tuples_updated(part) + pg_stat_get_xact_tuples_deleted(part) > 0 or current_setting('track_counts') = 'off') then
+    perform meridian.signal_change('after', root, was::text, becomes::text);
+  end if;
+  if not ${HAS_CHILD_TABLES} then return false; end if;
+  return exists (select from meridian.child_table where parent = root);
 end $$;
 
--- The WHEN conditions of the BEFORE trigger and of the AFTER trigger.
+-- The WHEN conditions of the BEFORE trigger and of the AFTER trigger. A row that goes to another partition fires only the first,
+-- and a tenant that a later trigger changes is seen only by the second.
 create or replace function meridian.will_change(part oid, place tid, was anyelement, becomes anyelement) returns boolean language plpgsql as $$
 begin
   if ${isKept} then return false; end if;
-  return meridian.changes_tenant('before', part, place, was::${type}, becomes::${type});
+  ${admitChange}
+  return true;
 end $$;
 
 create or replace function meridian.has_changed(part oid, was anyelement, becomes anyelement) returns boolean language plpgsql as $$
 begin
   if ${isKept} then return false; end if;
-  return meridian.changes_tenant('after', part, null, was::${type}, becomes::${type});
+  ${admitChange}
+  return meridian.tell_change(part, was::${type}, becomes::${type});
 end $$;
 
--- A row filter can turn the update into an insert, in which an unchanged TOAST value would arrive as NULL. Copying the row
--- makes PostgreSQL write all its values anew.
-create or replace function meridian.write_whole() returns trigger language plpgsql as $$
+-- The BEFORE trigger. It sends the first signal.
+create or replace function meridian.write_whole() returns trigger language plpgsql ${AS_AGENT} as $$
+declare
+  root regclass := ${rootOf('tg_relid')};
+  tenant name := (select attname from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column where relation = root);
 begin
+  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new tenant.
+  if ${HAS_CHILD_TABLES} then
+    if exists (select from meridian.child_table where parent = root) then
+      execute format('select from only %s where ctid = $1 for update', tg_relid::regclass) using old.ctid;
+    end if;
+  end if;
+  -- Anybody can put this trigger on a table of their own.
+  if tenant is null then return new; end if;
+  execute format('select meridian.signal_change(''before'', $1, ($2).%1$I::text, ($3).%1$I::text)', tenant) using root, old, new;
+  -- A row filter can turn the update into an insert, in which an unchanged TOAST value would arrive as NULL. Copying the row
+  -- makes PostgreSQL write all its values anew.
   execute 'select ($1).*' into new using new;
   return new;
 end $$;
@@ -184,8 +201,6 @@ begin
   perform meridian.follow(relation, new, 'parent') from meridian.child_table where parent = ${rootOf('tg_relid')};
   return null;
 end $$;
-grant execute on function meridian.holds_all, meridian.key_of_any_tenant, meridian.admit_change, meridian.tell_change,
-  meridian.changes_tenant, meridian.will_change, meridian.has_changed to public;
 `
 }
 

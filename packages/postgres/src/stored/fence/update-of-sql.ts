@@ -89,9 +89,7 @@ begin
       where tgrelid = target and tgname = any(${NAMES}) loop
     ${replaceSql('update of %2$s')}
   end loop;
-end $$;
--- The event trigger replaces these triggers as the role that runs CREATE TRIGGER.
-grant execute on function meridian.use_update_of, meridian.write_whole, meridian.lead_children to public;`
+end $$;`
 
 /** Drops the event trigger. The owner of the schema may do so, though a superuser owns it. */
 export const DROP_UPDATE_OF_EVENT = 'drop function if exists meridian.leave_update_of() cascade;'
@@ -123,5 +121,6 @@ begin
     ${replaceSql('update')}
   end loop;
 end $event$;
+revoke all on function meridian.leave_update_of from public;
 create event trigger ${UPDATE_OF_EVENT} on ddl_command_end when tag in ('CREATE TRIGGER', 'ALTER TABLE')
   execute function meridian.leave_update_of();`

@@ -71,5 +71,4 @@ begin
     from jsonb_array_elements(nullif(nullif(current_setting('meridian.generated', true), ''), 'too many')::jsonb) entry
     where entry -> 2 <> to_jsonb(extract(epoch from statement_timestamp())));
 end $$;
-grant execute on function meridian.mixed_obstacle, meridian.stays_for_tenant, meridian.transaction_obstacle, meridian.replay_value to public;
 `

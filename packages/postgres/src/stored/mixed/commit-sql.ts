@@ -269,6 +269,4 @@ begin
     perform pg_sleep(${POLL_SECONDS});
   end loop;
 end $$;
-grant execute on function meridian.submit_mixed, meridian.await_mixed to public;
-revoke all on function meridian.commit_mixed, meridian.prepare_mixed from public;
 `

@@ -161,5 +161,4 @@ begin
   end loop;
   execute format('set local session_replication_role = %L', former_role);
 end $$;
-revoke all on function meridian.apply_changes from public;
 `

@@ -144,8 +144,7 @@ begin
       format('meridian.follow_parent_%s()', n), prosrc, proowner::regrole, target) from ${ORIGINAL});
   end if;
   perform meridian.compile_children(target);
-end $$;
-revoke all on function meridian.compile_children, meridian.compile_child from public;`
+end $$;`
 
 /** The functions are missing without child tables, and in the schema of 0.5.0. */
 const ifInstalled = (call: string, condition = 'true'): string =>

@@ -103,7 +103,6 @@ begin
   get diagnostics changed = row_count;
   return changed > 0;
 end $$;
-revoke all on function meridian.follow from public;
 ${childCompileSql(CHILDREN)}
 
 create or replace function meridian.follow_parent() ${FOLLOW_OPTIONS} $$

@@ -197,5 +197,4 @@ begin
 exception when others then
   return null;
 end $$;
-grant execute on function meridian.watch_copy, meridian.ask_receipt, meridian.find_tenant to public;
 `

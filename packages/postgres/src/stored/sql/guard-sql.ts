@@ -71,7 +71,6 @@ begin
 end $$;
 
 create or replace function meridian.skip() returns trigger language plpgsql as $$ begin return null; end $$;
-grant execute on function meridian.own_stream, meridian.skips to public;
 ${replicaWriteSql(type)}${changedTenantSql(type)}`
 
 /** The names of the guard's triggers. PostgreSQL copies them to the partitions of their table. */

@@ -51,7 +51,6 @@ create unlogged table if not exists meridian.written (
   hash bigint,
   tenant text
 ) with (vacuum_truncate = false);
-grant insert on meridian.written to public;
 
 -- Records a written row. "image" is its old version, if there is one. Finding the tenant is the slowest part, so it is
 -- optional.
@@ -67,7 +66,6 @@ begin
   insert into meridian.written (root, part, removed, added, hash, tenant)
     values (root, part, removed, added, case when removed is not null then hashtextextended(image::text collate "C", 0) end, tenant);
 end $$;
-grant execute on function meridian.note_row to public;
 
 -- The value that nextval would return, without advancing the sequence.
 create or replace function meridian.next_of(sequence regclass) returns numeric language plpgsql as $$

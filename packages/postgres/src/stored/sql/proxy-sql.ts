@@ -41,5 +41,4 @@ begin
     message = format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
     hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
 end $$;
-grant execute on function meridian.check_visit to public;
 `

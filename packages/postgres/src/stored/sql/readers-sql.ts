@@ -118,5 +118,4 @@ begin
   perform set_config('meridian.near_is_behind', is_near_behind::text, true);
   return given_up = '{}';
 end $$;
-grant execute on function meridian.ask_readers, meridian.await_readers to public;
 `

@@ -46,7 +46,7 @@ begin
   end if;
   if mode = 'O' then return; end if;
 
-  perform meridian.note_unclaimed(target);
+  perform meridian.note_replica_write(target);
   foreach tenant in array tenants loop
     execute format('select meridian.admit(%L)', tenant);
   end loop;
@@ -112,5 +112,4 @@ begin
   end loop;
   return null;
 end $$;
-grant execute on function meridian.replay, meridian.replayed, meridian.at_commit to public;
 `

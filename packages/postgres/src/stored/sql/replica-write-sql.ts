@@ -16,13 +16,20 @@ import { SKIPS_ORIGINS } from '../fence/origin-sql.ts'
 export const replicaWriteSql = (type: KeyType): string => `
 -- An insert schedules the check of the fence at the commit. No row stays in this table.
 create unlogged table if not exists meridian.replica_write () with (vacuum_truncate = false);
-grant select, insert, delete on meridian.replica_write to public;
 do $$ begin
   if not exists (select from pg_trigger where tgrelid = 'meridian.replica_write'::regclass) then
     create constraint trigger at_replica_commit after insert on meridian.replica_write initially deferred
       for each row execute function meridian.at_commit();
     alter table meridian.replica_write enable always trigger at_replica_commit;
   end if;
+end $$;
+
+-- Makes the agent look for values without a claim, because the triggers for claims do not fire in replica mode. That reads whole
+-- tables, so it does nothing in another session. Only a privileged role can enter replica mode.
+create or replace function meridian.note_replica_write(part oid) returns void language plpgsql
+  security definer set search_path = pg_catalog, pg_temp as $$
+begin
+  if current_setting('session_replication_role') = 'replica' then perform meridian.note_unclaimed(part); end if;
 end $$;
 
 create or replace function meridian.admit_replica(tenant text) returns void language plpgsql as $$
@@ -44,7 +51,7 @@ begin
   elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
     return;
   end if;
-  perform meridian.note_unclaimed(0);
+  perform meridian.note_replica_write(0);
   is_first := meridian.admit(tenant::${type});
   if is_first and checks_commit then
     insert into meridian.replica_write default values returning ctid into scheduled;
@@ -52,5 +59,4 @@ begin
   end if;
   perform set_config('meridian.accepted', '=' || tenant, true);
 end $$;
-grant execute on function meridian.admit_replica to public;
 `

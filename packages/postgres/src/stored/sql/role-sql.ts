@@ -17,15 +17,4 @@ create table if not exists meridian.role_secret (
   primary key (id, secret),
   ${BY_AGENT}
 );
--- Default privileges that were meant for the application's tables must not reveal the secrets.
-do $$
-declare
-  reader text;
-begin
-  for reader in select distinct case grantee when 0 then 'public' else grantee::regrole::text end
-      from pg_class, aclexplode(relacl) where oid = 'meridian.role_secret'::regclass and grantee <> relowner
-        and grantee not in (select (aclexplode(defaclacl)).grantee from pg_default_acl where defaclnamespace = relnamespace) loop
-    execute 'revoke all on meridian.role_secret from ' || reader;
-  end loop;
-end $$;
 `

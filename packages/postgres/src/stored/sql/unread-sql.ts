@@ -83,7 +83,6 @@ begin
   if current_setting('transaction_isolation') = 'read committed' then perform setval('meridian.unread_at', 0); end if;
   return true;
 end $$;
-grant execute on function meridian.note_reader to public;
 `
 
 /**

@@ -13,6 +13,7 @@ export const OLD_OBJECTS: ReadonlySet<string> = new Set([
   'old_term',
   'mirror_mark',
   'as_mirrored',
+  'changes_tenant',
 ])
 
 /** Only the publications of 0.4.0 have the table of the marks. */

@@ -1,0 +1,52 @@
+import { namesIn } from '../stored/privileges.ts'
+
+// The objects of the schema `meridian` that only the agent and SECURITY DEFINER functions use. `stored/privileges.ts` lists the
+// others. A test fails for an object that is in neither list.
+
+export const PRIVATE_FUNCTIONS = namesIn(`
+  after_hole announce application_path apply_changes apply_news assert_filters assert_guarded at_burial at_change
+  at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_news await_tables await_vote awaited
+  awaits_cascade
+  bound
+  can_claim cascade catalog_digest change_claim change_of check_claim_doubts child_branch claim_hash claims_for
+  commit_mixed compile_child compile_children continues copies_in coverage
+  decision_for declare_unread doubt durable
+  echoes end_blocker end_stream
+  follow
+  give_up_tenant guard_ddl
+  has_mark_after has_vote
+  id_sequences image_query image_sql insert_claim is_sound is_source
+  keep_barrier key_condition
+  leave_update_of look_for_changes
+  mark_cascade may_change_claim mixed_cipher mixed_signature
+  name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
+  only_agent outdated_copies
+  parent_link parent_queries prepare_mixed present_graves publish pulse put_copies put_copy
+  raise_conflict record_claim referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys
+  secretly send_mark settle_claim signal_change spanning_indexes stamp_of stored_value sweep swept
+  table_states take_pending_claims tell_ids timeline try_cascade
+  unseen
+  write_as_application write_claim write_claim_briefly`)
+
+export const PRIVATE_RELATIONS = namesIn(`
+  agent applied_mixed
+  boot burial
+  child_table claim claim_doubt claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at
+  course
+  drawn
+  echo erased_tenant
+  filled_table filter
+  has_synchronous hidden
+  local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
+  mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
+  mixed_secret mixed_since mixed_votes
+  named_checks
+  openings overdue_reader
+  parameters pending_claim proof proxy_session purges
+  read_at read_checks reader recalls restore restore_point role_record role_secret
+  schema schema_step schema_version seen seen_before seen_catalog seen_n_seq signal stamp stream stuck_cascade
+  successor
+  taken tenant_change_count tentative_image tombstone
+  unchecked unclaimed_write unread_at unread_copy unrecorded
+  versions
+  willing_until worker_restart`)
