@@ -114,7 +114,7 @@ begin
   elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
     return;
   end if;
-  perform meridian.note_unclaimed(0);
+  perform meridian.note_replica_write(0);
   is_first := meridian.admit(tenant::bigint);
   if is_first and checks_commit then
     insert into meridian.replica_write default values returning ctid into scheduled;
@@ -936,14 +936,6 @@ exception when insufficient_privilege or undefined_table or syntax_error then
   return format('the table %s was rewritten or truncated', title);
 end $_$;
 
-CREATE FUNCTION meridian.changes_tenant(moment text, part regclass, place tid, was bigint, becomes bigint) RETURNS boolean
-    LANGUAGE plpgsql
-    AS $$
-begin
-  if (current_setting('meridian.migrating', true) = 'on') is not true then perform meridian.admit_change(part, was, becomes); end if;
-  return meridian.tell_change(moment, part, place, was, becomes) or moment = 'before';
-end $$;
-
 CREATE FUNCTION meridian.check_claim_doubts() RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -1170,7 +1162,7 @@ CREATE FUNCTION meridian.commit_mixed() RETURNS void
     SET jit TO 'off'
     AS $_$
 declare
-  id uuid := gen_random_uuid();
+  id uuid;
   tenant text := substring(current_setting('meridian.gates', true) from '/([^/;*]*);');
   changes jsonb := meridian.net_changes();
   claims jsonb := meridian.take_pending_claims();
@@ -1192,7 +1184,8 @@ begin
     if found then perform meridian.admit(tenant::bigint); end if;
   end if;
   body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
-    'changes', changes || claims, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+    'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
+  id := encode(substr(sha256(body), 1, 16), 'hex')::uuid;
   if length(body) > 4194304 then
     raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
@@ -1205,8 +1198,7 @@ begin
   end;
   insert into meridian.mixed_decision values (id, tenant);
   perform pg_advisory_xact_lock(1296388716, hashtext(id::text));
-  body := meridian.mixed_cipher(id, body);
-  request := meridian.mixed_signature(id, body) || body;
+  request := meridian.seal_request(id, body);
   for place in 1..length(request) by 16000 loop
     raise info using errcode = 'MD003', message = encode(substr(request, place, 16000), 'hex'),
       column = case when place + 16000 > length(request) then id::text else '' end,
@@ -1717,6 +1709,22 @@ begin
   if found then perform set_config('meridian.accepted', '', true), pg_notify('meridian_copies', ''); end if;
 end $$;
 
+CREATE FUNCTION meridian.global_parents(changes jsonb) RETURNS jsonb
+    LANGUAGE plpgsql
+    AS $$
+declare
+  lookup record;
+  is_there boolean;
+  parents jsonb[] := '{}';
+begin
+  if changes = '[]' then return '[]'; end if;
+  for lookup in select * from meridian.parent_lookups(changes) loop
+    execute lookup.query into is_there;
+    if is_there then parents := parents || lookup.parent; end if;
+  end loop;
+  return to_jsonb(parents);
+end $$;
+
 CREATE FUNCTION meridian.guard_keys() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -1783,7 +1791,8 @@ CREATE FUNCTION meridian.has_changed(part oid, was anyelement, becomes anyelemen
     AS $$
 begin
   if was is not distinct from becomes then return false; end if;
-  return meridian.changes_tenant('after', part, null, was::bigint, becomes::bigint);
+  if (current_setting('meridian.migrating', true) = 'on') is not true then perform meridian.admit_change(part, was::bigint, becomes::bigint); end if;
+  return meridian.tell_change(part, was::bigint, becomes::bigint);
 end $$;
 
 CREATE FUNCTION meridian.has_mark_after(stream text, ms bigint) RETURNS boolean
@@ -1812,6 +1821,25 @@ begin
 exception
   when unique_violation then return true;
   when sqlstate 'MD010' then return false;
+end $$;
+
+CREATE FUNCTION meridian.hmac(key bytea, message bytea) RETURNS bytea
+    LANGUAGE plpgsql IMMUTABLE
+    AS $$
+declare
+  pads record := meridian.hmac_pads(key);
+begin
+  return sha256(pads.outer_pad || sha256(pads.inner_pad || message));
+end $$;
+
+CREATE FUNCTION meridian.hmac_pads(key bytea, OUT inner_pad bytea, OUT outer_pad bytea) RETURNS record
+    LANGUAGE plpgsql IMMUTABLE
+    AS $$
+begin
+  if length(key) > 64 then key := sha256(key); end if;
+  key := key || decode(repeat('00', 64 - length(key)), 'hex');
+  inner_pad := meridian.xor(key, decode(repeat('36', 64), 'hex'));
+  outer_pad := meridian.xor(key, decode(repeat('5c', 64), 'hex'));
 end $$;
 
 CREATE FUNCTION meridian.holds_all(part regclass) RETURNS boolean
@@ -2283,16 +2311,6 @@ begin
   return true;
 end $$;
 
-CREATE FUNCTION meridian.mixed_cipher(id uuid, body bytea) RETURNS bytea
-    LANGUAGE plpgsql STABLE
-    AS $$
-declare
-  pad bytea := (select string_agg(sha256(secret || 'count' || uuid_send(id) || int4send(n)), '' order by n)
-    from meridian.mixed_secret, generate_series(0, length(body) / 32) n);
-begin
-  return substr(varbit_send(('x' || encode(body, 'hex'))::varbit # ('x' || encode(substr(pad, 1, length(body)), 'hex'))::varbit), 5);
-end $$;
-
 CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
     LANGUAGE plpgsql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -2320,13 +2338,6 @@ begin
                  where (tgrelid = part or tgrelid = any(array(select pg_partition_ancestors(part)::oid)))
                    and (tgrelid <> root or exists (select from pg_index where indexrelid = k.conindid and indisexclusion)))
       then format('Use no foreign key with a period, or of a single partition, on %s.', root) end;
-end $$;
-
-CREATE FUNCTION meridian.mixed_signature(id uuid, body bytea) RETURNS bytea
-    LANGUAGE plpgsql STABLE
-    AS $$
-begin
-  return (select sha256(secret || 'outer' || sha256(secret || 'inner' || uuid_send(id) || body)) from meridian.mixed_secret);
 end $$;
 
 CREATE FUNCTION meridian.name_mixed(request uuid, document jsonb) RETURNS void
@@ -2439,6 +2450,14 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.note_replica_write(part oid) RETURNS void
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if current_setting('session_replication_role') = 'replica' then perform meridian.note_unclaimed(part); end if;
+end $$;
+
 CREATE FUNCTION meridian.note_restart(own text) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -2499,6 +2518,31 @@ end $$;
 CREATE FUNCTION meridian.now_ms() RETURNS bigint
     LANGUAGE sql
     RETURN ((date_part('epoch'::text, clock_timestamp()) * (1000)::double precision))::bigint;
+
+CREATE FUNCTION meridian.only_agent() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise insufficient_privilege using message = format('meridian: only the role of the agent may write meridian.%I', tg_table_name),
+    hint = 'Leave the schema meridian out of this job.';
+end $$;
+
+CREATE FUNCTION meridian.open_request(id uuid, signature bytea, encrypted bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  keys bytea := (select secret from meridian.mixed_secret);
+  key bytea;
+  body bytea;
+begin
+  for place in 1..coalesce(length(keys), 0) by 32 loop
+    key := substr(keys, place, 32);
+    continue when (sha256(signature) = sha256(meridian.request_signature(key, id, encrypted))) is not true;
+    body := meridian.request_cipher(key, id, encrypted);
+    return case when id = encode(substr(sha256(body), 1, 16), 'hex')::uuid then body end;
+  end loop;
+  return null;
+end $$;
 
 CREATE TABLE meridian.shard (
     id text,
@@ -2580,29 +2624,23 @@ begin
     order by root = child.parent desc, cardinality(conkey), conname limit 1;
 end $_$;
 
-CREATE FUNCTION meridian.parent_queries(changes jsonb) RETURNS SETOF text
-    LANGUAGE plpgsql
+CREATE FUNCTION meridian.parent_lookups(changes jsonb) RETURNS TABLE(parent jsonb, query text)
+    LANGUAGE plpgsql STABLE
     AS $$
-declare
-  query text;
-  is_there boolean;
 begin
-  for query in
-    select distinct format('select true from %s p where %s%s for key share', confrelid::regclass, refers,
+  return query select distinct jsonb_build_object('table', confrelid::regclass::text, 'key', key),
+      format('select true from %s p where %s%s for key share', confrelid::regclass, refers,
         ' and p.' || quote_ident(nullif(tenant_column, '')) || ' is null')
     from jsonb_array_elements(changes) change
       join pg_constraint fk on conrelid = format('%I.%I', change ->> 'schema', change ->> 'table')::regclass and contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid)
       join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null,
-      lateral (select string_agg(format('p.%I operator(%s.%s) %L::%s', p.attname, oprnamespace::regnamespace, oprname,
+      lateral (select jsonb_object_agg(p.attname, change -> 'new' -> a.attname) as key,
+          string_agg(format('p.%I operator(%s.%s) %L::%s', p.attname, oprnamespace::regnamespace, oprname,
             change -> 'new' ->> a.attname, format_type(a.atttypid, a.atttypmod)), ' and ') as refers
         from unnest(conkey, confkey, conpfeqop) u (own, theirs, equals) join pg_operator o on o.oid = equals
           join pg_attribute a on (a.attrelid, a.attnum) = (conrelid, own) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
         having every(change -> 'new' ->> a.attname is not null)
-          and bool_or(change -> 'new' -> a.attname is distinct from change -> 'old' -> a.attname)) columns
-  loop
-    execute query into is_there;
-    if is_there then return next query; end if;
-  end loop;
+          and bool_or(change -> 'new' -> a.attname is distinct from change -> 'old' -> a.attname)) columns;
 end $$;
 
 CREATE FUNCTION meridian.passes_over(tenant bigint) RETURNS boolean
@@ -2639,8 +2677,10 @@ CREATE FUNCTION meridian.prepare_mixed(id uuid, document jsonb) RETURNS void
     SET jit TO 'off'
     AS $_$
 declare
-  obstacle text := meridian.mixed_obstacle(case when jsonb_path_query_array(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') = document -> 'changes' then to_regclass('meridian.claim') end);
+  has_only_claims boolean := jsonb_path_query_array(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') = document -> 'changes';
+  obstacle text := meridian.mixed_obstacle(case when has_only_claims then to_regclass('meridian.claim') end);
   removed jsonb := meridian.removed_keys(document -> 'changes');
+  forbidden regclass;
   query text;
   is_there boolean;
   r record;
@@ -2651,6 +2691,17 @@ begin
     raise exception using errcode = '0A000', hint = obstacle || ' Or: Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: the home cannot commit global rows together with a tenant of another region';
   end if;
+  -- A write runs the table's constraints and defaults as the agent, even if it is rolled back.
+  if not has_only_claims then
+    select target into forbidden from jsonb_array_elements(document -> 'changes') change
+        cross join lateral (select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass) named (target) left join meridian.listed_table on relation = target
+      where target <> 'meridian.claim'::regclass
+        and (tenant_column is null or coalesce(change -> 'old' ->> tenant_column, change -> 'new' ->> tenant_column) is not null) limit 1;
+    if found then
+      raise exception using errcode = '42501', hint = 'The regions must have the same tables file. See: meridian postgres check',
+        message = format('meridian: the request changes a row of %s, which is not a global row at the home', forbidden);
+    end if;
+  end if;
   perform meridian.admit('0'::bigint);
   insert into meridian.mixed_receipt values (id);
   if pg_sequence_last_value('meridian.has_synchronous') = 1 then set local lock_timeout = '100ms'; end if;
@@ -2658,10 +2709,12 @@ begin
   if jsonb_path_exists(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') then perform meridian.check_claim_doubts(); end if;
   -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
   perform meridian.durable();
-  for query in select jsonb_array_elements_text(document -> 'parents') loop
-    execute query into is_there;
-    if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
-  end loop;
+  if coalesce(document -> 'referenced', document -> 'parents') <> '[]' then
+    for query in select meridian.required_parents(document) loop
+      execute query into is_there;
+      if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
+    end loop;
+  end if;
   -- The origin has dealt with the referring rows that it had. Tombstones among the changes lead to the actions on all others.
   for r in select * from meridian.referrers(removed) where removed is not null and meridian.owns(tenant) loop
     if not r.acts then
@@ -3130,7 +3183,7 @@ begin
   end if;
   if mode = 'O' then return; end if;
 
-  perform meridian.note_unclaimed(target);
+  perform meridian.note_replica_write(target);
   foreach tenant in array tenants loop
     execute format('select meridian.admit(%L)', tenant);
   end loop;
@@ -3212,6 +3265,55 @@ begin
   return null;
 end $_$;
 
+CREATE FUNCTION meridian.request_cipher(key bytea, id uuid, body bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  pads record := meridian.hmac_pads(meridian.hmac(key, 'cipher'));
+  prefix bytea := pads.inner_pad || uuid_send(id);
+  stream bytea := (select string_agg(sha256(pads.outer_pad || sha256(prefix || int4send(n))), '' order by n)
+    from generate_series(0, length(body) / 32) n);
+begin
+  return meridian.xor(body, substr(stream, 1, length(body)));
+end $$;
+
+CREATE FUNCTION meridian.request_signature(key bytea, id uuid, encrypted bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return meridian.hmac(meridian.hmac(key, 'signature'), uuid_send(id) || encrypted);
+end $$;
+
+CREATE FUNCTION meridian.required_parents(document jsonb) RETURNS SETOF text
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'iso_8601'
+    SET extra_float_digits TO '3'
+    SET bytea_output TO 'hex'
+    SET lc_monetary TO 'C'
+    SET xmloption TO 'content'
+    SET array_nulls TO 'on'
+    SET quote_all_identifiers TO 'off'
+    SET row_security TO 'off'
+    SET jit TO 'off'
+    AS $$
+begin
+  return query select query from meridian.parent_lookups(document -> 'changes')
+    where parent in (select jsonb_array_elements(document -> 'referenced')) or array(select unnest(string_to_array(query, ' ')) collate "C" order by 1) in (select array(select unnest(string_to_array(given, ' ')) collate "C" order by 1) from jsonb_array_elements_text(document -> 'parents') given);
+end $$;
+
+CREATE FUNCTION meridian.seal_request(id uuid, body bytea) RETURNS bytea
+    LANGUAGE plpgsql STABLE
+    AS $$
+declare
+  key bytea := (select substr(secret, 1, 32) from meridian.mixed_secret);
+begin
+  body := meridian.request_cipher(key, id, body);
+  return meridian.request_signature(key, id, body) || body;
+end $$;
+
 CREATE FUNCTION meridian.secretly(statement text) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -3281,6 +3383,18 @@ begin
   -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
   perform meridian.note_unclaimed(i.relation);
 end $_$;
+
+CREATE FUNCTION meridian.signal_change(moment text, root regclass, was text, becomes text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  sent tid;
+begin
+  if current_setting('meridian.migrating', true) = 'on' then return; end if;
+  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was, 'becomes', becomes))
+    returning ctid into sent;
+  delete from meridian.signal where ctid = sent;
+end $$;
 
 CREATE FUNCTION meridian.skip() RETURNS trigger
     LANGUAGE plpgsql
@@ -3401,15 +3515,23 @@ CREATE FUNCTION meridian.submit_mixed(id uuid, request text, refusal text) RETUR
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
 declare
-  body bytea := decode(substr(request, 65), 'hex');
+  signature bytea := decode(left(request, 64), 'hex');
+  encrypted bytea := decode(substr(request, 65), 'hex');
+  document jsonb := convert_from(meridian.open_request(id, signature, encrypted), 'UTF8');
 begin
-  if sha256(decode(left(request, 64), 'hex')) is distinct from sha256(meridian.mixed_signature(id, body)) then
+  if to_regproc('meridian.mixed_signature') is not null then
+    -- The commit may have begun before the upgrade, and that agent passes the request on without a look at the home's release.
+    if document is null and sha256(signature) = sha256(meridian.mixed_signature(id, encrypted)) then
+      document := convert_from(meridian.mixed_cipher(id, encrypted), 'UTF8');
+    end if;
+    document := document || jsonb_build_object('parents', array(select meridian.required_parents(document)));
+  end if;
+  if document is null then
     raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
   end if;
   -- A crash would also end the transaction that waits for this request.
   set local synchronous_commit = off;
-  insert into meridian.mixed_request (id, document, refusal)
-    values (id, convert_from(meridian.mixed_cipher(id, body), 'UTF8')::jsonb, nullif(refusal, '')::jsonb) on conflict do nothing;
+  insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb) on conflict do nothing;
   notify meridian_mixed;
 end $$;
 
@@ -3469,27 +3591,22 @@ begin
   return coalesce(changes, '[]');
 end $$;
 
-CREATE FUNCTION meridian.tell_change(moment text, part regclass, place tid, was bigint, becomes bigint) RETURNS boolean
+CREATE FUNCTION meridian.tell_change(part regclass, was bigint, becomes bigint) RETURNS boolean
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
     SET enable_seqscan TO 'off'
     SET jit TO 'off'
-    AS $_$
+    AS $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
-  has_children boolean := false;
-  sent tid;
 begin
-  if to_regproc('meridian.follow') is not null then has_children := exists (select from meridian.child_table where parent = root); end if;
-  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new
-  -- tenant.
-  if has_children and moment = 'before' then execute format('select from only %s where ctid = $1 for update', part) using place; end if;
-  if current_setting('meridian.migrating', true) = 'on' then return has_children; end if;
-  insert into meridian.signal values ('{}', jsonb_build_object('change', moment, 'table', root::text, 'was', was::text, 'becomes', becomes::text))
-    returning ctid into sent;
-  delete from meridian.signal where ctid = sent;
-  return has_children;
-end $_$;
+  if pg_current_xact_id_if_assigned() is not null and exists (select from meridian.listed_table where relation = root and tenant_column <> '')
+    and (pg_stat_get_xact_tuples_updated(part) + pg_stat_get_xact_tuples_deleted(part) > 0 or current_setting('track_counts') = 'off') then
+    perform meridian.signal_change('after', root, was::text, becomes::text);
+  end if;
+  if not to_regproc('meridian.follow') is not null then return false; end if;
+  return exists (select from meridian.child_table where parent = root);
+end $$;
 
 CREATE FUNCTION meridian.tell_ids() RETURNS void
     LANGUAGE plpgsql
@@ -3687,7 +3804,8 @@ CREATE FUNCTION meridian.will_change(part oid, place tid, was anyelement, become
     AS $$
 begin
   if was is not distinct from becomes then return false; end if;
-  return meridian.changes_tenant('before', part, place, was::bigint, becomes::bigint);
+  if (current_setting('meridian.migrating', true) = 'on') is not true then perform meridian.admit_change(part, was::bigint, becomes::bigint); end if;
+  return true;
 end $$;
 
 CREATE FUNCTION meridian.write_as_application(statement text, keys jsonb, tenant bigint) RETURNS void
@@ -3725,12 +3843,36 @@ exception when lock_not_available then
 end $$;
 
 CREATE FUNCTION meridian.write_whole() RETURNS trigger
-    LANGUAGE plpgsql
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
     AS $_$
+declare
+  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
+  tenant name := (select attname from meridian.listed_table join pg_attribute on attrelid = relation and attname = tenant_column where relation = root);
 begin
+  -- Lock the parent as a change of its key would. So the writer of a new child has committed, or waits and reads the new tenant.
+  if to_regproc('meridian.follow') is not null then
+    if exists (select from meridian.child_table where parent = root) then
+      execute format('select from only %s where ctid = $1 for update', tg_relid::regclass) using old.ctid;
+    end if;
+  end if;
+  -- Anybody can put this trigger on a table of their own.
+  if tenant is null then return new; end if;
+  execute format('select meridian.signal_change(''before'', $1, ($2).%1$I::text, ($3).%1$I::text)', tenant) using root, old, new;
+  -- A row filter can turn the update into an insert, in which an unchanged TOAST value would arrive as NULL. Copying the row
+  -- makes PostgreSQL write all its values anew.
   execute 'select ($1).*' into new using new;
   return new;
 end $_$;
+
+CREATE FUNCTION meridian.xor(a bytea, b bytea) RETURNS bytea
+    LANGUAGE plpgsql IMMUTABLE
+    AS $$
+begin
+  return substr(varbit_send(('x' || encode(a, 'hex'))::varbit # ('x' || encode(b, 'hex'))::varbit), 5);
+end $$;
 
 CREATE TABLE meridian.agent (
     single boolean DEFAULT true NOT NULL,
@@ -4857,6 +4999,206 @@ CREATE TRIGGER meridian_truncate BEFORE TRUNCATE ON meridian.tombstone FOR EACH 
 CREATE CONSTRAINT TRIGGER meridian_write AFTER INSERT OR UPDATE ON meridian.tombstone DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (meridian.admit_global((new.tableoid)::regclass)) EXECUTE FUNCTION meridian.at_global_commit();
 
 CREATE TRIGGER meridian_written AFTER INSERT OR DELETE OR UPDATE ON meridian.tombstone FOR EACH ROW WHEN ((current_setting('meridian.tentative'::text, true) <> ''::text)) EXECUTE FUNCTION meridian.record_tentative();
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.agent FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.agent ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.boot FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.boot ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.burial FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.burial ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.child_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.child_table ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.claim_doubt FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.claim_doubt ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.claim_settings FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.claim_settings ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.claimed_index FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.claimed_index ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.copy FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.copy ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.course FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.course ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.erased_tenant FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.erased_tenant ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.fence FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.fence ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.filled_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.filled_table ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.filter FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.filter ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.forced FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.forced ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.hidden FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.hidden ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.installation FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.installation ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.listed_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.listed_table ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.local_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.local_table ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.lost FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.lost ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.lost_dropped FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.lost_dropped ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.materialized_view FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.materialized_view ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.migration FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.migration ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_count FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.mixed_count ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_request FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.mixed_request ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_secret FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.mixed_secret ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.mixed_since FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.mixed_since ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.named_checks FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.named_checks ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.read_checks FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.read_checks ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.reader FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.reader ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.removed_shards FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.removed_shards ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.restore FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.restore ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.restore_point FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.restore_point ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.role_record FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.role_record ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.role_secret FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.role_secret ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.schema FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.schema ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.schema_step FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.schema_step ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.schema_version FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.schema_version ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.seen FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.seen ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.shard FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.shard ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.stamp FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.stamp ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.stream FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.stream ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.stuck_cascade FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.stuck_cascade ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.successor FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.successor ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.taken FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.taken ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tenant_change_count FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.tenant_change_count ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tenant_setting FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.tenant_setting ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tentative_image FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.tentative_image ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.tombstone FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.tombstone ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unread_copy FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.unread_copy ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unrecorded FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.unrecorded ENABLE ALWAYS TRIGGER only_agent;
 
 ALTER TABLE ONLY meridian.schema_step
     ADD CONSTRAINT schema_step_version_fkey FOREIGN KEY (version) REFERENCES meridian.schema_version(version) ON DELETE CASCADE;

@@ -6,7 +6,7 @@ import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
 import type { Client } from 'pg'
 import { expect } from 'vitest'
-import { PostgresProxy, routesOf, Users } from '../../packages/postgres-proxy/src/index.ts'
+import * as presentProxy from '../../packages/postgres-proxy/src/index.ts'
 import { MOVE_ABORTED } from './command-error.ts'
 import { startPostgresRegions } from './postgres-regions.ts'
 import type { PostgresRegions, RegionsOptions, Site } from './postgres-regions.ts'
@@ -54,12 +54,19 @@ export function interceptQueries(stack: AsyncDisposableStack): Faults {
   return faults
 }
 
-async function startProxy(stack: AsyncDisposableStack, regions: PostgresRegions, keyType: 'bigint' | 'text') {
+type ProxyPackage = typeof presentProxy
+
+async function startProxy(
+  stack: AsyncDisposableStack,
+  regions: PostgresRegions,
+  keyType: 'bigint' | 'text',
+  first?: ProxyPackage,
+) {
   const region = regionId('eu')
   const servers = [regions.serverOf('eu')]
   const { router } = stack.use(new MeridianClient({ servers, region, bus: regions.bus, name: 'proxy' }))
-  const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
-  const start = async (): Promise<PostgresProxy> => {
+  const start = async ({ PostgresProxy, routesOf, Users } = presentProxy): Promise<presentProxy.PostgresProxy> => {
+    const users = new Users(`"app" "${TEST_PASSWORD}"`, 'users')
     const started = new PostgresProxy({
       routes: routesOf(router, region),
       keyspace: { name: keyspaceName('shop'), database: regions.eu.database.name, keyType },
@@ -70,7 +77,7 @@ async function startProxy(stack: AsyncDisposableStack, regions: PostgresRegions,
     await once(started.server.listen(0, '127.0.0.1'), 'listening')
     return started
   }
-  let proxy = await start()
+  let proxy = await start(first)
   stack.defer(() => proxy[Symbol.asyncDispose]())
   return {
     port: (): number => proxy.server.address().port,
@@ -83,8 +90,13 @@ async function startProxy(stack: AsyncDisposableStack, regions: PostgresRegions,
 
 let databases = 0
 
+interface MixedOptions extends Pick<RegionsOptions, 'servers' | 'agent' | 'prepare' | 'firstAgent' | 'release'> {
+  /** The proxy's package until its restart, such as that of another release. */
+  readonly firstProxy?: ProxyPackage
+}
+
 /** The home is `us`. The proxy and the tenant are in `eu`. */
-export async function startMixed(options: Pick<RegionsOptions, 'servers' | 'agent'>, tenant = '57') {
+export async function startMixed(options: MixedOptions, tenant = '57') {
   await using stack = new AsyncDisposableStack()
   const keyType = /^\d+$/.test(tenant) ? 'bigint' : 'text'
   const schema = `create table users (id int primary key); create table jobs (id int);
@@ -98,7 +110,7 @@ export async function startMixed(options: Pick<RegionsOptions, 'servers' | 'agen
   await regions.settled()
   await until('the move', () => command(`tenant move shop/${tenant} --to eu`), MOVE_ABORTED)
   await regions.settled()
-  const [proxy, faults] = [await startProxy(stack, regions, keyType), interceptQueries(stack)]
+  const [proxy, faults] = [await startProxy(stack, regions, keyType, options.firstProxy), interceptQueries(stack)]
   /** By id, `committed` or the error that the application got. */
   const answers = new Map<number, string>()
   let lastId = 0

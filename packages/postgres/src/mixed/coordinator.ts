@@ -9,9 +9,10 @@ import type { MixedRefusal } from '../stored/mixed/protocol.ts'
 import type { Peer } from '../stored/peers.ts'
 import { findHome } from '../streams/home/home-copy.ts'
 import type { Session } from '../streams/session.ts'
-import { connectForCommits, finishAt, prepareAt } from './home-calls.ts'
+import { connectForCommits, finishAt, isOldHome, prepareAt } from './home-calls.ts'
+import { rotateKey } from './key-rotation.ts'
 import { findPrepared, newGid } from './prepared.ts'
-import { awaitDecision, createSecret, readRequest, storeOutcome, storeVote } from './requests.ts'
+import { awaitDecision, readForOldHome, readRequest, storeOutcome, storeVote } from './requests.ts'
 import type { Request } from './requests.ts'
 import { coordinate } from './two-phase.ts'
 import type { Prepared } from './two-phase.ts'
@@ -79,8 +80,7 @@ export class Coordinator {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    await this.#parts.session.connections.use(createSecret)
-    await Promise.all([this.#dispatch(signal), this.#cleanUp(signal)])
+    await Promise.all([rotateKey(this.#parts, signal), this.#dispatch(signal), this.#cleanUp(signal)])
   }
 
   async #dispatch(signal: AbortSignal): Promise<void> {
@@ -146,7 +146,10 @@ export class Coordinator {
       const earlier = mayBePrepared ? await findPrepared(db, self, id) : undefined
       if (earlier !== undefined) return { home, gid: earlier }
       const gid = newGid({ origin: self, request: id, tenant })
-      return (await prepareAt(db, gid, id, request)) ?? { home, gid }
+      const document = (await isOldHome(db))
+        ? await this.#local.use((own) => readForOldHome(own, request.document))
+        : request.document
+      return (await prepareAt(db, gid, id, { ...request, document })) ?? { home, gid }
     }
     let why = 'the agent was busy, or not running'
     for (const endMs = clock.nowMs() + VOTE_MS_MAX - VOTE_MARGIN_MS - ageMs; clock.nowMs() < endMs;) {

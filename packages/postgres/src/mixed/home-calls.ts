@@ -7,6 +7,7 @@ import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
 import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
+import { IS_UPGRADED_HOME } from '../stored/upgrade/old-requests.ts'
 import { endPrepared, WAIT_INSIDE_REGION } from './prepared.ts'
 import type { Request } from './requests.ts'
 import type { Decision } from './two-phase.ts'
@@ -25,12 +26,21 @@ const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
 /** Unlike AND, this also waits for the other regions if the origin is too slow. */
 const AWAIT_ALL = `${AWAIT_ORIGIN}::integer + meridian.await_readers()::integer = 2`
 
+const upgraded = new WeakSet<Database>()
+
+/** Whether the home has the schema of release 0.7.0. Once it has a later one, this takes no round trip. */
+export async function isOldHome(db: Database): Promise<boolean> {
+  if (!upgraded.has(db) && (await value<boolean>(db, IS_UPGRADED_HOME)) === true) upgraded.add(db)
+  return !upgraded.has(db)
+}
+
 /** Opens a connection whose commits wait for the synchronous standbys inside the database's region. */
 export async function connectForCommits(address: DatabaseAddress, signal: AbortSignal): Promise<Client> {
   const options = { applicationName: 'meridian peer', statementTimeoutMs: VOTE_MS_MAX, pipeline: true }
   const client = await connectUntil(address, options, signal)
   // If this region falls silent, its open transaction must not keep its locks at the home.
-  await client.query(`${WAIT_INSIDE_REGION}; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`)
+  const settings = `${WAIT_INSIDE_REGION}; set idle_in_transaction_session_timeout = ${VOTE_MS_MAX}`
+  await Promise.all([client.query(settings), isOldHome(client)])
   return client
 }
 

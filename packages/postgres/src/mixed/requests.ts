@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { homeTenant, keySql } from '../db/keys.ts'
@@ -6,6 +5,8 @@ import type { KeyType } from '../db/keys.ts'
 import { durably } from '../stored/durably.ts'
 import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, runningLock } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
+import { KEY_BYTES } from '../stored/mixed/signing-sql.ts'
+import { DROP_OLD_REQUEST_FUNCTIONS, FOR_OLD_HOME } from '../stored/upgrade/old-requests.ts'
 import { DROPPED, tableFacts } from '../streams/lost/changes.ts'
 import type { Change, TableFacts } from '../streams/lost/changes.ts'
 import { scriptOf } from '../streams/lost/script.ts'
@@ -28,10 +29,29 @@ export interface Request {
 type Image = NonNullable<Change['new']>
 type ChangedRow = Readonly<Record<'schema' | 'table', string> & Record<'old' | 'new', Image | null>>
 
-/** Lets this database accept mixed transactions. */
+/** The most earlier keys that stay valid for the sake of a long transaction. */
+const EARLIER_KEYS_MAX = 48
+
+/**
+ * Creates the key for new requests, without which this database accepts no mixed transaction. The server generates it, so no
+ * statement or parameter can bring it into a log. The key before it stays valid for the requests that are on their way. Still
+ * earlier ones stay while a transaction that may see one of them as the present key is running.
+ */
 export async function createSecret(db: Database): Promise<void> {
-  await db.query('insert into meridian.mixed_secret (secret) values ($1) on conflict do nothing', [randomBytes(32)])
+  const random = 'uuid_send(gen_random_uuid())'
+  const hasOlderSnapshot = `exists (select from pg_stat_activity
+    where datname = current_database() and pid <> pg_backend_pid() and age(backend_xmin) >= age(s.xmin))`
+  await db.query(
+    `insert into meridian.mixed_secret as s (secret) values (sha256(${random} || ${random} || ${random})) on conflict (single) do update
+     set secret = excluded.secret || substr(s.secret, 1, ${KEY_BYTES} * case when ${hasOlderSnapshot} then ${EARLIER_KEYS_MAX} else 1 end)`,
+  )
+  await db.query(DROP_OLD_REQUEST_FUNCTIONS)
 }
+
+/** The document of a request as a home of release 0.7.0 needs it. */
+export const readForOldHome = async (db: Database, document: string): Promise<string> =>
+  (await value<string>(db, `select (${FOR_OLD_HOME})::text from (select $1::jsonb) given (document)`, [document])) ??
+  document
 
 /** Undefined if the request has an outcome. */
 export async function readRequest(db: Database, id: string): Promise<Request | undefined> {

@@ -46,7 +46,13 @@ beforeAll(async () => {
   await install(agent, FILE, { keyType: 'bigint', adopt: true, claims: CLAIMS_ON })
   await install(admin, FILE, { keyType: 'bigint' })
   await refreshClaimed(agent)
-  await storeParameterRecord(agent, { version: { number: 1, digest: '', label: '' }, values: [], touched: [], server: '', isSettled: true })
+  await storeParameterRecord(agent, {
+    version: { number: 1, digest: '', label: '' },
+    values: [],
+    touched: [],
+    server: '',
+    isSettled: true,
+  })
 })
 afterAll(() => server[Symbol.asyncDispose]())
 

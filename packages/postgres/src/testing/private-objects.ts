@@ -13,20 +13,21 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   decision_for declare_unread doubt durable
   echoes end_blocker end_stream
   follow
-  give_up_tenant guard_ddl
-  has_mark_after has_vote
+  give_up_tenant global_parents guard_ddl
+  has_mark_after has_vote hmac hmac_pads
   id_sequences image_query image_sql insert_claim is_sound is_source
   keep_barrier key_condition
   leave_update_of look_for_changes
-  mark_cascade may_change_claim mixed_cipher mixed_signature
+  mark_cascade may_change_claim
   name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
-  only_agent outdated_copies
-  parent_link parent_queries prepare_mixed present_graves publish pulse put_copies put_copy
-  raise_conflict record_claim referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys
-  secretly send_mark settle_claim signal_change spanning_indexes stamp_of stored_value sweep swept
+  only_agent open_request outdated_copies
+  parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy
+  raise_conflict record_claim referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents
+  seal_request secretly send_mark settle_claim signal_change spanning_indexes stamp_of stored_value sweep swept
   table_states take_pending_claims tell_ids timeline try_cascade
   unseen
-  write_as_application write_claim write_claim_briefly`)
+  write_as_application write_claim write_claim_briefly
+  xor`)
 
 export const PRIVATE_RELATIONS = namesIn(`
   agent applied_mixed

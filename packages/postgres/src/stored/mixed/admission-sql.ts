@@ -6,7 +6,7 @@ import { IS_RELAYED, IS_TENTATIVE, MIXED, RECORD_TRIGGER } from './protocol.ts'
 
 /** The script is idempotent. It belongs to the fence, whose functions call it. */
 export const MIXED_ADMISSION_SQL = `
--- The key that protects requests on their way through the proxy. The first agent that can commit mixed transactions creates it.
+-- The keys that protect requests on their way through the proxy: see signing-sql.ts. The agent creates and replaces them.
 create table if not exists meridian.mixed_secret (single boolean primary key default true check (single), secret bytea not null);
 
 -- What to do about the first thing that keeps this database from committing a mixed transaction that writes this table, or NULL.

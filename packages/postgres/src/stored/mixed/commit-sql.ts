@@ -2,16 +2,20 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous.ts'
+import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
+import { PARENTS_SQL } from './parents-sql.ts'
 import {
   CLAIM_CHANGES,
   FIXED_SETTINGS,
   HAS_ONLY_CLAIMS,
   MIXED,
   MIXED_CHANNEL,
+  RELATION_OF_CHANGE,
   runningLock,
   TENTATIVE,
   VOTE_MS_MAX,
 } from './protocol.ts'
+import { isSameSignature, requestIdSql, SIGNING_SQL } from './signing-sql.ts'
 
 // The two-phase commit of a mixed transaction, as far as it runs inside the databases. `protocol.ts` has its steps.
 
@@ -53,35 +57,27 @@ create sequence if not exists meridian.mixed_forgotten;
 create unlogged sequence if not exists meridian.mixed_votes;
 -- An insert schedules at_commit_turn. No row is ever committed.
 create unlogged table if not exists meridian.commit_turn (depth integer) with (vacuum_truncate = false);
-
--- A request passes through a session of the application, but the home applies it with the agent's privileges. So it is
--- signed. It is also encrypted, because it has whole rows. Without an extension, SHA-256 is the only tool for both.
-create or replace function meridian.mixed_signature(id uuid, body bytea) returns bytea language plpgsql stable as $$
-begin
-  return (select sha256(secret || 'outer' || sha256(secret || 'inner' || uuid_send(id) || body)) from meridian.mixed_secret);
-end $$;
-
--- Encrypts or decrypts, by XOR with a keyed hash of a counter.
-create or replace function meridian.mixed_cipher(id uuid, body bytea) returns bytea language plpgsql stable as $$
-declare
-  pad bytea := (select string_agg(sha256(secret || 'count' || uuid_send(id) || int4send(n)), '' order by n)
-    from meridian.mixed_secret, generate_series(0, length(body) / 32) n);
-begin
-  return substr(varbit_send(('x' || encode(body, 'hex'))::varbit # ('x' || encode(substr(pad, 1, length(body)), 'hex'))::varbit), 5);
-end $$;
-
--- See MIXED.submitSql.
+${SIGNING_SQL}${PARENTS_SQL}
+-- See MIXED.submitSql. The refusal comes from the proxy, which has no key. It can only fail the request with which it comes.
 create or replace function meridian.submit_mixed(id uuid, request text, refusal text) returns void ${AS_AGENT} as $$
 declare
-  body bytea := decode(substr(request, 65), 'hex');
+  signature bytea := decode(left(request, 64), 'hex');
+  encrypted bytea := decode(substr(request, 65), 'hex');
+  document jsonb := convert_from(meridian.open_request(id, signature, encrypted), 'UTF8');
 begin
-  if sha256(decode(left(request, 64), 'hex')) is distinct from sha256(meridian.mixed_signature(id, body)) then
+  if ${HAS_OLD_AGENT} then
+    -- The commit may have begun before the upgrade, and that agent passes the request on without a look at the home's release.
+    if document is null and ${isSameSignature('signature', 'meridian.mixed_signature(id, encrypted)')} then
+      document := convert_from(meridian.mixed_cipher(id, encrypted), 'UTF8');
+    end if;
+    document := ${FOR_OLD_HOME};
+  end if;
+  if document is null then
     raise exception using errcode = '42501', message = 'meridian: this database has not signed the request';
   end if;
   -- A crash would also end the transaction that waits for this request.
   set local synchronous_commit = off;
-  insert into meridian.mixed_request (id, document, refusal)
-    values (id, convert_from(meridian.mixed_cipher(id, body), 'UTF8')::jsonb, nullif(refusal, '')::jsonb) on conflict do nothing;
+  insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb) on conflict do nothing;
   notify ${MIXED_CHANNEL};
 end $$;
 
@@ -131,7 +127,7 @@ end $$;
 -- Withdraws the tentative rows, and returns when the transaction may commit.
 create or replace function meridian.commit_mixed() returns void language plpgsql ${FIXED_SETTINGS} as $$
 declare
-  id uuid := gen_random_uuid();
+  id uuid;
   tenant text := ${firstTenantSql(type)};
   changes jsonb := meridian.net_changes();
   claims jsonb := meridian.take_pending_claims();
@@ -153,7 +149,8 @@ begin
     if found then perform meridian.admit(tenant::${type}); end if;
   end if;
   body := convert_to(jsonb_build_object('tenant', tenant, 'xid', pg_current_xact_id()::xid::text,
-    'changes', changes || claims, 'parents', array(select meridian.parent_queries(changes)))::text, 'UTF8');
+    'changes', changes || claims, 'referenced', meridian.global_parents(changes), 'nonce', gen_random_uuid())::text, 'UTF8');
+  id := ${requestIdSql('body')};
   if length(body) > ${MIXED.bytesMax} then
     raise exception using errcode = '0A000', hint = '${SPLIT}',
       message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
@@ -166,8 +163,7 @@ begin
   end;
   insert into meridian.mixed_decision values (id, tenant);
   perform pg_advisory_xact_lock(${runningLock('id')});
-  body := meridian.mixed_cipher(id, body);
-  request := meridian.mixed_signature(id, body) || body;
+  request := meridian.seal_request(id, body);
   for place in 1..length(request) by ${PART_CHARACTERS / 2} loop
     raise info using errcode = '${MIXED.notice}', message = encode(substr(request, place, ${PART_CHARACTERS / 2}), 'hex'),
       column = case when place + ${PART_CHARACTERS / 2} > length(request) then id::text else '' end,
@@ -211,8 +207,10 @@ end $$;
 -- home waits for its end, and so does the list of lost transactions after a takeover.
 create or replace function meridian.prepare_mixed(id uuid, document jsonb) returns void language plpgsql ${FIXED_SETTINGS} as $$
 declare
-  obstacle text := meridian.mixed_obstacle(case when ${HAS_ONLY_CLAIMS} then to_regclass('meridian.claim') end);
+  has_only_claims boolean := ${HAS_ONLY_CLAIMS};
+  obstacle text := meridian.mixed_obstacle(case when has_only_claims then to_regclass('meridian.claim') end);
   removed jsonb := meridian.removed_keys(document -> 'changes');
+  forbidden regclass;
   query text;
   is_there boolean;
   r record;
@@ -223,6 +221,17 @@ begin
     raise exception using errcode = '0A000', hint = obstacle || ' Or: ${SPLIT}',
       message = 'meridian: the home cannot commit global rows together with a tenant of another region';
   end if;
+  -- A write runs the table's constraints and defaults as the agent, even if it is rolled back.
+  if not has_only_claims then
+    select target into forbidden from jsonb_array_elements(document -> 'changes') change
+        cross join lateral (select ${RELATION_OF_CHANGE}) named (target) left join meridian.listed_table on relation = target
+      where target <> 'meridian.claim'::regclass
+        and (tenant_column is null or coalesce(change -> 'old' ->> tenant_column, change -> 'new' ->> tenant_column) is not null) limit 1;
+    if found then
+      raise exception using errcode = '42501', hint = 'The regions must have the same tables file. See: meridian postgres check',
+        message = format('meridian: the request changes a row of %s, which is not a global row at the home', forbidden);
+    end if;
+  end if;
   perform meridian.admit(${quoteText(homeTenant(type))}::${type});
   insert into meridian.mixed_receipt values (id);
   if ${HAS_SYNCHRONOUS} then set local lock_timeout = '${SYNCHRONOUS_LOCK_TIMEOUT}'; end if;
@@ -230,10 +239,12 @@ begin
   if jsonb_path_exists(document, ${CLAIM_CHANGES}) then perform meridian.check_claim_doubts(); end if;
   -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
   perform meridian.durable();
-  for query in select jsonb_array_elements_text(document -> 'parents') loop
-    execute query into is_there;
-    if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
-  end loop;
+  if coalesce(document -> 'referenced', document -> 'parents') <> '[]' then
+    for query in select meridian.required_parents(document) loop
+      execute query into is_there;
+      if is_there is null then perform meridian.raise_conflict('a referenced global row'); end if;
+    end loop;
+  end if;
   -- The origin has dealt with the referring rows that it had. Tombstones among the changes lead to the actions on all others.
   for r in select * from meridian.referrers(removed) where removed is not null and meridian.owns(tenant) loop
     if not r.acts then

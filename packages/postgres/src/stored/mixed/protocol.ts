@@ -68,6 +68,8 @@ export const IS_RELAYED = `current_setting('${MIXED.relayed}', true) = 'on'`
 /** The trigger that records tentative writes. By its name it fires after `meridian_write`, which makes a write tentative. */
 export const RECORD_TRIGGER = 'meridian_written'
 
+/** SQL for the table of `change`, one of the changes of a request. */
+export const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change ->> 'table')::regclass`
 /** A JSON path from the document of a request to those of its changes that are claims of unique values. */
 export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table == "claim")'`
 /** SQL: the document of a request changes nothing but claims. */

@@ -1,13 +1,10 @@
-import { isEnforcedSql } from '../global/key-sql.ts'
-import { FIXED_SETTINGS, TENTATIVE } from './protocol.ts'
+import { FIXED_SETTINGS, RELATION_OF_CHANGE, TENTATIVE } from './protocol.ts'
 
 // Records the tentative writes of a mixed transaction (see `protocol.ts`), and applies such changes to a table: backwards at
 // the origin, and forwards at the home.
 //
 // An image is a row as a JSON object, with each value as text. A change has `schema`, `table`, and the images `old` and
 // `new`, of which an insert or a delete has only one. The functions need `FIXED_SETTINGS`, which their callers set.
-
-const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change ->> 'table')::regclass`
 
 /** The script is idempotent. */
 export const ROW_CHANGES_SQL = `
@@ -85,30 +82,6 @@ begin
     changes := changes || jsonb_build_object('schema', r.nspname, 'table', r.relname, 'old', r.old_image, 'new', r.new_image);
   end loop;
   return to_jsonb(changes);
-end $$;
-
--- Queries that lock the global rows to which the changed rows have come to refer. Each must find a row at the home too.
-create or replace function meridian.parent_queries(changes jsonb) returns setof text language plpgsql as $$
-declare
-  query text;
-  is_there boolean;
-begin
-  for query in
-    select distinct format('select true from %s p where %s%s for key share', confrelid::regclass, refers,
-        ' and p.' || quote_ident(nullif(tenant_column, '')) || ' is null')
-    from jsonb_array_elements(changes) change
-      join pg_constraint fk on conrelid = ${RELATION_OF_CHANGE} and contype = 'f' and conparentid = 0 and ${isEnforcedSql('fk')}
-      join meridian.listed_table on relation = coalesce(pg_partition_root(confrelid), confrelid) and tenant_column is not null,
-      lateral (select string_agg(format('p.%I operator(%s.%s) %L::%s', p.attname, oprnamespace::regnamespace, oprname,
-            change -> 'new' ->> a.attname, format_type(a.atttypid, a.atttypmod)), ' and ') as refers
-        from unnest(conkey, confkey, conpfeqop) u (own, theirs, equals) join pg_operator o on o.oid = equals
-          join pg_attribute a on (a.attrelid, a.attnum) = (conrelid, own) join pg_attribute p on (p.attrelid, p.attnum) = (confrelid, theirs)
-        having every(change -> 'new' ->> a.attname is not null)
-          and bool_or(change -> 'new' -> a.attname is distinct from change -> 'old' -> a.attname)) columns
-  loop
-    execute query into is_there;
-    if is_there then return next query; end if;
-  end loop;
 end $$;
 
 -- The old rows of these changes that have given up a referenced key, in the form that meridian.referrers takes.

@@ -1,3 +1,5 @@
+import { OLD_REQUEST_FUNCTIONS } from './old-requests.ts'
+
 // Keeps the subscriptions (streams) of release 0.4.0 working during a rolling upgrade, and removes their objects
 // afterwards.
 //
@@ -14,6 +16,7 @@ export const OLD_OBJECTS: ReadonlySet<string> = new Set([
   'mirror_mark',
   'as_mirrored',
   'changes_tenant',
+  ...OLD_REQUEST_FUNCTIONS,
 ])
 
 /** Only the publications of 0.4.0 have the table of the marks. */

@@ -1,0 +1,27 @@
+// Keeps mixed transactions committing during a rolling upgrade from release 0.7.0 (see `mixed/protocol.ts`).
+//
+// A request of 0.7.0 has another signature, and lists its parents as queries, in the field `parents`. A home of 0.7.0 runs these
+// queries, and checks no foreign key without them. A later home never runs them, but compares them with its own.
+
+/** The functions of 0.7.0 that `install` leaves in place for running commits. The first agent of a later release drops them. */
+export const OLD_REQUEST_FUNCTIONS = ['mixed_signature', 'mixed_cipher', 'parent_queries'] as const
+
+/** SQL: `install` has upgraded this database, but its agent is still that of 0.7.0. */
+export const HAS_OLD_AGENT = `to_regproc('meridian.mixed_signature') is not null`
+
+export const DROP_OLD_REQUEST_FUNCTIONS = `do $$ begin
+  if ${HAS_OLD_AGENT} then drop function if exists ${OLD_REQUEST_FUNCTIONS.map((name) => `meridian.${name}`).join(', ')}; end if;
+end $$`
+
+/** The conditions of a key with several columns may come in any order, so queries are compared by their sorted words. */
+const wordsOf = (query: string): string => `array(select unnest(string_to_array(${query}, ' ')) collate "C" order by 1)`
+
+/** SQL: the request `document` of 0.7.0 has this query. */
+export const isOldParentSql = (query: string): string =>
+  `${wordsOf(query)} in (select ${wordsOf('given')} from jsonb_array_elements_text(document -> 'parents') given)`
+
+/** SQL for the request `document` as a home of 0.7.0 needs it. The queries are derived here, and never taken from the request. */
+export const FOR_OLD_HOME = `document || jsonb_build_object('parents', array(select meridian.required_parents(document)))`
+
+/** A query that tells whether a home has the schema of a later release than 0.7.0. */
+export const IS_UPGRADED_HOME = `select to_regproc('meridian.required_parents') is not null`
