@@ -13,6 +13,7 @@ import {
   shownName,
   TABLE_ASSUMPTIONS,
 } from '../stored/assumptions.ts'
+import { REFRESH_REFERENCES } from '../stored/catalog-references.ts'
 import { stopSubscription } from '../stored/remove-streams.ts'
 import { TRY_COMPILE_CHILDREN } from '../stored/sql/child-compile-sql.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
@@ -157,11 +158,12 @@ export class AssumptionWatch {
   /**
    * Regenerates the trigger functions of child tables, whose rows take their tenant from a parent row. A restore, or
    * DDL outside `schema run`, outdates them. Writes are then slow but correct, so this never counts as a repair.
+   * The same events outdate Meridian's records of tables and columns.
    */
   async #compileChildren(db: Database): Promise<false> {
     const nowMs = this.#options.clock.nowMs()
     if (nowMs < this.#compiledAtMs + COMPILE_EVERY_MS) return false
-    await db.query(TRY_COMPILE_CHILDREN)
+    await db.query(`${REFRESH_REFERENCES}; ${TRY_COMPILE_CHILDREN}`)
     this.#compiledAtMs = nowMs
     return false
   }

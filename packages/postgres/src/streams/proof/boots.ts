@@ -1,5 +1,6 @@
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { ADAPT_TO_RESTORED_CATALOG } from '../../stored/catalog-references.ts'
 import { durably } from '../../stored/durably.ts'
 import { SPARE_SQL } from '../../stored/names.ts'
 import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
@@ -24,6 +25,8 @@ interface Signs {
   /** The replication slots are gone. Backups, dumps and promotions do not carry them over. */
   readonly lostSlots: boolean
   readonly isOtherSystem: boolean
+  /** The tables have other OIDs than in the last recorded boot, so they were restored from a dump. */
+  readonly hasNewOids: boolean
   /** The server was a running physical standby when the last mark (heartbeat row) was written. */
   readonly isPromoted: boolean
   /** The server is on a new timeline, and its configuration names a recovery target. */
@@ -38,6 +41,7 @@ const SIGNS = `
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
     exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
+    id <> '' and split_part(id, ' ', 2) <> split_part(${BOOT_ID_SQL}, ' ', 2) as "hasNewOids",
     (timeline <> meridian.timeline() and last_ms > extract(epoch from pg_postmaster_start_time()) * 1000) is true as "isPromoted",
     (timeline <> meridian.timeline()) is true
       and exists (select from pg_settings where name ~ '^recovery_target(_lsn|_name|_time|_xid)?$' and setting <> '') as "hasRecovered"
@@ -90,6 +94,7 @@ export function recordBoot(db: Database): Promise<void> {
       standingOf(signs),
     ])
     if (standingOf(signs) === 'restored') await db.query(CHECK_IDS)
+    if (signs.hasNewOids || signs.isOtherSystem) await db.query(ADAPT_TO_RESTORED_CATALOG)
     // After a dump or `pg_upgrade`, subscriptions may not know how far they were. Flag each as having skipped transactions
     // (a hole).
     if (signs.isOtherSystem) {
