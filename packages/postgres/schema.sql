@@ -1123,7 +1123,7 @@ begin
   for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
     select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
       from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
-      where relation = root and pg_get_indexdef(i.index) = i.definition;
+      where relation = root and pg_get_indexdef(to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name)) = i.definition;
     if not found or current_setting('meridian.rows', true) = 'unfenced' then
       perform meridian.note_unclaimed(root);
       continue;
@@ -1429,6 +1429,19 @@ begin
   end loop;
 end $$;
 
+CREATE FUNCTION meridian.exempt_names() RETURNS text[]
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+declare
+  names text[] := (select exempt from meridian.claim_settings);
+begin
+  if (names <> '{}') is not true then return '{}'; end if;
+  return names || array(select p.name from meridian.index_keys() p where p.name <> all(names) and (
+    select k.name = any(names) from meridian.known_index k where k.keys && p.keys
+    order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
+end $$;
+
 CREATE FUNCTION meridian.fence_changes(seen integer) RETURNS jsonb
     LANGUAGE plpgsql
     SET plan_cache_mode TO 'force_generic_plan'
@@ -1492,6 +1505,24 @@ begin
   get diagnostics changed = row_count;
   return changed > 0;
 end $_$;
+
+CREATE FUNCTION meridian.follow_exemptions() RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if not exists (select from meridian.claim_settings where exempt <> '{}') then
+    delete from meridian.known_index;
+    return;
+  end if;
+  -- This is one statement, so that no index is recorded without its inherited exemption.
+  with present as materialized (select * from meridian.index_keys()), wanted as materialized (select meridian.exempt_names() as names),
+    inherited as (update meridian.claim_settings set exempt = names from wanted where exempt <> names),
+    forgotten as (delete from meridian.known_index k using wanted where k.name not in (select name from present) and (k.name <> all(names)
+      or exists (select from present p where p.keys && k.keys and (p.predicate = k.predicate or p.name = any(names)))))
+  insert into meridian.known_index table present except table meridian.known_index
+    on conflict (name) do update set (keys, predicate) = (excluded.keys, excluded.predicate);
+end $$;
 
 CREATE FUNCTION meridian.follow_parent() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -1925,6 +1956,26 @@ begin
       string_agg(format('case when num_nulls(%1$s.%2$I) = 0 then concat(%1$s.%2$I) collate "C" end', alias, attname), ', '))
     from pg_attribute where attrelid = root and attnum > 0 and not attisdropped and attgenerated <> 'v');
 end $_$;
+
+CREATE FUNCTION meridian.index_keys() RETURNS TABLE(name text, keys text[], predicate text)
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $$
+begin
+  return query select s.name, array[
+      concat(s.relation, array(select pg_get_indexdef(i.indexrelid, k, false) collate "C" from generate_series(1, i.indnkeyatts) k order by 1)),
+      concat_ws(' ', system_identifier, i.indrelid, array(select unnest((i.indkey::int2[])[0:i.indnkeyatts - 1]) order by 1), regexp_replace(i.indexprs::text, ' :location -?[0-9]+', '', 'g'))],
+    concat(regexp_replace(i.indpred::text, ' :location -?[0-9]+', '', 'g'))
+  from meridian.spanning_indexes() s join pg_index i on i.indexrelid = s.index, pg_control_system();
+end $$;
 
 CREATE FUNCTION meridian.insert_claim(image jsonb) RETURNS void
     LANGUAGE plpgsql
@@ -3026,13 +3077,15 @@ CREATE FUNCTION meridian.refresh_claimed() RETURNS TABLE(schema name, name name,
     AS $$
 #variable_conflict use_column
 begin
+  perform meridian.follow_exemptions();
   if not exists (select from meridian.claim_settings, meridian.installation, meridian.listed_table
       where is_on and complete and relation = 'meridian.claim'::regclass) then
     delete from meridian.claimed_index;
     return;
   end if;
-  with wanted as (select name, relation, index, definition, value_sql, holders_sql from meridian.spanning_indexes(), meridian.claim_settings
-      where obstacle is null and name <> all(exempt)),
+  -- This statement may see an index that follow_exemptions has not seen yet.
+  with wanted as (select name, relation, 0::regclass, definition, value_sql, holders_sql from meridian.spanning_indexes()
+      where obstacle is null and name <> all((select meridian.exempt_names())::text[])),
     dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
@@ -3060,7 +3113,7 @@ declare
 begin
   select nspname, c.relname, x.relname as index,
       (select string_agg(pg_get_indexdef(x.oid, k, true), ', ' order by k) from generate_series(1, indnkeyatts) k) as columns
-    into r from meridian.claimed_index i join pg_index on indexrelid = i.index join pg_class x on x.oid = indexrelid
+    into r from meridian.claimed_index i join pg_index on indexrelid = to_regclass(case cardinality(parse_ident(i.name)) when 1 then 'public.' else '' end || i.name) join pg_class x on x.oid = indexrelid
       join pg_class c on c.oid = indrelid join pg_namespace n on n.oid = c.relnamespace where i.name = index_name;
   raise unique_violation using schema = concat(r.nspname), table = concat(r.relname), constraint = coalesce(r.index, index_name),
     message = format('duplicate key value violates unique constraint "%s"', coalesce(r.index, index_name)),
@@ -3430,26 +3483,46 @@ CREATE FUNCTION meridian.spanning_indexes() RETURNS TABLE(name text, relation re
     AS $_$
 #variable_conflict use_column
 begin
-  return query with serials as materialized (select relation, number from (
-  select refobjid as sequence, adrelid as relation, adnum as number from pg_attrdef f
-    join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
-  union all select objid, refobjid, refobjsubid from pg_sequence
-    join pg_depend on classid = 'pg_class'::regclass and objid = seqrelid and refclassid = classid and deptype = 'i'
-  union all select refobjid, attrelid, attnum from pg_depend
-    join pg_attribute on atttypid = objid and attrelid in (select relation from meridian.listed_table)
-    where classid = 'pg_type'::regclass and refclassid = 'pg_class'::regclass and refobjid in (select seqrelid from pg_sequence)) feeds join pg_sequence on seqrelid = sequence),
-  listed as materialized (select t.*, i.indexrelid from pg_index i
-    join meridian.listed_table t on t.relation = coalesce(pg_partition_root(i.indrelid), i.indrelid)
-    where i.indisunique and i.indisready and not i.indisexclusion and t.tenant_column <> '')
-  select regexp_replace(i.indexrelid::regclass::text, '^public[.]', ''), t.relation, i.indexrelid::regclass, pg_get_indexdef(i.indexrelid),
-    format('case when %s then case when %L or num_nulls(%s) = 0 then array[%s]::text end end', predicate, i.indnullsnotdistinct, parts, texts),
+  return query 
+  with classified as materialized (
+  with listed as materialized (select relation, tenant_column from meridian.listed_table)
+  select regexp_replace(format('%s.%I', x.relnamespace::regnamespace, x.relname), '^public[.]', '') collate "C" as name, t.relation, t.tenant_column,
+    i.indexrelid, case
+    when t.tenant_column = any(equal) then 'tenant'
+    when not i.indisready then 'unbuilt'
+    when (not i.indisvalid or x.relname ~ '^index_[0-9]+$') and exists (select from pg_index o join pg_class ox on ox.oid = o.indexrelid
+      where o.indrelid = i.indrelid and o.indisunique and o.indisready and ((not o.indisvalid or ox.relname ~ '^index_[0-9]+$'), ox.relname) < (true, x.relname)
+        and ((o.indkey::int2[])[0:o.indnkeyatts - 1], o.indclass, o.indcollation, o.indnullsnotdistinct,
+        pg_get_expr(o.indexprs, o.indrelid), pg_get_expr(o.indpred, o.indrelid)) is not distinct from ((i.indkey::int2[])[0:i.indnkeyatts - 1], i.indclass, i.indcollation, i.indnullsnotdistinct,
+        pg_get_expr(i.indexprs, i.indrelid), pg_get_expr(i.indpred, i.indrelid))) then 'twin'
+    when pg_get_expr(i.indpred, i.indrelid) = format('(%I IS NULL)', t.tenant_column) then 'global'
+    when exists (select from pg_attribute join pg_type y on y.oid = atttypid
+        left join pg_attrdef on adrelid = attrelid and adnum = attnum, coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0)) generator
+      where attrelid = t.relation and attname = any(equal) and (attidentity <> '' or typcategory = 'N'
+        and generator ~ '^[(]?nextval[(]''([^'']|'''')+''::regclass[)]([)]::(smallint|integer|bigint|numeric))?$')) then 'sequence'
+    when i.indisprimary and exists (select from pg_attribute join pg_type y on y.oid = atttypid
+        left join pg_attrdef on adrelid = attrelid and adnum = attnum, coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0)) generator
+      where attrelid = t.relation and attname = any(equal) and (atttypid = 'uuid'::regtype and generator ~ '(random_uuid|uuid\w*v[147]\w*)[(][)]$')) then 'uuid'
+    when exists (select from pg_constraint f join listed parent on parent.relation = confrelid
+        join pg_attribute tenant on tenant.attrelid = confrelid and tenant.attname = parent.tenant_column
+        join pg_index u on u.indrelid = confrelid and u.indisunique and u.indpred is null
+      where conrelid = t.relation and (tenant.attnotnull or tenant.attnum = any(confkey)) and (u.indkey::int2[])[0:u.indnkeyatts - 1] <@ array(
+        select theirs from unnest(conkey, confkey) pair (ours, theirs) join pg_attribute a on a.attrelid = f.conrelid and a.attnum = ours
+        where a.attname = any(equal))) then 'parent'
+    when i.indisexclusion then 'exclusion' end as skipped
+  from pg_index i join listed t on t.relation = coalesce(pg_partition_root(i.indrelid), i.indrelid) join pg_class x on x.oid = i.indexrelid,
+    lateral (select array(select attname from generate_series(0, i.indnkeyatts - 1) k join pg_attribute on attrelid = i.indrelid and attnum = i.indkey[k]
+      where (attnotnull or not i.indnullsnotdistinct or attname = t.tenant_column) and (not i.indisexclusion or exists (
+        select from pg_constraint join pg_operator o on o.oid = conexclop[k + 1] where conrelid = i.indrelid and conindid = i.indexrelid and oprname = '='))) as equal offset 0) facts
+  where (i.indisunique or i.indisexclusion) and not x.relispartition and t.tenant_column <> '')
+  select t.name, t.relation, i.indexrelid::regclass as index, pg_get_indexdef(i.indexrelid) as definition,
+    format('case when %s then case when %L or num_nulls(%s) = 0 then array[%s]::text end end', predicate, i.indnullsnotdistinct, parts, texts) as value_sql,
     format('select a.tenant from (select %I, %s from %s where %s) a (tenant, %s), (select %2$s from (select ($1).*) %6$I) b (%5$s) where %7$s',
-      t.tenant_column, parts, t.relation, predicate, names, c.relname, matches),
+      t.tenant_column, parts, t.relation, predicate, names, c.relname, matches) as holders_sql,
     case when i.indrelid <> t.relation then 'it is an index of a single partition'
-      when not is_hashable then 'its type, operator class or collation cannot be hashed' end
-  from listed t join pg_index i using (indexrelid) join pg_class c on c.oid = i.indrelid,
-    lateral (select array(select attname from pg_attribute where attrelid = i.indrelid and attnum = any((i.indkey::int2[])[0:i.indnkeyatts - 1])
-      and (attnotnull or not i.indnullsnotdistinct or attname = t.tenant_column)) as equal, coalesce(pg_get_expr(i.indpred, c.oid), 'true') as predicate offset 0) facts,
+      when not is_hashable then 'its type, operator class or collation cannot be hashed' end as obstacle
+  from classified t join pg_index i using (indexrelid) join pg_class c on c.oid = i.indrelid,
+    lateral (select coalesce(pg_get_expr(i.indpred, c.oid), 'true') as predicate offset 0) facts,
     lateral (select string_agg(part, ', ' order by k) as parts, string_agg('v' || k, ', ' order by k) as names,
         string_agg(canonical || ' collate "C"', ', ' order by k) as texts, every(canonical is not null) as is_hashable,
         string_agg(format('(a.v%1$s operator(%2$s.=) b.v%1$s or %3$L and a.v%1$s is null and b.v%1$s is null)',
@@ -3466,17 +3539,7 @@ begin
             from pg_attribute join pg_enum e on enumtypid = atttypid where attrelid = i.indexrelid and attnum = k + 1) || ' */'
           when opcintype = any('{text,bpchar,int2,int4,int8,bool,uuid,bytea,date,time,timestamp,timestamptz,inet,macaddr}'::regtype[])
             then format('%s::%s::text', part, format_type(opcintype, -1)) end as canonical) form) keys
-  where not exists (select from pg_inherits where inhrelid = i.indexrelid) and t.tenant_column <> all(equal)
-    and predicate <> format('(%I IS NULL)', t.tenant_column)
-    and not exists (select from pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
-      where attrelid = t.relation and attname = any(equal) and ((attrelid, attnum) in (table serials) or i.indisprimary
-        and case when atttypid = 'uuid'::regtype then pg_get_expr(adbin, adrelid) ~ '(random_uuid|uuid\w*v[147]\w*)[(][)]$' end))
-    and not exists (select from pg_constraint f join meridian.listed_table parent on parent.relation = confrelid
-        join pg_attribute tenant on tenant.attrelid = confrelid and tenant.attname = parent.tenant_column
-        join pg_index u on u.indrelid = confrelid and u.indisunique and u.indpred is null
-      where conrelid = t.relation and (tenant.attnotnull or tenant.attnum = any(confkey)) and (u.indkey::int2[])[0:u.indnkeyatts - 1] <@ array(
-        select theirs from unnest(conkey, confkey) pair (ours, theirs) join pg_attribute a on a.attrelid = f.conrelid and a.attnum = ours
-        where a.attname = any(equal)));
+  where skipped is null;
 end $_$;
 
 CREATE FUNCTION meridian.stamp_of(publication text) RETURNS text
@@ -4053,6 +4116,12 @@ CREATE TABLE meridian.installation (
     layout integer DEFAULT 1 NOT NULL,
     complete boolean DEFAULT false NOT NULL,
     CONSTRAINT installation_single_check CHECK (single)
+);
+
+CREATE TABLE meridian.known_index (
+    name text NOT NULL COLLATE pg_catalog."C",
+    keys text[] NOT NULL,
+    predicate text NOT NULL
 );
 
 CREATE UNLOGGED SEQUENCE meridian.lease_0
@@ -4802,6 +4871,9 @@ ALTER TABLE ONLY meridian.hidden
 ALTER TABLE ONLY meridian.installation
     ADD CONSTRAINT installation_pkey PRIMARY KEY (single);
 
+ALTER TABLE ONLY meridian.known_index
+    ADD CONSTRAINT known_index_pkey PRIMARY KEY (name);
+
 ALTER TABLE ONLY meridian.listed_table
     ADD CONSTRAINT listed_table_pkey PRIMARY KEY (relation);
 
@@ -5063,6 +5135,10 @@ ALTER TABLE meridian.hidden ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.installation FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.installation ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.known_index FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.known_index ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.listed_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

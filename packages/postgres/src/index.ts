@@ -48,9 +48,9 @@ export { rowConstraintWarnings } from './setup/row-constraints.ts'
 /** @internal */
 export { CLAIMS_ON, readClaimSettings } from './stored/claims/settings.ts'
 /** @internal */
-export { readClaimStates } from './claims/states.ts'
+export { readClaimStates, readSkippedIndexes } from './claims/states.ts'
 /** @internal */
-export type { ClaimState } from './claims/states.ts'
+export type { ClaimState, SkippedIndex } from './claims/states.ts'
 /** @internal */
 export { switchClaims } from './setup/install/claims.ts'
 export { agentGrants } from './setup/install/agent-role.ts'

@@ -1,16 +1,20 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { rangeId, shardId, spanOfTenant, token } from '@meridian/topology'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { rows, value } from '../db/connection.ts'
 import { tablesFile } from '../db/tables-file.ts'
-import { refreshClaimed } from '../setup/install/claims.ts'
+import { check } from '../setup/check/check.ts'
+import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { install } from '../setup/install/install.ts'
 import { uninstall } from '../setup/install/uninstall.ts'
 import { doubtClaimsAfter, readClaimDoubts } from '../stored/claims/doubts.ts'
-import { CLAIMS_ON } from '../stored/claims/settings.ts'
+import { claimedIndexNames, CLAIMS_ON, readClaimSettings } from '../stored/claims/settings.ts'
 import { closeShard, freezeShard, openShard } from '../stored/fence/fence.ts'
-import { startPostgres } from '../testing/index.ts'
+import { SKIP_REASONS } from '../stored/claims/unique-index-sql.ts'
+import { startPostgres, TEST_PASSWORD } from '../testing/index.ts'
 import { repairClaims } from './repair.ts'
-import { readClaimStates } from './states.ts'
+import { readClaimStates, readSkippedIndexes } from './states.ts'
 
 // One database is the home, and owns all tenants except -1, which stands for a tenant of another region.
 
@@ -126,6 +130,144 @@ it.each(['text', 'uuid'])('claims for %s tenants, and forgets a dropped index', 
   await own.query('alter table public.t drop v; delete from public.t')
   await refreshClaimed(own)
   expect((await repairClaims(own, own, 'once')).changes).toBe(3)
+})
+
+/** Another database of the server, with claims. All its tables but `plans` are tenant tables. */
+async function claiming(name: string, schema: string, tables: string[], exempt: string[] = []) {
+  const other = await server.createDatabase(name, `create table plans (id int primary key); ${schema}`)
+  const [own, owner] = [await other.connect(), await other.session('meridian')]
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global: ['plans'] })
+  const [before] = (await check([own], file)).databases
+  await install(own, file, { keyType: 'bigint', adopt: true, claims: { ...CLAIMS_ON, exempt } })
+  await refreshClaimed(own)
+  await own.query(`insert into meridian.claim values ('', gen_random_uuid())`)
+  const states = async () => Object.fromEntries((await readClaimStates(own)).map(({ index, state }) => [index, state]))
+  /** Does what the agent does after DDL. The states must not depend on whether it has done so yet. */
+  const claimed = async (): Promise<string[]> => {
+    const expected = await states()
+    await refreshClaimed(own)
+    expect(await states()).toEqual(expected)
+    return claimedIndexNames(own)
+  }
+  /** Leaves the invalid index that a concurrent build has while it waits for an older snapshot. */
+  const interrupt = async (statement: string): Promise<void> => {
+    const reader = await other.session()
+    await reader.query('begin isolation level repeatable read; select 1')
+    await owner.query(`set lock_timeout = '50ms'`)
+    await expect(owner.query(statement)).rejects.toMatchObject({ code: '55P03' })
+    await owner.query('reset lock_timeout')
+    await reader.end()
+  }
+  return { own, owner, before, states, claimed, interrupt }
+}
+
+it('names each unique index that it skips, with the same reason as check before the installation', async () => {
+  const { own, before, claimed } = await claiming(
+    'skipping',
+    `create sequence "it's"; create domain number as bigint default nextval('"it''s"'); create schema "Other";
+     create table t (tenant int not null, id uuid constraint uuid primary key default gen_random_uuid(),
+       a serial constraint serial unique, b int generated always as identity constraint identity unique, c number constraint domain unique,
+       d int default nextval('"it''s"')::int constraint "cast" unique, e text default 'user' || nextval('"it''s"') constraint handle unique,
+       f int default nextval('"it''s"') % 1000 constraint repeating unique, g number default 7 constraint overridden unique,
+       h text default nextval('"it''s"') constraint text unique, i int generated always as (a / 2) stored constraint halved unique,
+       span int4range, constraint own unique (e, tenant), constraint apart exclude using gist (span with &&));
+     create table "Other".u (tenant int, t uuid references t, n int, constraint child unique (t, n), constraint "N" unique (n));
+     create unique index homely on "Other".u (n) where tenant is null`,
+    ['t', 'Other.u'],
+  )
+  const causes = {
+    '"Other".child': 'parent',
+    '"Other".homely': 'global',
+    '"cast"': 'sequence',
+    apart: 'exclusion',
+    domain: 'sequence',
+    identity: 'sequence',
+    own: 'tenant',
+    serial: 'sequence',
+    uuid: 'uuid',
+  }
+  const skipped = Object.entries(causes).map(([index, cause]) => ({ index, reason: SKIP_REASONS[cause] }))
+  expect(await readSkippedIndexes(own)).toEqual(skipped)
+  expect(new Set(before.skippedIndexes)).toEqual(new Set(skipped))
+  expect(await claimed()).toEqual(['"Other"."N"', 'halved', 'handle', 'overridden', 'repeating', 'text'])
+  const warned = before.findings.filter(({ code }) => code === 'unique-across-tenants')
+  expect(warned.map(({ message }) => message.split(' ')[0]).join(' ')).toBe(
+    'apart halved handle overridden repeating text N',
+  )
+  await own.query('insert into "Other".u (tenant, n) values (1, 1)')
+  expect(await value(own, `select count(*)::int from meridian.claim where index_name = '"Other"."N"'`)).toBe(1)
+})
+
+it('keeps an exemption through renamings and replacements, and gives it to no other index', async () => {
+  const { own, owner, states, claimed, interrupt } = await claiming(
+    'exempting',
+    `create table t (tenant int not null, phone text, mail text constraint mail unique, code text, kind int);
+     create unique index phone on t (phone); create unique index token on t (lower(code)) where kind = 1;
+     create unique index slug on t (lower(code)) where kind = 2;
+     create table p (tenant int not null, v int) partition by hash (v); create unique index v on p (v);
+     create table p0 partition of p for values with (modulus 1, remainder 0)`,
+    ['t', 'p'],
+    ['phone', 'token', 'v'],
+  )
+  for (const statement of ['reindex table concurrently t', 'reindex index concurrently v']) await interrupt(statement)
+  const twins = (await readSkippedIndexes(own)).filter(({ reason }) => reason === SKIP_REASONS.twin)
+  expect(twins.map(({ index }) => index).join(' ')).toBe('mail_ccnew p0_v_idx_ccnew phone_ccnew slug_ccnew token_ccnew')
+  expect(await claimed()).toEqual(['mail', 'slug'])
+  for (const statement of [
+    'drop index mail_ccnew, p0_v_idx_ccnew, slug_ccnew, token_ccnew',
+    'drop index phone',
+    'alter index token rename to token_2',
+    'create unique index concurrently phone_2 on t (phone desc) include (kind) where kind > 0',
+    'drop index phone_ccnew, phone_2',
+    'create unique index phone_3 on t (phone)',
+    `alter table t rename to u; alter table u rename phone to mobile; alter table u rename code to word;
+     alter index phone_3 rename to mobile; drop index token_2; create unique index token_3 on u (lower(word)) where kind = 1`,
+    'create unique index concurrently index_16400 on u (mail)',
+    'create unique index v_2 on only p (v)',
+    'create unique index concurrently p0_v_2 on p0 (v)',
+    'alter index v_2 attach partition p0_v_2; drop index v',
+  ]) {
+    await owner.query(statement)
+    expect(await claimed(), statement).toEqual(['mail', 'slug'])
+    expect(Object.values(await states()), statement).not.toContain('unprotected')
+  }
+  const { exempt } = await readClaimSettings(own)
+  expect(exempt).toEqual(expect.arrayContaining(['mobile', 'token_3', 'v_2']))
+
+  await owner.query('alter index slug rename to slug_2; create unique index pair on u (mobile, mail)')
+  await switchClaims(own, { ...CLAIMS_ON, exempt: exempt.filter((name) => name !== 'mobile') })
+  expect(await claimed()).toEqual(['mail', 'mobile', 'pair', 'slug_2'])
+  await owner.query('alter index mobile rename to mobile_2')
+  expect(await claimed()).toEqual(['mail', 'mobile_2', 'pair', 'slug_2'])
+})
+
+it('protects the values of an index without a pause while it is rebuilt', async () => {
+  const { own, owner, claimed } = await claiming('rebuilding', 'create table t (tenant int not null, v int unique)', [
+    't',
+  ])
+  await own.query('update meridian.claimed_index set is_filled = true')
+  await owner.query('reindex table concurrently t')
+  await owner.query('insert into t values (1, 1)')
+  expect(await value(own, `select count(*)::int from meridian.claim where index_name = 't_v_key'`)).toBe(1)
+  expect(await claimed()).toEqual(['t_v_key'])
+  expect(await rows(own, 'select is_filled from meridian.claimed_index')).toEqual([{ is_filled: true }])
+})
+
+it('is restored from a dump, and claims there before any agent has run', async () => {
+  const restored = await server.createDatabase('restored')
+  const run = (program: string, name: string, options: string[] = [], input?: Buffer): Buffer =>
+    execFileSync(
+      join(server.programs.bin, program),
+      [...options, `postgres://postgres@127.0.0.1:${server.port}/${name}`],
+      {
+        env: { PGPASSWORD: TEST_PASSWORD },
+        input,
+      },
+    )
+  run('psql', 'restored', ['-Xq', '-v', 'ON_ERROR_STOP=1'], run('pg_dump', 'rebuilding'))
+  const there = await restored.session('meridian')
+  await there.query('delete from t; insert into t values (2, 2)')
+  expect(await rows(there, `select tenant from meridian.claim where index_name = 't_v_key'`)).toEqual([{ tenant: '2' }])
 })
 
 const SHARD = shardId(rangeId(1), 0)

@@ -1,5 +1,7 @@
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { LISTED_TABLES, SKIP_REASONS, uniqueIndexesSql } from '../stored/claims/unique-index-sql.ts'
+import type { SkipCause } from '../stored/claims/unique-index-sql.ts'
 
 /** Whether claims protect a unique index in which tenants of different regions can conflict. */
 export interface ClaimState {
@@ -15,10 +17,22 @@ const STATES = `select name as index, state, case state when 'unprotected' then 
     coalesce(obstacle, case when not exists (select from meridian.listed_table where tenant_column = '')
         then 'the keyspace has no global table (create one with meridian schema run; it may stay empty)' end,
       'outside the home, values are claimed only after their commit. ' || rtrim(commit_obstacle, '.')) reason,
-    lateral (select case when name = any(exempt) then 'exempt' when not is_on then 'off' when reason is not null then 'unprotected'
+    lateral (select case when name = any((select meridian.exempt_names())::text[]) then 'exempt' when not is_on then 'off' when reason is not null then 'unprotected'
       when is_on is null then 'off' when is_filled or not exists (select from meridian.shard) then 'claimed' else 'filling' end as state) judged order by 1`
 
 export const readClaimStates = (db: Database): Promise<ClaimState[]> => rows(db, STATES)
+
+/** A unique index or an exclusion constraint of a tenant table that gets no claims, whatever the settings are. */
+export interface SkippedIndex {
+  readonly index: string
+  readonly reason: string
+}
+
+export async function readSkippedIndexes(db: Database): Promise<SkippedIndex[]> {
+  const sql = `select name, skipped from (${uniqueIndexesSql(LISTED_TABLES)}) u where skipped is not null order by 1`
+  const found = await rows<{ name: string; skipped: SkipCause }>(db, sql)
+  return found.map(({ name, skipped }) => ({ index: name, reason: SKIP_REASONS[skipped] }))
+}
 
 const NAMES_MAX = 3
 

@@ -11,11 +11,11 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   can_claim cascade catalog_digest change_claim change_of check_claim_doubts child_branch claim_hash claims_for
   commit_mixed compile_child compile_children continues copies_in coverage
   decision_for declare_unread doubt durable
-  echoes end_blocker end_stream
-  follow
+  echoes end_blocker end_stream exempt_names
+  follow follow_exemptions
   give_up_tenant global_parents guard_ddl
   has_mark_after has_vote hmac hmac_pads
-  id_sequences image_query image_sql insert_claim is_sound is_source
+  id_sequences image_query image_sql index_keys insert_claim is_sound is_source
   keep_barrier key_condition
   leave_update_of look_for_changes
   mark_cascade may_change_claim
@@ -38,6 +38,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   echo erased_tenant
   filled_table filter
   has_synchronous hidden
+  known_index
   local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
   mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
   mixed_secret mixed_since mixed_votes

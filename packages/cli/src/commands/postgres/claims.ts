@@ -1,10 +1,17 @@
-import { readClaimSettings, readClaimStates, readInstallation, switchClaims } from '@meridian/postgres'
+import {
+  readClaimSettings,
+  readClaimStates,
+  readInstallation,
+  readSkippedIndexes,
+  switchClaims,
+} from '@meridian/postgres'
 import type { ClaimState, Database } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
+import { skippedIndexLines } from './skipped-index-lines.ts'
 
 export interface ClaimsOptions extends DatabaseOptions {
   readonly on?: boolean
@@ -36,17 +43,23 @@ export async function runClaims(
         database,
         isOn: (await readClaimSettings(db))?.isOn === true,
         indexes: await readClaimStates(db),
+        skippedIndexes: await readSkippedIndexes(db),
       })),
     )
     context.terminal.show(
       () => ({ databases }),
-      () =>
-        databases
+      () => [
+        ...databases
           .flatMap(({ database, isOn, indexes }) => [
             `${database}: claims are ${isOn ? 'on' : 'off'}.${indexes.length === 0 ? ' No index needs them.' : ''}`,
             ...indexes.map(({ index, state, reason }) => `  ${index} ${TEXTS[state]}${reason ?? ''}`),
           ])
           .map((line) => printable(line)),
+        ...skippedIndexLines(
+          context.terminal.layout,
+          databases.flatMap(({ skippedIndexes }) => skippedIndexes),
+        ),
+      ],
     )
   })
 }
@@ -54,11 +67,11 @@ export async function runClaims(
 /** Gives all databases the same settings, also if an earlier run was interrupted. */
 async function change(all: readonly Database[], { on, off, exempt = [], include = [] }: ClaimsOptions): Promise<void> {
   const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
-  const exempted = before.flatMap((each) => each.exempt)
-  const known = new Set([
-    ...exempted,
-    ...(await Promise.all(all.map(readClaimStates))).flat().map(({ index }) => index),
-  ])
+  const states = (await Promise.all(all.map(readClaimStates))).flat()
+  // An index may have inherited an exemption that no agent has stored yet.
+  const inherited = states.filter(({ state }) => state === 'exempt').map(({ index }) => index)
+  const exempted = [...before.flatMap((each) => each.exempt), ...inherited]
+  const known = new Set([...exempted, ...states.map(({ index }) => index)])
   const unknown = [...exempt, ...include].find((index) => !known.has(index))
   if (unknown !== undefined)
     throw new MeridianError(

@@ -7,6 +7,7 @@ import type { CommandContext } from '../../program/program.ts'
 import { reportLines } from './finding-lines.ts'
 import { screenLines } from './finding-screen.ts'
 import { showFixScript } from './fix-script.ts'
+import { skippedIndexLines } from './skipped-index-lines.ts'
 import { loadTables, withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
 
@@ -126,10 +127,14 @@ export const withTitles = <T extends Plan>(plan: T): object => ({
 function showReports(context: CommandContext, reports: readonly Report[], streamsTried: boolean, all = false): void {
   const { terminal } = context
   const [refused, warnings] = [countOf(reports, 'refused'), countOf(reports, 'warning')]
+  const skipped = reports.flatMap(({ skippedIndexes = [] }) => skippedIndexes)
+  const skippedCount = new Set(skipped.map(({ index }) => index)).size
+  const skippedSummary = `Unique indexes that get no claims: ${skippedCount}. meridian postgres check --all names them, and says why.`
   terminal.show(
     () => ({ ok: refused === 0, refused, warnings, streamsTried, databases: reports }),
     () => [
       ...(all ? reportLines : screenLines)(terminal.layout, reports),
+      ...(all || skippedCount === 0 ? skippedIndexLines(terminal.layout, skipped) : [skippedSummary]),
       streamsTried
         ? 'A stream was tried from each database to each other one.'
         : 'No stream between the databases was tried.',

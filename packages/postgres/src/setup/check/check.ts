@@ -1,4 +1,5 @@
 import { MeridianError } from '@meridian/topology'
+import type { SkippedIndex } from '../../claims/states.ts'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import type { KeyType } from '../../db/keys.ts'
@@ -32,6 +33,7 @@ import { streamFindings } from './stream-findings.ts'
 import type { StreamTrial } from './stream-findings.ts'
 import { findReplicatedTable, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
+import { checkUniqueIndexes } from './unique-findings.ts'
 
 // The entry point of `meridian postgres check`, which `install` and `adopt` also run first. It examines each region's
 // database, and then compares them. The result is a list of findings: warnings, and refusals that block the installation,
@@ -50,6 +52,8 @@ export interface Checked {
   readonly keyType: KeyType | undefined
   /** The findings, in the order in which their fixes must run. */
   readonly findings: readonly Finding[]
+  /** The unique indexes of tenant tables that get no claims, whatever the settings are. */
+  readonly skippedIndexes?: readonly SkippedIndex[]
 }
 
 interface Inspected extends WithTables, Omit<Checked, 'findings'> {
@@ -114,11 +118,12 @@ export async function check(
   return {
     tables,
     streamsTried,
-    databases: inspected.map(({ installed, hasRows, keyType, findings }) => ({
+    databases: inspected.map(({ installed, hasRows, keyType, findings, skippedIndexes = [] }) => ({
       installed,
       hasRows,
       keyType,
       findings,
+      skippedIndexes,
     })),
   }
 }
@@ -166,7 +171,9 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const encoding = await value<string>(db, 'show server_encoding')
   if (keyType === 'text' && encoding !== 'UTF8')
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
+  const unique = await checkUniqueIndexes(db, sharded)
   findings.push(
+    ...unique.findings,
     ...(await extensionFindings(db, file.keyspace, copied)),
     ...(await replicationFindings(db, copied)),
     ...(await mutableFindings(db, copied)),
@@ -198,6 +205,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     hasTenants: await haveRows(db, sharded),
     keyType,
     copied,
+    skippedIndexes: unique.skipped,
     findings: findings.map((each) =>
       installation?.isOutdated === true && PASSED_BY_UPGRADES.includes(each.code) ? asWarning(each) : each,
     ),

@@ -7,7 +7,7 @@ import type { ShardedTable } from '../../db/tables-file.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import { isSame, readRelations, WITH_PARTITIONS } from '../catalog.ts'
 import type { ReplicatedTable, Relation, Sharded } from '../catalog.ts'
-import { rowFindings, uniqueFindings } from './constraint-findings.ts'
+import { rowFindings } from './constraint-findings.ts'
 import { lockoutBy } from './external-login.ts'
 import { inGeneral, needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -106,7 +106,6 @@ export async function tableFindings(db: Database, table: ReplicatedTable, role: 
     ...ofIdentity.filter(({ fix }) => !isPending || fix.length === 0),
     ...(isReadable && !getsIndex ? await indexFindings(db, table) : []),
     ...publicationFindings(table, publications),
-    ...(await uniqueFindings(db, table)),
     ...(hasNoForeignPartition && schemaFindings.length === 0 && parts.every((part) => part.isReadable)
       ? await rowFindings(db, table)
       : []),

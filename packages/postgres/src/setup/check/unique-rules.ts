@@ -15,7 +15,6 @@ export interface UniqueRule {
   readonly name: string
   /** The table or partition that has the index. */
   readonly table: QualifiedName
-  readonly isPrimary: boolean
   readonly isExclusion: boolean
   /** The constraint is DEFERRABLE. PostgreSQL checks it with a trigger, which does not fire for replicated rows. */
   readonly isDeferrable: boolean
@@ -34,7 +33,7 @@ export function readUniqueRules(db: Database, table: QualifiedName): Promise<Uni
   return rows<UniqueRule>(
     db,
     `select x.relname as name, json_build_object('schema', n.nspname, 'name', c.relname) as table,
-            indisprimary as "isPrimary", indisexclusion as "isExclusion", not indimmediate as "isDeferrable",
+            indisexclusion as "isExclusion", not indimmediate as "isDeferrable",
             x.relispartition as "isInherited", indnullsnotdistinct as "nullsConflict",
             coalesce(pg_get_expr(indpred, indrelid), 'true') as predicate, parts.*
      from pg_index join pg_class x on x.oid = indexrelid join pg_class c on c.oid = indrelid

@@ -6,8 +6,9 @@ import { IS_RUNNING } from '../fence/forced-sql.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { IS_RELAYED, IS_TENTATIVE } from '../mixed/protocol.ts'
 import { CLAIM_DOUBT_SQL } from './doubts.ts'
-import { CLAIMED_INDEX_SQL, SAME_TEXT } from './index-sql.ts'
+import { CLAIMED_INDEX_SQL, indexNamed } from './index-sql.ts'
 import { SYNCHRONOUS_CLAIMS_SQL } from './synchronous.ts'
+import { SAME_TEXT } from './unique-index-sql.ts'
 import { claimWriteSql } from './write-sql.ts'
 
 // Keeps a unique value unique in all regions. Example: tenant 7 in us-east and tenant 8 in eu-west both insert the slug
@@ -65,7 +66,7 @@ declare
 begin
   select nspname, c.relname, x.relname as index,
       (select string_agg(pg_get_indexdef(x.oid, k, true), ', ' order by k) from generate_series(1, indnkeyatts) k) as columns
-    into r from meridian.claimed_index i join pg_index on indexrelid = i.index join pg_class x on x.oid = indexrelid
+    into r from meridian.claimed_index i join pg_index on indexrelid = ${indexNamed('i.name')} join pg_class x on x.oid = indexrelid
       join pg_class c on c.oid = indrelid join pg_namespace n on n.oid = c.relnamespace where i.name = index_name;
   raise unique_violation using schema = concat(r.nspname), table = concat(r.relname), constraint = coalesce(r.index, index_name),
     message = format('duplicate key value violates unique constraint "%s"', coalesce(r.index, index_name)),
@@ -148,7 +149,7 @@ begin
   for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
     select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
       from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
-      where relation = root and pg_get_indexdef(i.index) = i.definition;
+      where relation = root and pg_get_indexdef(${indexNamed('i.name')}) = i.definition;
     if not found or current_setting('meridian.rows', true) = 'unfenced' then
       perform meridian.note_unclaimed(root);
       continue;

@@ -26,10 +26,8 @@ export const storeClaimSettingsSql = ({ isOn, wasOn, exempt }: ClaimSettings): s
   `insert into meridian.claim_settings as s values (true, ${isOn}, ${wasOn}, array[${exempt.map(quoteText).join(', ')}]::text[])
     on conflict (single) do update set is_on = excluded.is_on, was_on = s.was_on or excluded.was_on, exempt = excluded.exempt;`
 
-/** The indexes of one table whose values are claimed, by their unqualified names. */
-export async function claimedIndexesOf(db: Database, quotedTable: string): Promise<string[]> {
+/** The names of the indexes whose values are claimed. Every region stores the hashes of these values. */
+export async function claimedIndexNames(db: Database): Promise<string[]> {
   if ((await readClaimSettings(db))?.isOn !== true) return []
-  const sql =
-    'select array(select relname::text from meridian.claimed_index join pg_class on oid = index where relation = to_regclass($1))'
-  return (await value<string[]>(db, sql, [quotedTable])) ?? []
+  return (await value<string[]>(db, 'select array(select name from meridian.claimed_index order by 1)')) ?? []
 }
