@@ -3,6 +3,7 @@ import * as present from '@meridian/postgres'
 import { startPostgres } from '@meridian/postgres/testing'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import { expect, it } from 'vitest'
+import { createSecret } from '../../../packages/postgres/src/mixed/requests.ts'
 import { outcome, write } from '../../../packages/postgres/src/testing/fenced-notes.ts'
 import {
   previousRelease,
@@ -117,6 +118,8 @@ it.skipIf(skipped)(`an upgrade from 0.7.0 with global tables equals a new instal
   await previous.openShard(agent, SHARD, HOUR)
 
   for (const db of [agent, freshAgent]) await present.install(db, tables, { keyType: 'bigint' })
+  // The first agent drops the functions with which running commits of 0.7.0 sign their requests.
+  await createSecret(agent)
   // Some functions name the OIDs of tables.
   const installed = async (db) =>
     (await present.value(db, INSTALLED)).map((sql) => sql.replaceAll(/\b\d{5}\b/g, 'OID')).toSorted()
