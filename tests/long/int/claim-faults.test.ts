@@ -1,5 +1,7 @@
+import { startPostgres } from '@meridian/postgres/testing'
 import { describe, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
+import { leaveBehind, runAsAdmin } from '../../support/physical-standby.ts'
 import { FINISHING, interceptQueries, STEPS } from '../../support/postgres-mixed.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { nodeOf, sharedServers } from '../../support/postgres-regions.ts'
@@ -18,7 +20,10 @@ const claimants = async (site: Site) =>
 
 let databases = 0
 
-async function start(stack: AsyncDisposableStack, { servers, ...options }: Pick<RegionsOptions, 'servers' | 'agent'>) {
+async function start(
+  stack: AsyncDisposableStack,
+  { servers, ...options }: Pick<RegionsOptions, 'servers' | 'agent' | 'members'>,
+) {
   const schema = `${SCHEMA}; create table events (tenant bigint, slug text constraint one_slug unique, primary key (tenant, slug))`
   const tables = ['accounts', 'members', 'events']
   const started = await startReading(stack, servers, { ...options, database: `claims_${++databases}`, schema, tables })
@@ -91,6 +96,24 @@ describe('a takeover', () => {
     expect(regions.log.filter((line) => line.includes('set aside'))).toEqual([])
   })
 
+  it('that loses the freeing of a value which another tenant has taken is reported as a duplicate', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { regions, connect, eu } = await start(stack, { servers })
+    const { us, until } = regions
+    const [, , ap] = regions.sites
+    const hasRow = async (site: Site) => (await site.sql('select from events where tenant = 57')).length > 0
+    await eu.query(take(57, 'summit'))
+    await until('ap has the row', () => hasRow(ap))
+    regions.cutStreams('ap', true)
+    await eu.query('delete from events')
+    await until('us has the deletion', async () => !(await hasRow(us)))
+    await (await connect('shop/1')).query(take(1, 'summit'))
+    regions.cutOff('eu', true)
+    regions.cutStreams('ap', false)
+    await regions.failOver('eu', 'ap')
+    await regions.noted(ap, /one_slug has 1 value that another region has too, such as one of tenant 57 and tenant 1/)
+  })
+
   it('of the origin keeps the claim of a row that has survived, although its prepared transaction is rolled back', async () => {
     await using stack = new AsyncDisposableStack()
     const { regions, faults, eu } = await start(stack, { servers: servers.slice(0, 2) })
@@ -100,6 +123,30 @@ describe('a takeover', () => {
     await until('the row has arrived', async () => (await us.sql('select from events')).length === 1)
     regions.cutOff('eu', true)
     await regions.failOver('eu')
+    await until('the value is claimed', async () => (await claimants(us)).join() === '57')
+  })
+})
+
+describe('a promotion of the home', () => {
+  const others = sharedServers(1)
+
+  it('waits for a silent database whose claim it has lost', async () => {
+    await using stack = new AsyncDisposableStack()
+    const first = stack.use(await startPostgres())
+    const second = stack.use(await startPostgres({ standbyOf: first }))
+    const { regions, faults, eu } = await start(stack, { servers: [first, ...others], members: { us: [second] } })
+    const { us, until } = regions
+    faults.failing = REPAIR
+    await leaveBehind(first, second, until)
+    await eu.query(take(57, 'summit'))
+    regions.cutStreams('eu', true)
+    await first.kill()
+    await runAsAdmin(second, 'select pg_promote()')
+    await regions.fenceOpen(us, 1)
+    await regions.noted(us, /accepts no new unique values until .* it waits for an answer or a takeover of eu-pg/)
+    const refusal = await us.sql(take(1, 'summit')).catch((error: unknown) => error)
+    regions.cutStreams('eu', false)
+    expect(refusal).toMatchObject({ message: 'meridian: CLAIMS_IN_DOUBT' })
     await until('the value is claimed', async () => (await claimants(us)).join() === '57')
   })
 })

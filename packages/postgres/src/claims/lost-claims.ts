@@ -1,5 +1,5 @@
 import { InterruptibleSleep } from '@meridian/loop'
-import { MeridianError, messageOf, spanOfTenant } from '@meridian/topology'
+import { EVERY_KEY, MeridianError, messageOf, nodeId, spanOfTenant } from '@meridian/topology'
 import type { KeyRange } from '@meridian/topology'
 import { askPeer } from '../assumptions/ask-peer.ts'
 import { rows, value } from '../db/connection.ts'
@@ -14,7 +14,7 @@ import type { ClaimDoubt } from '../stored/claims/doubts.ts'
 import { CLAIM_CHANGES } from '../stored/mixed/protocol.ts'
 import { observe } from '../stored/observe.ts'
 import type { Peer } from '../stored/peers.ts'
-import { isBefore, positionOf } from '../stored/state-queries.ts'
+import { isBefore, markOf, positionOf, steadyFrom } from '../stored/state-queries.ts'
 import type { DatabaseState, FilledCopy, Position } from '../stored/state.ts'
 import { atHome } from '../streams/home/home-copy.ts'
 
@@ -30,6 +30,13 @@ const RETRY_MS = 100
 const REPORT_AFTER_MS = 5_000
 const PEER_MS_MAX = 30_000
 const POLL_MS_MAX = 3_000
+/**
+ * How long the home waits for a silent database that may have lost claims. That is enough for a restart or a takeover. The wait
+ * has an end, because a restricted tenant may never be taken over, and no region can add a unique value meanwhile.
+ */
+const SILENCE_MS_MAX = 15_000
+/** A database whose last heartbeat is this much older than the lost commits was down already, and has claimed nothing. */
+const LONG_DOWN_MS = 30_000
 const BATCH = 5_000
 /** More than the clocks of two databases may differ. */
 const CLOCK_MARGIN_MS = 2_000
@@ -48,6 +55,8 @@ const INDEXES = `select name, relation::text, tenant_column as column, value_sql
   from meridian.claimed_index join meridian.listed_table using (relation)`
 const INSERT = `insert into meridian.claim (index_name, hash, tenant)
   select index_name, hash, tenant from jsonb_populate_recordset(null::meridian.claim, $1) on conflict do nothing`
+
+const owned = ({ copies }: DatabaseState): KeyRange[] => union(copies.filter(({ state }) => state === 'leading'))
 
 type ClaimedIndex = Readonly<Record<'name' | 'relation' | 'column' | 'sql', string>>
 
@@ -89,7 +98,7 @@ export class LostClaims {
   }
 
   async #end(doubt: ClaimDoubt, signal: AbortSignal): Promise<void> {
-    const { self, session, peers, log } = this.#parts
+    const { self, session, peers, clock, log } = this.#parts
     const local = await session.observe()
     // The doubt is recorded just before the ownership. It is obsolete once another database is the home.
     const state = atHome(local, local.copies)?.state
@@ -97,6 +106,12 @@ export class LostClaims {
     if (state === 'leading') {
       const answers = await Promise.all([...peers].map(([node, peer]) => this.#answers(node, peer, doubt, signal)))
       const asked = [...peers].filter((_, at) => answers[at])
+      const missed = this.#missed(
+        [...peers.keys()].filter((_, at) => !answers[at]),
+        doubt,
+      )
+      if (missed.length > 0 && clock.nowMs() - (this.#failure?.sinceMs ?? 0) < SILENCE_MS_MAX)
+        throw new MeridianError('UNAVAILABLE', `it waits for an answer or a takeover of ${missed.join(' and ')}`)
       const results = await Promise.allSettled([
         session.forSteps.use((db) => this.#fetchFrom(self, db, doubt)),
         ...asked.map(([node, { address, silence }]) =>
@@ -108,8 +123,23 @@ export class LostClaims {
         return sum + result.value
       }, 0)
       log.info({ claims, databases: results.length }, 'the home has fetched the claims that it lacked')
+      if (missed.length > 0)
+        log.warn({ databases: missed }, 'the last unique values of silent databases have no claims until these return')
     }
     await session.forSteps.use((db) => db.query('delete from meridian.claim_doubt where id = $1', [doubt.id]))
+  }
+
+  /**
+   * Those of the silent databases whose rows may have lost their claims, while some tenants have no owner that answers. A
+   * former home is not among them: it has been silent for as long as a takeover takes.
+   */
+  #missed(silent: readonly string[], { sinceMs, takenAt }: ClaimDoubt): string[] {
+    const { session, peers } = this.#parts
+    const local = session.state
+    const states = [local, ...[...peers.values()].flatMap(({ state }) => (typeof state === 'object' ? state : []))]
+    if (sinceMs === null || minus([EVERY_KEY], union(states.flatMap(owned))).length === 0) return []
+    const lastMarkMs = (node: string): number => markOf(local, steadyFrom(local, nodeId(node))?.name)?.wallMs ?? sinceMs
+    return silent.filter((node) => node !== takenAt?.node && sinceMs - lastMarkMs(node) < LONG_DOWN_MS)
   }
 
   /** Whether to ask a database. One failed poll does not prove that it is down, unless it has just been taken over. */
@@ -169,7 +199,6 @@ export class LostClaims {
     const state = node === self ? session.state : peers.get(node)?.state
     if (typeof state !== 'object') throw new MeridianError('UNAVAILABLE', `the state of ${node} is not known yet`)
     const copies = state.copies.filter((copy) => copy.state !== 'void')
-    const owned = (some: DatabaseState): KeyRange[] => union(some.copies.filter((copy) => copy.state === 'leading'))
     if (tenant !== null) return common([spanOfTenant(state.keyType, tenant)], owned(state))
 
     // The home has the claims of the former home's rows up to `takenAt`. It cannot see the requests of a silent database.
