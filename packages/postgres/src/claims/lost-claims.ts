@@ -6,6 +6,7 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { common, minus, union } from '../db/key-sets.ts'
 import { rangesCondition } from '../db/keys.ts'
+import { maskedUuidSql } from '../db/masked.ts'
 import { quoteName } from '../db/quoting.ts'
 import type { MixedParts } from '../mixed/coordinator.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
@@ -175,10 +176,10 @@ export class LostClaims {
       )
       await db.query(
         `declare claims cursor for
-         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash($2, $1, value), 'tenant', tenant::text) as claim
+         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash(${await maskedUuidSql(db, hashKey)}, $1, value), 'tenant', tenant::text) as claim
          from (select ${index.sql}, ${quoteName(index.column)} from ${index.relation} where ${condition} offset 0) v (value, tenant)
          where value is not null and tenant is not null`,
-        [index.name, hashKey],
+        [index.name],
       )
       // The other ranges of the former home are taken over at about the same time, which can make their rows irrelevant.
       while (keysToRead().length > 0) {

@@ -46,7 +46,6 @@ begin
   perform set_config('meridian.unclaimed', concat(current_setting('meridian.unclaimed', true), entry), true);
   insert into meridian.unclaimed_write select part where exists (select from meridian.claimed_index where part in (0, relation));
 end $$;
-grant execute on function meridian.note_unclaimed to public;
 
 create or replace function meridian.claim_hash(key uuid, index_name text, value text) returns uuid language sql stable
   return encode(substr(sha256(uuid_send(key) || convert_to(index_name || value collate "C", 'UTF8')), 1, 16), 'hex')::uuid;
@@ -162,5 +161,4 @@ begin
   end loop;
   return null;
 end $$;
-revoke all on function meridian.settle_claim, meridian.refresh_claimed from public;
 `
