@@ -180,11 +180,12 @@ const EVENTS = {
     if (!world.agents.has(db.node)) world.startAgent(db)
   },
   'lose-slots': (_, db) => db.disk.slots.clear(),
-  /** A physical clone of this standby consumes everything in the standby's slots. */
+  /** A physical clone of this standby consumes everything in the slots of the standby's subscriptions. */
   clone(world, db) {
-    for (const { name, source } of db.observe().streams) {
-      const { wal, slots } = world.database(source).disk
-      if (!slots.has(name) || !world.database(source).isUp) continue
+    for (const [name, { stream }] of db.disk.subscriptions) {
+      const source = world.database(stream.source)
+      const { wal, slots } = source.disk
+      if (!slots.has(name) || !source.isUp) continue
       slots.set(name, wal.length)
       db.workers.delete(name)
     }
