@@ -116,7 +116,9 @@ async function lose(db: Database, work: () => Promise<unknown>) {
   await db.query(`select pg_create_logical_replication_slot('lost', 'pgoutput', true)`)
   await work()
   const decode = () => Array.fromAsync(decodeLost(db, 'lost', [{ ...EVERY_KEY, lsn: 0 }], ownLsn))
-  const entries = (await transaction(db, decode, OUTPUT)).map((piece) => entryOf(piece, { id: '1' }))
+  const entries = (await transaction(db, decode, OUTPUT)).map((piece) =>
+    entryOf(piece, { id: String(piece.commit.xid) }),
+  )
   await db.query(`select pg_drop_replication_slot('lost')`)
   return entries
 }
