@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { expect, it } from 'vitest'
-import { ALLOWED_NODES, STATEMENT_CLASSES, unlistedNodeIn } from './allow-list.ts'
+import { ALLOWED_NODES, OBJECT_PLACES, STATEMENT_PLACES, unlistedNodeIn } from './allow-list.ts'
 
 const parser = createRequire(import.meta.url).resolve('libpg-query')
 const declarations = readFileSync(createRequire(parser).resolve('@pgsql/types/types.d.ts'), 'utf8')
@@ -25,7 +25,13 @@ const NOT_ALLOWED = [
 ].flatMap((names) => names.split(/\s+/))
 
 it('has exactly one decision for each node type of the parser', () => {
-  expect([...ALLOWED_NODES, ...STATEMENT_CLASSES.keys(), ...NOT_ALLOWED].toSorted()).toEqual(NODE_TYPES.toSorted())
+  expect([...ALLOWED_NODES, ...STATEMENT_PLACES.keys(), ...NOT_ALLOWED].toSorted()).toEqual(NODE_TYPES.toSorted())
+})
+
+it('has a place for each type of object', () => {
+  const enums = readFileSync(createRequire(parser).resolve('@pgsql/types/enums.d.ts'), 'utf8')
+  const types = /export type ObjectType = .*/.exec(enums)?.[0].match(/OBJECT_\w+/g) ?? []
+  expect([...OBJECT_PLACES.keys()].toSorted()).toEqual(types.toSorted())
 })
 
 it('finds each node that is not allowed, and those of a later parser, at any depth', () => {

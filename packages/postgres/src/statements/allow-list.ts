@@ -5,43 +5,80 @@
 const setOf = (words: string): ReadonlySet<string> => new Set(words.trim().split(/\s+/))
 
 /**
- * How the analyzer treats a type of statement.
+ * Where the object of a statement lives, and therefore where the statement runs once two databases own tenants.
  *
- * - `session`: it reads no rows. FETCH reads those of a cursor, which was analyzed when it was declared.
- * - `data`: its tables, columns and functions decide where it may run.
- * - `notification`: it is LISTEN or NOTIFY.
- * - `schema`: it changes the definitions of the session's own database, so it is never sent to another one.
+ * - `session`: in the session or its transaction. The statement reads no rows, and runs where its transaction is. FETCH reads
+ *   the rows of a cursor, which was analyzed when it was declared.
+ * - `data`: in tables. The statement's tables, columns and functions decide where it may run.
+ * - `notification`, `large-object`: at the home. The statement is refused in any other database.
+ * - `role`: at the home, from where the agents copy it. The statement is sent there.
+ * - `server`: in each database or server for itself. The statement runs in the session's own database.
+ * - `schema`: in every database alike. The statement is refused, unless its object is temporary.
+ * - `table`: `server` for a local or temporary table, and otherwise `schema`.
+ * - `relation`: `server` for a relation that the catalog lacks, which is temporary or missing, and otherwise `schema`.
+ * - `index`: `schema` for a unique index of a table that is not local, and otherwise `server`.
+ * - `object`: the statement takes many types of objects, and {@link OBJECT_PLACES} decides.
  */
-export type StatementClass = 'session' | 'data' | 'notification' | 'schema'
+export type Place =
+  | 'session'
+  | 'data'
+  | 'notification'
+  | 'large-object'
+  | 'role'
+  | 'server'
+  | 'schema'
+  | 'table'
+  | 'relation'
+  | 'index'
+  | 'object'
 
-const STATEMENTS: readonly (readonly [StatementClass, string])[] = [
-  [
-    'session',
-    'Transaction VariableSet VariableShow Prepare Deallocate Discard ConstraintsSet Fetch ClosePortal Unlisten CheckPoint Vacuum',
-  ],
-  [
-    'data',
-    'Select Insert Update Delete Merge Copy DeclareCursor Explain CreateTableAs Lock Execute Truncate Call Do RefreshMatView',
-  ],
-  ['notification', 'Listen Notify'],
-  [
-    'schema',
-    `AlterCollation AlterDatabase AlterDatabaseRefreshColl AlterDatabaseSet AlterDefaultPrivileges AlterDomain AlterEnum
-     AlterEventTrig AlterExtension AlterExtensionContents AlterFdw AlterForeignServer AlterFunction AlterObjectDepends
-     AlterObjectSchema AlterOpFamily AlterOperator AlterOwner AlterPolicy AlterPublication AlterRole AlterRoleSet AlterSeq AlterStats
-     AlterSubscription AlterSystem AlterTSConfiguration AlterTSDictionary AlterTable AlterTableMoveAll AlterTableSpaceOptions
-     AlterType AlterUserMapping Cluster Comment CompositeType Create CreateAm CreateCast CreateConversion CreateDomain CreateEnum
-     CreateEventTrig CreateExtension CreateFdw CreateForeignServer CreateForeignTable CreateFunction CreateOpClass CreateOpFamily
-     CreatePLang CreatePolicy CreatePublication CreateRange CreateRole CreateSchema CreateSeq CreateStats CreateSubscription
-     CreateTableSpace CreateTransform CreateTrig CreateUserMapping Createdb Define Drop DropOwned DropRole DropSubscription
-     DropTableSpace DropUserMapping Dropdb Grant GrantRole ImportForeignSchema Index Load ReassignOwned Reindex Rename Rule SecLabel
-     View`,
-  ],
-]
+const placesOf = (table: Partial<Record<Place, string>>, keyOf: (name: string) => string): Map<string, Place> =>
+  new Map(
+    (Object.entries(table) as [Place, string][]).flatMap(([place, names]) =>
+      [...setOf(names)].map((name) => [keyOf(name), place] as const),
+    ),
+  )
 
-/** The class of each type of statement, by the name of its parse node. */
-export const STATEMENT_CLASSES: ReadonlyMap<string, StatementClass> = new Map(
-  STATEMENTS.flatMap(([kind, names]) => [...setOf(names)].map((name) => [`${name}Stmt`, kind] as const)),
+/** The place of each type of statement, by the name of its parse node. `placeOf` has the few clauses that change a place. */
+export const STATEMENT_PLACES: ReadonlyMap<string, Place> = placesOf(
+  {
+    session: `Transaction VariableSet VariableShow Prepare Deallocate Discard ConstraintsSet Fetch ClosePortal Unlisten
+      CheckPoint Vacuum`,
+    data: `Select Insert Update Delete Merge Copy DeclareCursor Explain CreateTableAs Lock Execute Truncate Call Do
+      RefreshMatView`,
+    notification: 'Listen Notify',
+    role: 'AlterRole AlterRoleSet CreateRole DropRole GrantRole',
+    server: `AlterDatabaseRefreshColl AlterForeignServer AlterPublication AlterStats AlterSubscription AlterSystem
+      AlterTableMoveAll AlterTableSpaceOptions AlterUserMapping Cluster CreatePublication CreateStats CreateSubscription
+      CreateTableSpace CreateUserMapping Createdb DropSubscription DropTableSpace DropUserMapping Dropdb Load Reindex`,
+    schema: `AlterCollation AlterDatabase AlterDatabaseSet AlterDefaultPrivileges AlterDomain AlterEnum AlterEventTrig
+      AlterExtension AlterExtensionContents AlterFdw AlterFunction AlterOpFamily AlterOperator AlterTSConfiguration
+      AlterTSDictionary AlterType CompositeType CreateAm CreateCast CreateConversion CreateDomain CreateEnum CreateEventTrig
+      CreateExtension CreateFdw CreateForeignServer CreateForeignTable CreateFunction CreateOpClass CreateOpFamily CreatePLang
+      CreateRange CreateSchema CreateSeq CreateTransform Define DropOwned ImportForeignSchema ReassignOwned View`,
+    table: 'AlterPolicy Create CreatePolicy CreateTrig Rule',
+    relation: 'AlterSeq',
+    index: 'Index',
+    object: 'AlterObjectDepends AlterObjectSchema AlterOwner AlterTable Comment Drop Grant Rename SecLabel',
+  },
+  (name) => `${name}Stmt`,
+)
+
+/** The place of each type of object that DROP, GRANT, COMMENT and the like can name, by its name in the parse tree. */
+export const OBJECT_PLACES: ReadonlyMap<string, Place> = placesOf(
+  {
+    role: 'ROLE',
+    'large-object': 'LARGEOBJECT',
+    server: `PARAMETER_ACL PUBLICATION PUBLICATION_NAMESPACE PUBLICATION_REL STATISTIC_EXT SUBSCRIPTION TABLESPACE
+      USER_MAPPING`,
+    schema: `ACCESS_METHOD AGGREGATE AMOP AMPROC ATTRIBUTE CAST COLLATION CONVERSION DATABASE DEFACL DEFAULT DOMAIN
+      DOMCONSTRAINT EVENT_TRIGGER EXTENSION FDW FOREIGN_SERVER FUNCTION LANGUAGE OPCLASS OPERATOR OPFAMILY PROCEDURE ROUTINE
+      SCHEMA TRANSFORM TSCONFIGURATION TSDICTIONARY TSPARSER TSTEMPLATE TYPE`,
+    table: 'COLUMN POLICY RULE TABCONSTRAINT TABLE TRIGGER',
+    relation: 'FOREIGN_TABLE MATVIEW SEQUENCE VIEW',
+    index: 'INDEX',
+  },
+  (name) => `OBJECT_${name}`,
 )
 
 /** The parse nodes that a data statement may contain. Each has no effect beyond that of its children, or `Walk` accounts for it. */
@@ -62,7 +99,7 @@ export function unlistedNodeIn(tree: object): string | undefined {
   for (let node = open.pop(); node !== undefined; node = open.pop())
     for (const [key, child] of Object.entries(node) as [string, unknown][]) {
       if (typeof child !== 'object' || child === null) continue
-      if (/^[A-Z]/.test(key) && !ALLOWED_NODES.has(key) && STATEMENT_CLASSES.get(key) !== 'data') return key
+      if (/^[A-Z]/.test(key) && !ALLOWED_NODES.has(key) && STATEMENT_PLACES.get(key) !== 'data') return key
       open.push(child)
     }
   return undefined

@@ -5,12 +5,13 @@ import type { Catalog, TableKind } from './catalog.ts'
 import { Constants } from './constants.ts'
 import { copyTenantOf } from './copy-tenant.ts'
 import { Effects } from './effects.ts'
-import type { PerDatabase } from './effects.ts'
+import type { PerDatabase, PossibleUse } from './effects.ts'
 import { Findings } from './findings.ts'
 import type { Confinement } from './findings.ts'
 import type { Pin } from './pins.ts'
 import { probePlanOf } from './probe-plan.ts'
 import type { ProbePlan } from './probe-plan.ts'
+import { insertsGlobalRow, isRepeatable } from './results.ts'
 import type { Shaped } from './shape.ts'
 import { Walk } from './walk.ts'
 import { spend } from './work-limit.ts'
@@ -41,6 +42,16 @@ export interface StatementAnalysis extends Confinement {
    * use.
    */
   readonly perDatabase: readonly PerDatabase[]
+  /** Further such uses, which only the database can rule out. Forecasts assume that it does. */
+  readonly possibleUses?: readonly PossibleUse[]
+  /** The statement creates, alters or drops a role. It then has a reason in `homeOnly` too. */
+  readonly changesRoles?: boolean
+  /** The statement is COMMIT PREPARED, which may commit any write. */
+  readonly commitsPrepared?: boolean
+  /** The statement inserts a global row unless it fails, and does nothing else. Only the home could accept it. */
+  readonly insertsGlobalRow?: boolean
+  /** The statement has the same result in each database that has the same tenant and global rows, at any time. */
+  readonly isRepeatable?: boolean
   /** An update assigns the tenant column, perhaps the value that it has. */
   readonly setsTenant: boolean
   /**
@@ -149,6 +160,9 @@ export function factsOf(effects: Effects): Facts {
     opensCursor: effects.opensCursor,
     readsCursor: effects.readsCursor,
     perDatabase: perDatabaseOf(effects),
+    possibleUses: effects.possibleUses,
+    changesRoles: effects.changesRoles,
+    commitsPrepared: effects.commitsPrepared,
     localNames: [...effects.localNames],
     ownerOnly: ownerOnly.get('tenant') ?? (onlyReads ? effects.transactionCall : undefined),
     homeOnly: ownerOnly.get('global'),
@@ -174,6 +188,8 @@ export function withCode(
     ...analysis,
     bySettings: usesNoTenant ? { reach: 'none', pins: [], why: undefined } : undefined,
     perDatabase,
+    possibleUses: [...(analysis.possibleUses ?? []), ...effects.possibleUses],
+    changesRoles: analysis.changesRoles === true || effects.changesRoles,
     locks: analysis.locks.union(code.locks),
     changesSettings: analysis.changesSettings === true || effects.changesSettings,
     readsCursor: analysis.readsCursor === true || effects.readsCursor,
@@ -276,6 +292,8 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     probePlan: isLoose && isSingle && (doubt ?? unproven) === undefined ? probePlanOf(found) : undefined,
     copyTenant: doubt === undefined ? copyTenantOf(statements, [...found.uses.keys()]) : undefined,
     keepsSession: keepsSession(effects) && found.unknownTables.size === 0 && keepsSession(implicitEffectsOf(catalog)),
+    insertsGlobalRow: confinement.reach === 'none' && insertsGlobalRow(statements, effects),
+    isRepeatable: doubt === undefined && isRepeatable(statements, catalog),
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,
   }

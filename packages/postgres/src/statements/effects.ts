@@ -1,9 +1,12 @@
+import type { Node } from 'libpg-query'
 import { classOfFunction, RUNS_QUERY, SYSTEM_COLUMNS } from './allow-list.ts'
 import type { FunctionClass } from './allow-list.ts'
 import type { Access, Hook } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
-import { nameOf, TOKEN } from './routine-body.ts'
+import { placeOf } from './place.ts'
+import type { Placed } from './place.ts'
+import { nameOf, parseQuery, TOKEN } from './routine-body.ts'
 import { shapeOf } from './shape.ts'
 import type { Shaped } from './shape.ts'
 import { spend } from './work-limit.ts'
@@ -19,9 +22,27 @@ import { spend } from './work-limit.ts'
 
 /**
  * What each database has for itself, and one PostgreSQL shares between all sessions: advisory locks, the locks of global rows,
- * LISTEN and NOTIFY, sequences, and local tables.
+ * LISTEN and NOTIFY, sequences, local tables, large objects, prepared transactions, the definitions and privileges of objects,
+ * and what the agents do not copy of roles.
  */
-export type PerDatabase = 'locks' | 'row-locks' | 'notify' | 'ids' | 'tables'
+export const PER_DATABASE_USES = [
+  'locks',
+  'row-locks',
+  'notify',
+  'ids',
+  'tables',
+  'large-objects',
+  'two-phase',
+  'schema',
+  'roles',
+] as const
+export type PerDatabase = (typeof PER_DATABASE_USES)[number]
+
+/** A use that does not count if the query `unless` gives a row in the statement's session. */
+export interface PossibleUse {
+  readonly use: PerDatabase
+  readonly unless: string
+}
 
 /**
  * Why a piece of code runs.
@@ -55,6 +76,7 @@ const PER_DATABASE: Partial<Record<FunctionClass, PerDatabase>> = {
   'advisory-lock': 'locks',
   notify: 'notify',
   nextval: 'ids',
+  'large-object': 'large-objects',
 }
 
 /** Matches one of these words as a command of a function or rule, and not as the name of a column. */
@@ -64,6 +86,13 @@ const [NOTIFIES, LOCKS_TABLE, SETS] = [command('notify|listen'), command('lock|r
 const [OPENS, FETCHES] = [command('open'), command('fetch|move')]
 /** The commands, other than SET, by which stored code can leave something behind in its session. */
 const DEFINES = command('create|alter|drop|prepare|deallocate|discard|listen|load|explain')
+const CHANGES_OBJECT = command('create|alter|drop|grant|revoke|reassign|comment')
+/** Matches the name of a role and its first option, or a name that dynamic SQL adds. A message such as "create user failed" has neither. */
+const ROLE_AND_OPTION = String.raw`$|[%"]|if\s|\S{1,63}\s+(?:with|password|encrypted|(?:no)?login|valid|connection|(?:re)?set|in|rename)\b`
+/** Matches a command for roles in a text in lower case that cannot be parsed, such as the format string of dynamic SQL. */
+export const ROLE_COMMAND: RegExp = new RegExp(
+  String.raw`(?:^|;)\s{0,999}(?:create|alter|drop)\s+(?:role|user|group)\s+(?!mapping\b)(?:${ROLE_AND_OPTION})`,
+)
 /** The classes of built-in functions that leave nothing behind in a session, except for `set_config`. */
 const KEEP_SESSION: ReadonlySet<FunctionClass | undefined> = new Set([
   'anywhere',
@@ -93,6 +122,7 @@ export class Effects {
   /** Why a copy cannot answer for the tables of a kind, although they are only read. Each reason continues "This statement". */
   readonly ownerOnly = new Map<TableKind, string>()
   readonly perDatabase = new Set<PerDatabase>()
+  readonly possibleUses: PossibleUse[] = []
   /** The kinds of tables in which the statement searches for rows to update or delete. */
   readonly searches = new Set<TableKind>()
   /** The names of the local tables that the statement uses, in lower case and without schema. */
@@ -109,6 +139,8 @@ export class Effects {
   hasHiddenTarget = false
   hasUnknownName = false
   callsOwns = false
+  changesRoles = false
+  commitsPrepared = false
   changesSettings = false
   /** The statement may leave a setting, a prepared statement, a temporary table or the like behind after its transaction. */
   changesSession = false
@@ -217,6 +249,7 @@ export class Effects {
       const words: string[] = literal?.match(TOKEN) ?? []
       const text = keywordsOf(words)
       this.changesSettings ||= SETS.test(text) || text.includes(' set_config ')
+      if (ROLE_COMMAND.test(literal?.toLowerCase() ?? '')) this.changeRole()
       for (const name of words.map(nameOf))
         if (this.#catalog.tables.get(name)?.some(({ kind }) => kind === 'local'))
           this.localNames.add(name.toLowerCase())
@@ -249,6 +282,25 @@ export class Effects {
     this.searches.add('tenant')
   }
 
+  /** Notes a statement if it defines, alters or drops an object, and returns the place of that. */
+  changeObject(node: Node): Placed['place'] | undefined {
+    const { place, isUncopied, unless } = placeOf(node, this.#catalog) ?? {}
+    if (place === 'role') this.changeRole()
+    if (place === 'large-object') this.perDatabase.add('large-objects')
+    if (place !== 'schema' && isUncopied !== true) return place
+    const use = place === 'schema' ? 'schema' : 'roles'
+    if (unless === undefined) this.perDatabase.add(use)
+    else this.possibleUses.push({ use, unless })
+    return place
+  }
+
+  /** Notes a change of a role. The agents would undo it in any other database than the home. */
+  changeRole(): void {
+    // A new membership can change which policies apply to the session.
+    this.changesRoles = this.changesSettings = true
+    this.ownerOnly.set('global', 'changes a role')
+  }
+
   /** Notes a reference to a system column of a table of this kind. */
   systemColumn(kind: TableKind, name: string): void {
     if (this.#origin === 'called' && (kind === 'tenant' || kind === 'global'))
@@ -264,6 +316,7 @@ export class Effects {
     this.changesSettings ||= SETS.test(text) || (WRITES.test(text) && names.includes('pg_settings'))
     this.changesSession ||= SETS.test(text) || DEFINES.test(text) || names.includes('pg_settings')
     this.readsCursor ||= FETCHES.test(text)
+    this.#followDefinition(tokens, text)
     if (text.includes(' cursor with hold ')) this.opensCursor = 'held'
     else if (OPENS.test(text) || DECLARES.test(text)) this.opensCursor ??= 'plain'
     const locks = isLocked || LOCKS_ROWS.test(text) || LOCKS_TABLE.test(text)
@@ -281,6 +334,22 @@ export class Effects {
         this.hasHiddenTarget ||= this.ownerOnly.has('tenant')
       }
     }
+  }
+
+  /** Parses the command among these tokens that changes an object, if there is one. @param text the result of `keywordsOf` */
+  #followDefinition(tokens: readonly string[], text: string): void {
+    const found = CHANGES_OBJECT.exec(text)
+    if (found === null) return
+    const start =
+      text
+        .slice(0, found.index + found[0].length)
+        .trim()
+        .split(' ').length - 1
+    // A token is a single character unless it is a word, so those of an operator or a string have to be joined again.
+    const sql = tokens.slice(start).reduce((all, token) => all + (/^\W$/.test(token) ? token : ` ${token} `), '')
+    spend(2 * tokens.length)
+    const query = parseQuery(shapeOf(sql))
+    if (query !== undefined) this.changeObject(query.tree)
   }
 
   /** Notes a use of a table of which no condition is known. */

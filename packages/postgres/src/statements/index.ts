@@ -16,6 +16,8 @@ export { needsOf, USES, usesOf } from './need.ts'
 /** @internal */
 export type { Need } from './need.ts'
 /** @internal */
+export { PER_DATABASE_USES } from './effects.ts'
+/** @internal */
 export type { PerDatabase } from './effects.ts'
 /** @internal */
 export { SeenStatements, shownText } from './seen.ts'

@@ -15,13 +15,14 @@ import type { StatementAnalysis } from './analysis.ts'
  * `decide` shows that it refuses no statement whose needs are met. A session with a tenant has the needs of rows only
  * for statements that can reach any tenant.
  *
- * - `one-owner`: it locks rows of any tenant, generates an id for one, or cannot run on a copy. So its database must own all tenants.
+ * - `one-owner`: it locks rows of any tenant, generates an id for one, cannot run on a copy, prepares a transaction, or changes
+ *   what all databases must have alike. So its database must own all tenants.
  * - `tenant-at-home`: it writes or locks rows of a tenant, and also what stays behind when the tenant moves.
  * - `rows-of-one-owner`: it writes rows of any tenant. It needs a complete copy, and the rows must have one owner.
  * - `complete-copy`: it may read rows of any tenant. So its database must have a current copy of all of them.
  * - `row-in-copy`: it finds its tenant by a key or a global row, or reads a tenant and cannot go to its owner. So its
  *   database must have the rows.
- * - `at-home`: it uses an advisory lock, LISTEN or NOTIFY, or holds global rows and cannot leave. So its database must be the home.
+ * - `at-home`: it uses an advisory lock, LISTEN, NOTIFY or a large object, or holds global rows and cannot leave. So its database must be the home.
  * - `owner-at-home`: the same in a session with a tenant. So the home must own that.
  * - `tenant-with-home`: its transaction writes or locks both a tenant and global rows. So the home must own that tenant.
  * - `mixed-write`: the same, and it writes the global rows. The home counts such transactions for each tenant.
@@ -58,6 +59,10 @@ export const USES: Readonly<Record<PerDatabase, string>> = {
   notify: 'uses LISTEN or NOTIFY',
   ids: 'generates an id in advance with nextval()',
   tables: 'uses a local table',
+  'large-objects': 'uses a large object',
+  'two-phase': 'prepares a transaction',
+  schema: 'changes the schema or a privilege',
+  roles: 'makes a change of a role that the agents do not copy',
 }
 
 /** Whether the statement writes or locks tables of this kind, or needs their owner for another reason. */
@@ -92,13 +97,19 @@ export function needsOf(
     if (need !== undefined) needs.push({ need, why: reasonOf(part, need), route: routeOf(analysis, need) })
   }
   if (!hasTenant && analysis.regional !== undefined && needsOwnerOf(analysis, 'global'))
-    needs.push({ need: 'at-home', why: `${analysis.regional}, and writes or locks global rows` })
+    needs.push({
+      need: 'at-home',
+      why: `${analysis.regional}, and ${analysis.homeOnly ?? 'writes or locks global rows'}`,
+    })
   if (hasTenant && analysis.writes.has('local') && analysis.localNames?.length && !regional.includes('tables'))
     needs.push({ need: 'tenant-at-home', why: USES.tables })
   for (const use of usesOf(analysis, hasTenant)) {
-    if (regional.includes(use) || (hasTenant && use === 'ids')) continue
-    const need = use === 'ids' ? 'one-owner' : hasTenant ? 'owner-at-home' : 'at-home'
-    if (!needs.some((each) => each.need === need)) needs.push({ need, why: USES[use] })
+    const worksAtOwner = use === 'ids' || use === 'two-phase'
+    if (regional.includes(use) || (hasTenant && worksAtOwner)) continue
+    const needsOneOwner = worksAtOwner || use === 'schema' || use === 'roles'
+    const need = needsOneOwner ? 'one-owner' : hasTenant ? 'owner-at-home' : 'at-home'
+    const why = use === 'schema' ? `${USES.schema} without meridian schema run` : USES[use]
+    if (!needs.some((each) => each.need === need)) needs.push({ need, why })
   }
   return needs
 }

@@ -4,7 +4,7 @@
 
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
-import { Effects } from './effects.ts'
+import { Effects, ROLE_COMMAND } from './effects.ts'
 import { factsOf, unreadable } from './analysis.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
@@ -69,6 +69,8 @@ export function judgeByWords(sql: string, shape: string, why: string, catalog: C
     effects.perDatabase.add('notify')
     effects.regional ??= 'may use LISTEN or NOTIFY'
   }
+  if (ROLE_COMMAND.test(text)) effects.changeRole()
+  if (/(?:^|;)\s{0,999}prepare\s+transaction\b/.test(text)) effects.perDatabase.add('two-phase')
   if (mayLock) effects.locks.add('tenant')
   for (const name of namesIn(text, [...SYSTEM_COLUMNS]))
     for (const kind of effects.touches) effects.systemColumn(kind, name)

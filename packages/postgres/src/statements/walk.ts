@@ -14,7 +14,7 @@ import type {
   UpdateStmt,
   WithClause,
 } from 'libpg-query'
-import { RUNS_QUERY, STATEMENT_CLASSES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
+import { RUNS_QUERY, STATEMENT_PLACES, SYSTEM_COLUMNS, unlistedNodeIn } from './allow-list.ts'
 import type { Access } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Table } from './catalog.ts'
@@ -116,8 +116,8 @@ export class Walk {
   /** @param isLast no statement follows in the same text */
   statement(node: Node, isLast = true): void {
     const [effects, [type = '']] = [this.#effects, Object.keys(node)]
-    const kind = STATEMENT_CLASSES.get(type)
-    this.#found.hasExpressions ||= kind !== 'session'
+    const kind = STATEMENT_PLACES.get(type)
+    this.#found.hasExpressions ||= kind !== 'session' && kind !== 'role'
     effects.changesSession ||= kind !== 'data' && !endsWithTransaction(node)
     effects.readsCursor ||= 'FetchStmt' in node
     if ('DeclareCursorStmt' in node && effects.opensCursor !== 'held')
@@ -126,17 +126,27 @@ export class Walk {
     switch (kind) {
       case 'session': {
         if ('PrepareStmt' in node) this.#prepared.push(node.PrepareStmt)
-        const undoes = 'TransactionStmt' in node && /COMMIT|ROLLBACK|PREPARE/.test(node.TransactionStmt.kind ?? '')
+        const control = 'TransactionStmt' in node ? node.TransactionStmt.kind : undefined
+        if (control === 'TRANS_STMT_PREPARE') effects.perDatabase.add('two-phase')
+        effects.commitsPrepared ||= control === 'TRANS_STMT_COMMIT_PREPARED'
+        const undoes = /COMMIT|ROLLBACK|PREPARE/.test(control ?? '')
         effects.changesSettings ||= 'VariableSetStmt' in node || 'DiscardStmt' in node || (undoes && !isLast)
         return
       }
       case 'notification':
         effects.regional ??= 'NotifyStmt' in node ? 'uses NOTIFY' : 'uses LISTEN'
         return void effects.perDatabase.add('notify')
+      case 'role':
+      case 'server':
       case 'schema':
+      case 'table':
+      case 'relation':
+      case 'index':
+      case 'large-object':
+      case 'object':
         // ALTER TABLE evaluates its expressions for each row.
         if ('AlterTableStmt' in node) this.#any(node, TOP)
-        effects.regional ??= 'changes the schema'
+        if (effects.changeObject(node) !== 'role') effects.regional ??= 'changes the schema'
         return
       case 'data':
       case undefined:
@@ -170,7 +180,10 @@ export class Walk {
       return this.#wholeTables([{ RangeVar: node.RefreshMatViewStmt.relation ?? {} }], false, true)
     if ('DoStmt' in node) return this.#do(node.DoStmt.args)
     if ('ExecuteStmt' in node) this.#execute(node.ExecuteStmt)
-    if ('CreateTableAsStmt' in node) this.#creates()
+    if ('CreateTableAsStmt' in node) {
+      this.#creates()
+      this.#effects.changeObject(node)
+    }
     if ('FuncCall' in node) this.#call(node.FuncCall, scope)
     for (const reference of harmlessReferences(node)) this.#harmless.add(reference)
     this.#reference(node, scope)

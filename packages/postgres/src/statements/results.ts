@@ -1,0 +1,51 @@
+// What the text of a statement tells for certain about its result, whatever rows the tables have.
+
+import type { Node, RawStmt, SelectStmt } from 'libpg-query'
+import { SYSTEM_COLUMNS } from './allow-list.ts'
+import type { Catalog } from './catalog.ts'
+import type { Effects } from './effects.ts'
+import { selectOf } from './nodes.ts'
+import { namesOf } from './scope.ts'
+
+const REPEATABLE_STATEMENTS = /^(?:Select|Insert|Update|Delete|Merge|Transaction|VariableSet)Stmt$/
+/** RETURNING can show generated values, and `over` is the window of a window function. */
+const VARYING_NODES: ReadonlySet<string> = new Set(['returningClause', 'SQLValueFunction', 'RangeTableSample', 'over'])
+
+/** Whether a text is one INSERT ... VALUES into a global table that cannot skip its rows, and has no other effect. */
+export function insertsGlobalRow([first, second]: readonly RawStmt[], effects: Effects): boolean {
+  if (first?.stmt === undefined || !('InsertStmt' in first.stmt) || second !== undefined) return false
+  const { selectStmt, onConflictClause: conflict } = first.stmt.InsertStmt
+  const hasRows = selectStmt === undefined || selectOf(selectStmt)?.valuesLists !== undefined
+  const maySkip =
+    conflict !== undefined && (conflict.action !== 'ONCONFLICT_UPDATE' || conflict.whereClause !== undefined)
+  const { writes, locks, regional, unproven } = effects
+  const writesOnlyGlobal = writes.has('global') && writes.size === 1 && locks.size === 0
+  return hasRows && !maySkip && writesOnlyGlobal && (regional ?? unproven) === undefined
+}
+
+/** Whether nothing but tenant and global rows decides the result of a text. The clock, a sequence or the order of a scan does not. */
+export function isRepeatable(statements: readonly RawStmt[], catalog: Catalog): boolean {
+  const open: object[] = [...statements]
+  for (let node = open.pop(); node !== undefined; node = open.pop()) {
+    if (mayVary(node as Node, catalog)) return false
+    for (const child of Object.values(node) as unknown[])
+      if (typeof child === 'object' && child !== null) open.push(child)
+  }
+  return true
+}
+
+function mayVary(node: Node, { tables, routines, mutableFunctions }: Catalog): boolean {
+  if ('FuncCall' in node) {
+    const name = namesOf(node.FuncCall.funcname).at(-1) ?? ''
+    // The result of `array_agg` and the like depends on the order of the rows.
+    return mutableFunctions.has(name) || routines.has(name) || name.includes('agg')
+  }
+  if ('RangeVar' in node)
+    return tables.get(node.RangeVar.relname ?? '')?.every(({ kind }) => kind === 'tenant' || kind === 'global') !== true
+  if ('ColumnRef' in node) return SYSTEM_COLUMNS.has(namesOf(node.ColumnRef.fields).at(-1) ?? '')
+  const { limitCount, limitOffset, distinctClause, sortClause } = node as SelectStmt
+  if ((limitCount ?? limitOffset ?? distinctClause) !== undefined && sortClause === undefined) return true
+  return Object.keys(node).some(
+    (key) => VARYING_NODES.has(key) || (/^[A-Z].*Stmt$/.test(key) && !REPEATABLE_STATEMENTS.test(key)),
+  )
+}
