@@ -234,27 +234,27 @@ describe('a global write is replayed', () => {
     expect(await play(await rawSession(proxy.port, 'shop'), sent)).toBe('D west, Z T')
   })
 
-  /** Until a proxy has polled the copy, it sends no transaction behind a write. This statement waits for that poll. */
+  /** Until a proxy has polled the copy, it sends no transaction behind a write in any case. This statement waits for that poll. */
   async function pollCopy(proxy: RunningProxy): Promise<void> {
     await one(await proxy.connect({ database: 'shop/100' }), 'select pg_advisory_xact_lock(1)')
   }
 
-  it('at the latest in the second attempt, if the next transaction follows at once', async () => {
+  it('in the first attempt of a new proxy, if the next transaction follows at once', async () => {
     await using proxy = await regions.startProxy()
     await pollCopy(proxy)
-    const attempt = async () => play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
-    await attempt()
-    expect([await attempt(), await written()]).toEqual(['D west, Z I', [1, 0]])
+    const heard = await play(await rawSession(proxy.port, 'shop/100'), [write(), 'select here()'].map(query))
+    expect([heard, await written()]).toEqual(['D west, Z I', [1, 0]])
   })
 
-  it('but not with the next transaction, once the client knows that it has failed', async () => {
+  it('and so is the next transaction, which has begun in the same pipeline', async () => {
     await using proxy = await regions.startProxy()
     await pollCopy(proxy)
-    const [second, first] = [write(), write()]
+    const [first, second] = [write(), write()]
     const peer = await rawSession(proxy.port, 'shop/100')
     onTestFinished(() => peer.end())
-    const heard = await play(peer, ['begin', first, 'commit', 'begin', 'set local work_mem = 200'].map(query), second)
-    expect([heard, await written()]).toEqual(['E 40001, E 40001, Z E', [0, 0]])
+    const pipeline = ['begin', first, 'commit', 'begin', 'set local work_mem = 200'].map(query)
+    expect(await play(peer, pipeline, second, 'commit')).toBe('Z I')
+    expect(await inBoth(`select count(*)::int from public.people where id in (${ids - 1}, ${ids})`)).toEqual([2, 0])
   })
 })
 
@@ -357,6 +357,14 @@ describe('0A000, and no 40001, reports a transaction that would always fail', ()
     const attempt = () => session('shop/100', 'begin', 'select upper(here())', write(), 'rollback')
     const codes = [await attempt(), await attempt(), await attempt()].map((heard) => /E (\w+)/.exec(heard)?.[1])
     expect(codes).toEqual(['40001', '40001', '0A000'])
+  })
+
+  it('but not other answers that only the rows explain, however often', async () => {
+    await regions.west.agent.query(`insert into public.notes values (100, -5)`)
+    onTestFinished(async () => void (await regions.west.agent.query('delete from public.notes where id = -5')))
+    const read = 'select count(*) from notes where tenant = 100 and id = -5'
+    for (let left = 4; left > 0; left--)
+      expect(await session('shop/100', 'begin', read, write(), 'rollback')).toBe('D 1, E 40001, Z I')
   })
 
   it.each([

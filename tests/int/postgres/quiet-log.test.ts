@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { parseStatement, SYNC } from '../../../packages/postgres-proxy/src/server-connection.ts'
+import { answers, bind, execute, isReady, rawSession } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
@@ -35,6 +37,8 @@ function transactionsOf(tenant: number): string[][] {
     [pay],
     ['begin', 'select from people where id = $1', pay, 'commit'],
     [join],
+    ['begin', 'select from people where id = $1', join, 'commit'],
+    ['begin', join, `select from accounts where tenant = ${tenant} for update`, pay, 'commit'],
     [visit],
     ['begin', `select from members where tenant = ${tenant} and person = $1`, visit, 'commit'],
     [`insert into tickets values (${tenant}, $1::int, $1::text)`],
@@ -66,23 +70,39 @@ async function writeEverything(): Promise<void> {
   expect(await regions.differences()).toEqual([])
 }
 
-/** Writes a line into each log, and returns the lines after the previous one. */
+/** Writes a line into each log, and returns the entries after the previous one. An error has its statement. */
 async function linesUntil(mark: string): Promise<string[]> {
   for (const site of regions.sites) await site.sql(`do $$ begin raise log 'mark: ${mark}'; end $$`)
   await regions.until('the marks', () => servers.every((server) => server.logs().includes(`mark: ${mark}`)))
   return servers.flatMap((server) => {
     const lines = server
       .logs()
-      .split('\n')
+      .split(/\n(?=.*\b(?:LOG|WARNING|ERROR|FATAL): )/)
       .filter((line) => /\b(?:LOG|WARNING|ERROR|FATAL): /.test(line))
     const end = lines.findIndex((line) => line.includes(`mark: ${mark}`))
     return lines.slice(lines.slice(0, end).findLastIndex((line) => line.includes('mark: ')) + 1, end)
   })
 }
 
-it('logs nothing for ordinary writes, except the refusals that send global writes to the home', async () => {
+it('logs nothing for ordinary writes, except the refusals of updates and deletes of global rows', async () => {
+  await linesUntil('start')
   await writeEverything()
-  await linesUntil('warm')
-  await writeEverything()
-  expect((await linesUntil('done')).filter((line) => !line.endsWith('meridian: NOT_HOME'))).toEqual([])
+  const refusal = /^.*meridian: NOT_HOME\n[^]*STATEMENT: +(?:update|delete from) people /
+  expect((await linesUntil('done')).filter((entry) => !refusal.test(entry))).toEqual([])
+})
+
+it.each([
+  'insert into members values (57, $1)',
+  'select 1 from accounts where tenant = 57 and balance <> $1 for update',
+])('commits a batch that inserts a global row, and goes on with: %s', async (next) => {
+  const [session, id] = [await rawSession(proxies[1].login.port, 'shop/57'), String(++lastId)]
+  const batch = ['insert into people values ($1)', next].flatMap((sql) => [
+    parseStatement('', sql),
+    bind('', id),
+    execute(),
+  ])
+  session.socket.write(Buffer.concat([...batch, SYNC]))
+  expect((await answers(session, isReady)).filter((answer) => answer.startsWith('E'))).toEqual([])
+  session.end()
+  expect(await regions.eu.sql('select from people where id = $1', [id])).toHaveLength(1)
 })

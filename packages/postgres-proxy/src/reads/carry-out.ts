@@ -92,7 +92,8 @@ export function renewSnapshot(state: CheckState, pending: Pending): Admission {
 function goHome(state: CheckState, pending: Pending): Admission {
   const session = state.session
   const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
-  if (pending.analyzed?.verdict.searchesGlobal !== true) return route
+  const { searchesGlobal, insertsGlobalRow } = pending.analyzed?.verdict ?? {}
+  if (searchesGlobal !== true && insertsGlobalRow !== true) return route
   session.meter?.writesGlobalRows()
   state.transaction.wasSentHome = !session.exchange.isIdle
   // A running transaction is replayed, and the replay has its own wait for the home.

@@ -1,7 +1,7 @@
 // The state that `ReadCheck` keeps while it decides in which database a transaction's statements may run. A look-up is a
 // query for the tenant of a row that a statement names by its key. The home is the database that owns the global tables.
 
-import type { AnalyzedText, Named } from '@meridian/postgres/statements'
+import type { AnalyzedText, Named, PerDatabase } from '@meridian/postgres/statements'
 import type { Statement } from '../sql/statements.ts'
 import type { CheckedSession } from './checked-session.ts'
 import type { CopyView, CopyWatch } from './copy-watch.ts'
@@ -36,7 +36,12 @@ export class CheckedTransaction {
   address: string | undefined
   hops = 0
   regional: string | undefined
+  /** A statement has locked rows or changed a role, which no other database could repeat. */
   hasLocked = false
+  /** No statement so far may have changed or locked anything. */
+  onlyReads = true
+  /** No statement so far can make the fence send the transaction to another database. */
+  isAcceptedHere = true
   /** A statement may have changed rows in this database, also in WITH or in a function, which no command tag shows. */
   mayHaveWritten = false
   /** The state of the copy when the transaction's first statement may have taken a snapshot. */
@@ -89,6 +94,8 @@ export interface Pending {
   portal?: string | undefined
   /** The statement's analysis, if it uses what each database has for itself, such as advisory locks. */
   perDatabase?: AnalyzedText | undefined
+  /** Those of the statement's `possibleUses` that its database has not ruled out. */
+  confirmedUses?: readonly PerDatabase[]
   /** The database to which the statement can be forwarded. */
   completeCopy?: CompleteCopy | undefined
   /** The results of probes in this database alone, and at all owners. */

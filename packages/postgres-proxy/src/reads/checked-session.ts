@@ -29,15 +29,20 @@ export interface CheckedSession {
   /** The state of the wire protocol. `status` is that of the last ReadyForQuery. */
   readonly exchange: Readonly<{ status: number; isAnswered: boolean; isIdle: boolean; isRunningBatch: boolean }>
   /** The transaction's tenant, whether it is routed apart from its session, and whether the proxy has led it away unasked. */
-  readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }>
+  readonly tenancy: Readonly<{ current: Key | undefined; isDiverted: boolean; isVisiting: boolean }> & {
+    /** The session's own tenant. */
+    readonly key: Key | undefined
+    isAwayFrom(key: Key | undefined): boolean
+  }
   /** The key by which the session is routed, and whether the session has reached the database that owns the key. */
   readonly upstream: Readonly<{
     key: Key | undefined
     isSettled: boolean
+    isOwnedElsewhere(key: Key): boolean
     options: Readonly<{ login: ServerLogin; holdMs: number }>
   }>
   /** How often a refused write has sent the transaction to another database, and whether the transaction has changed rows. */
-  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean }> & {
+  readonly recorder: Readonly<{ reroutes: number; hasWritten: boolean; isKept: boolean }> & {
     /** A statement may have changed tenant rows, and its command tag does not tell. */
     mayHideWrite: boolean
     /** Notes that a replay need not repeat the read that was just sent. */

@@ -207,7 +207,7 @@ describe('what is announced', () => {
         isAway: database !== 'reading',
       }
       const kind = outcome(analysis, at)
-      const place = { isHome: database === home, ownsRows: false, regional: [], isOverdue: false }
+      const place = { isHome: database === home, ownsAll: false, regional: [], isOverdue: false }
       if (kind === 'run') return decideUses(analysis.perDatabase, place) !== 'run'
       if (kind === '0A000') return true
       if (kind === 'look-up') isFound = true
@@ -230,6 +230,10 @@ describe('what is announced', () => {
     { perDatabase: [], regional: 'uses the local table jobs' },
     { perDatabase: ['locks'], regional: 'uses an advisory lock' },
     { perDatabase: ['ids'] },
+    { perDatabase: ['large-objects'], regional: 'uses a large object' },
+    { perDatabase: ['two-phase'] },
+    { perDatabase: ['schema'], regional: 'changes the schema' },
+    { perDatabase: ['roles'] },
   ]
   const verdicts = ['none', 'pinned', 'keyed', 'open']
     .flatMap((reach) => sets.flatMap((writes) => sets.map((locks) => ({ reach, writes, locks }))))

@@ -39,6 +39,8 @@ export interface Situation {
   readonly hasLatest: boolean
   /** No recent poll shows that the database is up to date with the home. */
   readonly mayLackGlobalRows: boolean
+  /** The fence would refuse the statement as a global write, and the proxy would then replay its transaction at the home. */
+  readonly wouldBeRefused?: boolean
   /** The session or its transaction has named a tenant. */
   readonly hasTenant: boolean
   /** This is the reading database, where sessions without a tenant run, and for which the writers of the proxy's region wait. */
@@ -190,6 +192,8 @@ function decideHome({ locks, homeOnly, searchesGlobal, reach }: Judged, at: Situ
           'this transaction locks global rows, and writes or locks rows in another region than the home',
           SPLIT,
         )
+  // Going at once keeps the fence's error out of the database's log.
+  if (at.wouldBeRefused === true && mayGo) return GO_HOME
   // An UPDATE or DELETE of global rows is normally rerouted when the fence refuses a row. A lagging copy may lack that row,
   // so the statement would silently change nothing.
   return searchesGlobal === true && reach === 'none' && at.mayLackGlobalRows && mayGo ? GO_HOME : undefined

@@ -70,3 +70,17 @@ export function isPlainRead(analysis: StatementAnalysis): boolean {
   if (writes.size + locks.size + perDatabase.length > 0) return false
   return (regional ?? unproven ?? ownerOnly ?? homeOnly ?? opensCursor) === undefined
 }
+
+/** Whether a statement is known to change nothing that another session could notice after its commit. */
+export const changesNothing = (analysis: StatementAnalysis | undefined): boolean =>
+  analysis !== undefined &&
+  !analysis.isOpaque &&
+  !analysis.hasUnknownName &&
+  analysis.changesRoles !== true &&
+  analysis.commitsPrepared !== true &&
+  analysis.writes.size + analysis.perDatabase.length === 0 &&
+  (analysis.unproven ?? analysis.regional) === undefined
+
+/** Whether a statement is known to change nothing and to lock no row, so that no fence can refuse it. */
+export const onlyReads = (analysis: StatementAnalysis | undefined): boolean =>
+  changesNothing(analysis) && analysis?.locks.size === 0

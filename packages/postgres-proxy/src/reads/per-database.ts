@@ -5,7 +5,8 @@ import { REGIONAL_SETTING } from './settings.ts'
 
 // Each region's database has its own advisory locks, notifications, sequences and local tables. Two sessions in different
 // regions could both get `pg_advisory_lock(1)`. So locks and notifications are allowed only in one database, the home, and
-// ids are generated only at the owner of their rows. A session can opt out with `SET meridian.regional`.
+// ids are generated only at the owner of their rows. Likewise, a change of the schema would reach one database only, and a
+// prepared transaction is found only where it was prepared. A session can opt out with `SET meridian.regional`.
 // A statement that does nothing but lock runs at the home by a second connection, and is not judged here: see `SessionLocks`.
 
 const LOCK_ALONE = 'Take and release each advisory lock in a query of its own, such as SELECT pg_advisory_xact_lock($1)'
@@ -17,23 +18,45 @@ export const LOCKS_ARE_SPLIT: SqlError = new SqlError(
   `${LOCK_ALONE}, and do not change ${REGIONAL_SETTING} in between.`,
 )
 
+/** The error for PREPARE TRANSACTION in another database than the one in which its session would run COMMIT PREPARED. */
+export const PREPARED_ELSEWHERE: SqlError = new SqlError(
+  SQLSTATE.notSupported,
+  'meridian: this transaction runs in another region than its session, where COMMIT PREPARED would not find it',
+  'Roll it back. Prepare a transaction in a session that has named its tenant, as shop/42 does, and write no global rows in it.',
+)
+
 /** The facts about the database in which a statement is about to run. */
 export interface Place {
   /** Whether the database is the home. Undefined while no home is known. */
   readonly isHome: boolean | undefined
-  /** The session has named a tenant, or the database owns all. Undefined until a poll has shown whether it does. */
-  readonly ownsRows: boolean | undefined
+  /** Whether the database owns all tenants. Undefined until a poll has shown that. */
+  readonly ownsAll: boolean | undefined
+  /** For how long the statement's tenant is named, if it is. */
+  readonly naming: 'session' | 'transaction' | undefined
   /** The features that the session is content to share only within its database. */
   readonly regional: readonly PerDatabase[]
   /** The statement has waited as long as it may. */
   readonly isOverdue: boolean
 }
 
+/** Where each use works as in one PostgreSQL. Undefined means that it is not known yet. */
+const IS_SAFE: Readonly<Record<PerDatabase, (at: Place) => boolean | undefined>> = {
+  locks: ({ isHome }) => isHome,
+  'row-locks': ({ isHome }) => isHome,
+  notify: ({ isHome }) => isHome,
+  'large-objects': ({ isHome }) => isHome,
+  ids: ({ naming, ownsAll }) => naming !== undefined || ownsAll,
+  // Every later session of the same tenant finds the prepared transaction, through any proxy.
+  'two-phase': ({ naming, ownsAll }) => naming === 'session' || ownsAll,
+  schema: ({ ownsAll }) => ownsAll,
+  roles: ({ ownsAll }) => ownsAll,
+  // The caller lists this use only where local tables are the wrong ones.
+  tables: () => false,
+}
+
 /** Decides whether a statement that uses these features runs here, waits for missing facts, or fails. The function is pure. */
 export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wait' | SqlError {
-  // The caller lists `tables` only where local tables are the wrong ones, so nothing but the opt-out allows that use.
-  const isMet = (use: PerDatabase): boolean | undefined =>
-    at.regional.includes(use) || (use === 'ids' ? at.ownsRows : use !== 'tables' && at.isHome)
+  const isMet = (use: PerDatabase): boolean | undefined => at.regional.includes(use) || IS_SAFE[use](at)
   const unmet = uses.find((use) => isMet(use) === false)
   if (unmet !== undefined) return refusalOf(unmet, at)
   const unsure = uses.find((use) => isMet(use) === undefined)
@@ -50,6 +73,24 @@ function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
       SQLSTATE.notSupported,
       `meridian: this statement ${USES.tables} in the region of its tenant, where the other sessions of this proxy do not see it`,
       `Give the table a tenant column and list it as a tenant table, or use it in a transaction that names no tenant. If every region runs its own workers: ${allow}`,
+    )
+  if (use === 'schema')
+    return new SqlError(
+      SQLSTATE.notSupported,
+      `meridian: this statement ${USES.schema}, which would reach only one of the databases`,
+      `Run it in all of them, with: meridian schema run. If you run it in each region yourself: ${allow}`,
+    )
+  if (use === 'roles')
+    return new SqlError(
+      SQLSTATE.notSupported,
+      `meridian: this statement ${USES.roles} from the home to the other databases`,
+      `Change an administrator, or a role's SUPERUSER, CREATEROLE, CREATEDB or REPLICATION, directly in each database. Set another role's password with: meridian postgres roles KEYSPACE --admin URL --password ROLE. If only the home needs the change: ${allow}`,
+    )
+  if (use === 'two-phase')
+    return new SqlError(
+      SQLSTATE.notSupported,
+      `meridian: this statement ${USES['two-phase']}, which sessions of other regions would not find`,
+      `Roll it back. Prepare and finish a transaction in sessions that have named its tenant, as shop/42 does. If only sessions of this region finish it: ${allow}`,
     )
   if (use === 'ids')
     return new SqlError(

@@ -16,10 +16,13 @@ import { CheckedTransaction, CheckState } from './check-state.ts'
 import type { CheckedSession } from './checked-session.ts'
 import { remember } from './find-owner.ts'
 import { firstStatement } from './first-statement.ts'
+import { onlyReads } from './forwarding.ts'
 import { boundOf, namesOnly } from './owners.ts'
+import { isAcceptedHere, mayBePipelined } from './pipeline.ts'
 import { currentPortal, notePortals, recheckPortals } from './portal-check.ts'
 import type { RemoteWrite } from './remote-write.ts'
 import { judgeRows } from './row-check.ts'
+import type { ReadSettings } from './settings.ts'
 import { areChecksOn, noteSnapshot } from './situation.ts'
 import { SqlPrepared } from './sql-prepared.ts'
 import { judgeUses } from './use-check.ts'
@@ -53,9 +56,14 @@ export class ReadCheck {
     return namesOnly(namedBy(analyzed, bound), tenancy.current, destinations)
   }
 
-  /** Whether the transaction is known to run under READ COMMITTED. */
-  get isReadCommitted(): boolean {
-    return this.#state.settings.isKnown && !this.#state.settings.keepsSnapshot
+  /** Whether the batch that begins with the client's current message may be sent behind unanswered transactions. */
+  get mayBePipelined(): boolean {
+    return mayBePipelined(this.#state)
+  }
+
+  /** The session's isolation level and related settings, as far as they are known. */
+  get settings(): Pick<ReadSettings, 'isKnown' | 'keepsSnapshot' | 'note'> {
+    return this.#state.settings
   }
 
   /** The Query that must be sent in place of the statement that has just been admitted, if any. */
@@ -97,6 +105,8 @@ export class ReadCheck {
     const [session, transaction, pending] = [this.#state.session, this.#state.transaction, this.#state.pending]
     this.#state.pending = undefined
     const analysis = pending?.analyzed?.verdict
+    transaction.onlyReads &&= onlyReads(analysis)
+    transaction.isAcceptedHere &&= isAcceptedHere(session, analysis, pending?.named)
     transaction.search?.end(pending?.named)
     // Reads of different owners may alternate, so only the hops for one statement are limited.
     if (transaction.isForwarded && !session.isReplaying) transaction.hops = 0
@@ -121,7 +131,7 @@ export class ReadCheck {
     transaction.isSnapshotFinal ||= statement.shape.isAtomic || analysis.reach !== 'none'
     transaction.regional ??= analysis.regional
     transaction.mayHaveWritten ||= analysis.writes.has('tenant')
-    transaction.hasLocked ||= analysis.locks.size > 0
+    transaction.hasLocked ||= analysis.locks.size > 0 || analysis.changesRoles === true
     if (this.#state.write.note(analysis)) {
       const { tenants, lookUps } = pending?.named ?? {}
       transaction.writing.push(tenants?.length === 0 && lookUps?.length === 1 ? lookUps[0] : undefined)

@@ -2,8 +2,9 @@ import { once } from 'node:events'
 import { switchChecks } from '@meridian/postgres'
 import { SeenStatements } from '@meridian/postgres/statements'
 import { waitFor } from '@meridian/testkit'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { parseStatement, SYNC } from '../server-connection.ts'
+import { Exchange } from '../session/exchange.ts'
 import { answers, bind, execute, isReady, query, rawSession } from '../testing/raw-client.ts'
 import { failure, one, TwoRegions } from '../testing/two-regions.ts'
 import type { RunningProxy } from '../testing/two-regions.ts'
@@ -41,6 +42,7 @@ describe('what each database has for itself', () => {
     'select from people for no key update',
     'listen news',
     'notify news',
+    'select lo_unlink(lo_create(0))',
     `do $$ begin perform pg_notify('news', ''); end $$`,
     'delete from notes where tenant = 100 and id = 99',
   ])('is refused outside the home, until the hint is followed: %s', async (sql) => {
@@ -127,6 +129,73 @@ describe('what each database has for itself', () => {
       'owner-at-home select pg_advisory_xact_lock(?) from (select) one',
       'at-home notify news',
     ])
+  })
+})
+
+describe('a statement runs where its object lives', () => {
+  const admins = () => Promise.all([regions.east, regions.west].map(({ database }) => database.session('postgres')))
+  const inBoth = async (sql: string) => Promise.all((await admins()).map((admin) => one(admin, sql)))
+  const SETTING = `select setconfig[cardinality(setconfig)] like 'work_mem%' from pg_db_role_setting where setrole = 'app'::regrole`
+
+  it.each([`alter role app set work_mem = '5MB'`, `do $$ begin alter role current_user set work_mem = '6MB'; end $$`])(
+    'a role at the home: %s',
+    async (sql) => {
+      onTestFinished(async () => void (await inBoth('alter role app reset work_mem')))
+      const app = await away()
+      await app.query(sql)
+      expect((await inBoth(SETTING)).map(Boolean)).toEqual([true, false])
+      expect(await one(app, 'select here()')).toBe('west')
+    },
+  )
+
+  it('but not in a transaction that writes a tenant elsewhere, in either order', async () => {
+    const [app, steps] = [await away(), [`alter role app set work_mem = '5MB'`, 'insert into notes values (100, 40)']]
+    for (const [first, second] of [steps, steps.toReversed()]) {
+      for (const sql of ['begin', first]) await app.query(sql)
+      expect(await failure(app, second)).toMatch(/^0A000 /)
+      await app.query('commit')
+    }
+    expect((await inBoth(SETTING)).map(Boolean)).toEqual([false, false])
+  })
+
+  it('and not if the agents would leave the other databases as they are', async () => {
+    const refused = /^0A000 .* that the agents do not copy/
+    // These databases lack the function with which agents copy passwords.
+    expect(await failure(await away(), `alter role app password 'new'`)).toMatch(refused)
+    expect(await failure(await running.connect({ user: 'meridian' }), 'alter role meridian nologin')).toMatch(refused)
+    for (const { server } of [regions.east, regions.west]) expect(server.logs()).not.toContain(`'new'`)
+  })
+
+  it('the schema in all databases, so a change is refused until the hint is followed', async () => {
+    const owner = await running.connect({ database: 'shop/100', user: 'meridian' })
+    const change = `comment on table public.notes is 'west'`
+    for (const sql of ['revoke all on public.notes from app', 'create schema if not exists other', change])
+      expect(await failure(owner, sql)).toMatch(/^0A000 .* would reach only one of the databases/)
+    for (const sql of ['create schema if not exists public', 'analyze public.notes', 'reindex table public.notes'])
+      expect(await failure(owner, sql)).toBe('none')
+    const { hint } = await owner.query(change).catch((each) => each)
+    await owner.query(/SET .*/.exec(hint)[0])
+    await owner.query(change)
+    expect(await inBoth(`select obj_description('public.notes'::regclass)`)).toEqual([null, 'west'])
+  })
+
+  it('a prepared transaction at the tenant that its session has named', async () => {
+    const [write, prepare] = ['insert into notes values (100, 41)', `prepare transaction 'order'`]
+    const [pooled, named] = [await connect(), await away()]
+    for (const [app, first, why] of [
+      [pooled, write, /^0A000 .* where COMMIT PREPARED would not find it/],
+      [pooled, 'set local meridian.key = 100', /^0A000 .* where COMMIT PREPARED would not find it/],
+      [named, 'insert into people values (41)', /^0A000 .* where COMMIT PREPARED would not find it/],
+      [pooled, 'insert into notes values (1, 41)', /^0A000 .* sessions of other regions would not find/],
+    ]) {
+      for (const sql of ['begin', first]) await app.query(sql)
+      expect(await failure(app, prepare)).toMatch(why)
+      await app.query('rollback')
+    }
+    expect(await inBoth('select count(*)::int from pg_prepared_xacts')).toEqual([0, 0])
+    for (const sql of ['begin', write, prepare]) await named.query(sql)
+    await (await away()).query(`commit prepared 'order'`)
+    expect(await inBoth('select count(*)::int from public.notes where id = 41')).toEqual([0, 1])
   })
 })
 
@@ -247,6 +316,17 @@ describe('without a complete copy, a session without a tenant', () => {
       [query(WEST), query('select here() from notes where id = 1'), query(WEST)],
       ['D west', 'Z I', 'D east', 'Z I', 'D west', 'Z I'],
     ],
+    [
+      'a batch that changes its database behind another',
+      [
+        ...run('select 1'),
+        SYNC,
+        ...run('select 2'),
+        ...run('insert into notes values (100, 42) returning here()'),
+        SYNC,
+      ],
+      ['D 1', 'Z I', 'D 2', 'D west', 'Z I'],
+    ],
     ['a failed block', [query('begin; select 1 / 0'), query('table notes')], ['E 22012', 'Z E', 'E 25P02', 'Z E']],
   ])('is answered in order: %s', async (_, messages, wanted) => {
     const peer = await rawSession(running.port, 'shop')
@@ -256,6 +336,17 @@ describe('without a complete copy, a session without a tenant', () => {
     peer.socket.destroy()
     expect(got.filter((answer) => /^[DEZ] |closed/.test(answer))).toEqual(wanted)
     expect(await one(regions.east.agent, 'select count(*)::int from public.drafts')).toBe(0)
+  })
+
+  it('sends a pipeline of reads without waiting for their results', async () => {
+    const [peer, holder] = [await rawSession(running.port, 'shop'), await regions.east.database.session('postgres')]
+    onTestFinished(() => peer.end())
+    await holder.query('begin; lock public.people')
+    using sent = vi.spyOn(Exchange.prototype, 'sent')
+    peer.socket.write(Buffer.concat([1, 2, 3].flatMap((n) => [...run(`select ${n} from people limit 1`), SYNC])))
+    await waitFor('three batches', () => sent.mock.calls.filter(([type]) => type === SYNC[0]).length === 3)
+    await holder.query('rollback')
+    for (const n of [1, 2, 3]) expect(await answers(peer, isReady)).toContain(`D ${n}`)
   })
 
   it('waits while a copy is coming, and then gets 57P03', async () => {

@@ -43,7 +43,8 @@ export class RemoteWrite {
    * rows.
    */
   note(analysis: StatementAnalysis | undefined): boolean {
-    const mayWrite = analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant')
+    const mayWrite =
+      analysis === undefined || analysis.isOpaque || analysis.writes.has('tenant') || analysis.commitsPrepared === true
     this.#mayHaveWritten ||= mayWrite
     this.#writesGlobal ||= analysis?.writes.has('global') === true
     return mayWrite

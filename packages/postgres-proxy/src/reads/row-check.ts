@@ -26,14 +26,6 @@ import { currentPortal } from './portal-check.ts'
 import { areChecksOn, isAtHome, isCopyCurrent, mayNeedHome, noteSnapshot, situationOf } from './situation.ts'
 import { AGAIN, ask, askSettings, askValues, awaitPoll, awaitWorker, noCatalog } from './waits.ts'
 
-const FIRST_SEEN_MS = new WeakMap<object, number>()
-
-/** Returns when a statement of this shape first arrived, since the catalog was loaded. */
-function firstSeenMs({ verdict: analysis }: AnalyzedText, arrivedAtMs: number): number {
-  if (!FIRST_SEEN_MS.has(analysis)) FIRST_SEEN_MS.set(analysis, arrivedAtMs)
-  return FIRST_SEEN_MS.get(analysis) ?? arrivedAtMs
-}
-
 /** Checks that this database can serve the rows that the statement uses. One that owns all tenants always can. */
 export function judgeRows(state: CheckState, statement: Statement, isPlaced: boolean): Admission {
   const { tenancy, destinations, upstream, server, exchange } = state.session
@@ -70,10 +62,16 @@ function prepare(state: CheckState, statement: Statement, copy: CopyWatch): Admi
   if (view !== undefined && analyzed !== undefined) {
     const hasRows = statement.shape.isAtomic || analyzed.verdict.reach !== 'none'
     const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
-    // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks.
-    const mayBeNew = (): boolean => hasUnknownName && !isCatalogFresh(session, firstSeenMs(analyzed, pending.sinceMs))
-    if (isFresh || !needsFresh || (isCopyCurrent(state, view, nowMs, pending.sinceMs) && !mayBeNew()))
-      return checkParts(state, analyzed, { statement, copy, view, pending })
+    const facts = { statement, copy, view, pending }
+    if (isFresh || !needsFresh) return checkParts(state, analyzed, facts)
+    // A current copy answers any read rightly. But a name that the catalog lacks may be a new function that locks, unless
+    // the session's database shows that it is a temporary table.
+    if (isCopyCurrent(state, view, nowMs, pending.sinceMs)) {
+      if (!hasUnknownName || session.hasFailed) return checkParts(state, analyzed, facts)
+      const narrowed = state.values.apply(analyzed, copy.fingerprint(nowMs)?.text)
+      if (Array.isArray(narrowed)) return askValues(state, view, narrowed)
+      if (narrowed.verdict.reach !== 'open') return checkParts(state, analyzed, facts)
+    }
   }
   if (isOff || (session.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
   if (nowMs - pending.sinceMs > upstream.options.holdMs)
@@ -110,7 +108,9 @@ function runIfOwn(
   const named = namedIn(state, statement, analyzed)
   if (named === 'incomplete') return { kind: 'incomplete' }
   pending.isOwn = namesOnly(named, tenancy.current, destinations)
-  return pending.isOwn ? RUN : undefined
+  if (!pending.isOwn) return undefined
+  pending.named = named
+  return RUN
 }
 
 /** Narrows the statement by the session's settings, and checks each of its parts. See `partsOf`. */

@@ -3,6 +3,7 @@
 // `meridian.regional`.
 
 import { COPY_LEASE } from '@meridian/postgres'
+import { PER_DATABASE_USES } from '@meridian/postgres/statements'
 import type { PerDatabase } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
 import type { Statement } from '../sql/statements.ts'
@@ -13,7 +14,6 @@ import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
  * its own database.
  */
 export const REGIONAL_SETTING = 'meridian.regional'
-const PER_DATABASE: readonly PerDatabase[] = ['locks', 'row-locks', 'notify', 'ids', 'tables']
 
 export const SETTINGS_SQL = `select ${[COPY_LEASE.maxAge, 'meridian.rows', 'transaction_isolation', REGIONAL_SETTING]
   .map((name) => `pg_catalog.current_setting('${name}', true)`)
@@ -95,7 +95,7 @@ export class ReadSettings {
     this.keepsToOwned = rows === 'owned'
     // A job for the rows of one region shares its locks and ids with that region only.
     const words = regional.toLowerCase().split(/[\s,]+/)
-    this.regional = PER_DATABASE.filter((use) => this.keepsToOwned || words.includes(use))
+    this.regional = PER_DATABASE_USES.filter((use) => this.keepsToOwned || words.includes(use))
     this.#isolation = isolation
     this.#mayRevert ||= this.#level !== undefined
     this.#level = undefined

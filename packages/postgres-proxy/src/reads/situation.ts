@@ -2,11 +2,13 @@
 // tables, and the reading database is where this proxy's sessions without a tenant run.
 
 import { systemClock } from '@meridian/loop'
-import type { AnalyzedText } from '@meridian/postgres/statements'
+import type { AnalyzedText, StatementAnalysis } from '@meridian/postgres/statements'
+import { IDLE } from '../wire/messages.ts'
 import type { CheckState, Facts } from './check-state.ts'
 import { hasCopyLease, isCurrent } from './copy-watch.ts'
 import type { CopyView } from './copy-watch.ts'
 import type { Situation } from './decide.ts'
+import { restOfBatch, typesOf } from './first-statement.ts'
 import { isOverdue } from './outage.ts'
 
 /** A transaction changes its database at most so often. */
@@ -40,6 +42,7 @@ export function situationOf(
     owner: 'unknown',
     hasLatest: hasLatest(state, view),
     mayLackGlobalRows: usesHome && !hasCopyLease(view) && statement.shape.isAtomic && !writesGlobalHere,
+    wouldBeRefused: wouldBeRefused(state, analysis, view),
     hasTenant: tenancy.current !== undefined,
     isReading: server.address === destinations.reading.address,
     copy: asksOwnership ? 'absent' : copy,
@@ -83,9 +86,29 @@ export function mayNeedHome(
   { verdict: analysis }: AnalyzedText,
   view: CopyView | undefined,
 ): boolean {
+  if (view !== undefined && wouldBeRefused(state, analysis, view)) return true
   return (
     (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !isAtHome(state)
   )
+}
+
+/**
+ * Whether the fence is certain to refuse the client's current statement, and the proxy to replay its transaction at the home.
+ * That is not so if the transaction also writes or locks a tenant, even by a statement that waits behind this one, or if
+ * the home may lack the rows that it has read. Such a transaction may have to write its global rows where it is.
+ */
+function wouldBeRefused(state: CheckState, analysis: StatementAnalysis, view: CopyView): boolean {
+  const { session, transaction } = state
+  if (analysis.insertsGlobalRow !== true || !transaction.onlyReads || !areChecksOn(state, view)) return false
+  const { destinations, upstream, tenancy, recorder, exchange, watch, client } = session
+  if (session.isReplaying || session.hasFailed || tenancy.isVisiting || watch.mayHaveObstacle) return false
+  if (!upstream.isOwnedElsewhere(destinations.homeKey)) return false
+  // The letters are the types of one Query, or of a Bind whose statement is the last of its batch.
+  const batch = restOfBatch(client.reader)
+  if (!/^(?:Q|BD?EH?S)$/.test(typesOf(batch))) return false
+  if (exchange.status === IDLE && !exchange.isRunningBatch) return true
+  const isLast = batch.reduce((bytes, { length }) => bytes + length, 0) === client.reader.unread
+  return isLast && recorder.isKept && recorder.reroutes === 0 && !destinations.hasPartialOwner
 }
 
 export function hasLatest(state: CheckState, { currentAtMs }: CopyView): boolean {

@@ -23,7 +23,9 @@ export class StatementCounter {
     // A statement that only takes or releases advisory locks works in every region.
     const { statement } = session.watch
     if (analysis.regional !== undefined && statement !== undefined && lockStatementOf(statement) !== undefined) return
-    for (const needed of needs.next(analysis, session.tenancy.current !== undefined, regional))
+    // A tenant that only the transaction has named would not lead COMMIT PREPARED to the same database.
+    const tenant = analysis.perDatabase.includes('two-phase') ? session.tenancy.key : session.tenancy.current
+    for (const needed of needs.next(analysis, tenant !== undefined, regional))
       session.destinations.catalog.seen.count(analysis, needed)
   }
 

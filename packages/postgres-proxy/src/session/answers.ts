@@ -85,7 +85,6 @@ export function takeAnswer(session: SessionContext, isCovered: boolean): boolean
   // The phase is updated first, because a refusal is acted on only in `passing`.
   if (replay !== undefined) endReplayIfMatched(session, replay)
   else if (phase.name === 'rerouting' && !isAftermath(type, detail)) {
-    session.replayStatistics.hasPipelineFailed = true
     // A statement that was pipelined behind the refused one has run, so no replay is possible, and the client gets the
     // refusal.
     session.enter(PASSING)
@@ -173,8 +172,8 @@ function onRefusal(
   }
   // The four other outcomes, in order:
   // 1. The transaction can be replayed at the row's owner.
-  // 2. It has no recording, because it was pipelined behind another (`isShared`). The client gets the fence's retryable
-  // error, and from now on the proxy sends such transactions one at a time.
+  // 2. It has no recording, because it was pipelined behind another (`isShared`) just before a move. The client gets the
+  // fence's retryable error.
   // 3. Every retry would be refused too, so the client gets a permanent error.
   // 4. The refusal may be temporary.
   if (
@@ -185,7 +184,7 @@ function onRefusal(
     recorder.reroutes < REROUTES_MAX
   )
     session.enter({ name: 'rerouting', reroute: { key, isGlobal, error } })
-  else if (mayChangeDatabase && !recorder.isKept && recorder.isShared) session.replayStatistics.hasPipelineFailed = true
+  else if (mayChangeDatabase && !recorder.isKept && recorder.isShared) return undefined
   else if (isOwnedElsewhere && recorder.reroutes < REROUTES_MAX)
     return errorResponse('ERROR', permanentRefusal(mayChangeDatabase))
   else session.enter({ name: 'refused' })

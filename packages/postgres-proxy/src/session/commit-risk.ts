@@ -1,16 +1,10 @@
 import type { StatementAnalysis } from '@meridian/postgres/statements'
+import { changesNothing } from '../reads/forwarding.ts'
 import { SHORT_BYTES_MAX } from '../sql/statement-watch.ts'
 import type { Statement } from '../sql/statements.ts'
 
 /** A transaction with more statements than this counts as one that may write. */
 const STATEMENTS_MAX = 32
-
-const changesNothing = (analysis: StatementAnalysis | undefined): boolean =>
-  analysis !== undefined &&
-  !analysis.isOpaque &&
-  !analysis.hasUnknownName &&
-  analysis.writes.size + analysis.perDatabase.length === 0 &&
-  (analysis.unproven ?? analysis.regional) === undefined
 
 /**
  * Tells whether the statements that a session has sent can have committed a change. A client must check its data after

@@ -92,7 +92,7 @@ async function awaitGlobalRows(session: SessionContext, requests: readonly strin
   const { server } = session
   // Reading the session's state now saves a round trip when the session returns to its own database.
   const more =
-    session.recorder.reroutes > 0 && !session.upstream.knowsState
+    (session.recorder.reroutes > 0 || session.tenancy.isVisiting) && !session.upstream.knowsState
       ? stateQuestion(session.watch, session.destinations.typeLists, server)
       : []
   if (!(await awaitEverywhere(session, more))) warn(session, NOT_EVERYWHERE)

@@ -319,7 +319,7 @@ export class SessionContext implements CheckedSession {
       forgetMissing(this, whole)
       if (this.#phase.name === 'replaying') this.#phase.replay.sent(whole.readUInt8())
       const translated = whole[0] === CLIENT.parse ? this.translation?.parse(whole) : undefined
-      this.toServer.add(this.#transaction.quietSettings.replacementOf(whole) ?? translated ?? whole)
+      this.toServer.add(translated ?? whole)
     }
   }
 

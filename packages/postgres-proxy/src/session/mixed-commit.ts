@@ -59,10 +59,8 @@ async function failCommit(session: SessionContext, id: string, error: unknown, i
 }
 
 /** A statement that runs right after the commit would miss the global rows, which have yet to come back from the home. */
-function refusalOf({ exchange, transaction, replayStatistics }: SessionContext): MixedRefusal | undefined {
+function refusalOf({ exchange, transaction }: SessionContext): MixedRefusal | undefined {
   if (!exchange.hasLaterStatement) return transaction.globalWrite.mayGoOnAfterCommit ? GOES_ON : undefined
-  // From now on, the proxy sends such transactions one at a time.
-  replayStatistics.hasPipelineFailed = true
   return IS_PIPELINED
 }
 

@@ -52,11 +52,9 @@ export function nameTenant(session: SessionContext, naming: Naming): SqlError | 
   if (key === tenancy.named || (key === tenancy.current && tenancy.isVisiting)) return undefined
   if (tenancy.named !== undefined && !session.isAnswered()) return 'waits'
   const outcome = leadTo(session, key, 'named')
-  // A transaction that was pipelined behind another has no recording to replay. The proxy stops such pipelining from now on.
-  if (outcome === 'stuck' && session.recorder.isShared) {
-    session.replayStatistics.hasPipelineFailed = true
+  // A transaction that was pipelined behind another just before a move has no recording to replay.
+  if (outcome === 'stuck' && session.recorder.isShared)
     throw failedReplay('the transaction was sent behind another, and could not follow its tenant', true)
-  }
   if (outcome === 'stuck') return namedTooLate(session.transaction.globalWrite.table)
   // The phase `aside` shows that the move to the owner has begun.
   if (outcome === 'there' || (outcome === 'waits' && session.phase.name === 'aside')) tenancy.name(key)

@@ -178,12 +178,9 @@ function mayFollow(session: SessionContext): boolean {
   if (exchange.isInBatch || !mayBeNext(session)) return true
   // In a replay, the proxy's own setting may stand before the BEGIN.
   const isBlock = boundaries.hasBegin || (phase.name === 'replaying' && phase.replay.isBlock)
+  if (isBlock && !boundaries.hasEnding) return true
   // The response to a commit can be held back only while nothing follows it.
-  const mayHaveEnded = !isBlock || boundaries.hasEnding
-  return (
-    !session.replayStatistics.hasPipelineFailed &&
-    !(mayHaveEnded && (session.reads.mayCommitWait || session.locks.hasRun))
-  )
+  return !session.reads.mayCommitWait && !session.locks.hasRun && session.reads.mayBePipelined
 }
 
 /** Follows the tenant that the database has reported. @returns undefined if the current message may go on */
@@ -288,9 +285,7 @@ function send(session: SessionContext, meaning: Meaning, scope: Scope | undefine
   } else if (meaning === 'reset') tenancy.reset()
   else tenancy.confirmSet()
   watch.sent()
-  const { quietSettings } = session.transaction
-  const quiet = quietSettings.isReplacing ? quietSettings.replacementOf(reader.peek(reader.size)) : undefined
-  const replacement = quiet ?? translated ?? session.reads.guardedQuery
+  const replacement = translated ?? session.reads.guardedQuery
   if (replacement !== undefined) return sendInPlace(session, replacement)
   session.pass(session.toServer)
   return true

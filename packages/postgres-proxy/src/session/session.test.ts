@@ -65,7 +65,6 @@ function startSession(random: Random) {
     doubt() {},
     close() {},
   }
-  destinations.replayStatistics.hasPipelineFailed = true
   let heard = Buffer.of()
   const client = new Peer(toySocket((bytes) => (heard = Buffer.concat([heard, bytes]))))
   const send = wireTo(client)

@@ -227,10 +227,8 @@ export class Session {
       this.#isWithheld = !context.reads.mayPass(server.peer.reader.type)
       return !this.#isWithheld
     }
-    while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed()) {
-      context.transaction.quietSettings.substitute(server.peer.reader)
+    while (server.peer.reader.advance(toClient) && mayRead() && isConfirmed())
       if (!takeAnswer(context, isCovered)) break
-    }
     const { phase } = context
     // In `rerouting` and `refused`, the database has refused a write for a tenant that it does not serve, and the error is
     // held back. `reroute` replays the transaction at the owner, once all responses are in.

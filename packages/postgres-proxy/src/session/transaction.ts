@@ -2,7 +2,6 @@ import type { Naming } from '../sql/statement-watch.ts'
 import { CommitRisk } from './commit-risk.ts'
 import { GlobalWrite } from './global-write.ts'
 import type { Permit } from './permit.ts'
-import { QuietSettings } from './replay/quiet-settings.ts'
 import { RoutingBoundaries } from './routing-boundaries.ts'
 
 /**
@@ -18,7 +17,6 @@ export class Transaction {
   /** Whether the transaction has written a global table, which every region copies. */
   readonly globalWrite = new GlobalWrite()
   readonly commitRisk = new CommitRisk()
-  readonly quietSettings = new QuietSettings()
   #permit: Permit | undefined
   #hasSent = false
   #isCommitHandled = false

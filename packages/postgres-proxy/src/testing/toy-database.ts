@@ -109,8 +109,9 @@ export class ToyDatabase {
     else if (verb === 'insert' && !this.#isHome) throw new ToyError('40001', 'meridian: NOT_HOME', 'c0', 'tpeople')
     else if (verb === 'insert') this.#written.push(value)
     else if (verb === 'show') this.#unflushed.push(row(value.endsWith('isolation') ? 'read committed' : 'off'))
-    else if (verb === 'select' && value !== 'where')
-      this.#unflushed.push(sql.includes('await_readers') ? row('awaited', 't') : row(value))
+    else if (sql.includes(`'meridian.rows'`)) this.#unflushed.push(row('', '', 'read committed', ''))
+    else if (verb === 'select' && value === 'where') tag = 'SELECT 0'
+    else if (verb === 'select') this.#unflushed.push(sql.includes('await_readers') ? row('awaited', 't') : row(value))
     this.#unflushed.push(message(SERVER.commandComplete, tag))
   }
 }

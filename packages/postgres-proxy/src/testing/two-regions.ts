@@ -107,7 +107,7 @@ export class TwoRegions implements Routes, AsyncDisposable {
       const server = started.use(
         await startPostgres({
           programs: findPostgres().at(at) ?? findPostgres()[0],
-          settings: { ssl: 'on' },
+          settings: { ssl: 'on', max_prepared_transactions: '2' },
           files: { 'server.crt': certificate.cert, 'server.key': certificate.key },
         }),
       )

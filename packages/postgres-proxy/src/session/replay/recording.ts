@@ -127,7 +127,7 @@ export class Recorder {
   noteResponse(type: number, detail: string, isHeldBack: boolean): void {
     if (type === SERVER.commandComplete) {
       // A replay puts a setting before the BEGIN.
-      if (detail !== 'SET') this.#firstTag ??= detail
+      if (detail !== 'SET' && detail !== 'SELECT 0') this.#firstTag ??= detail
       this.hasWritten ||= WRITE_TAG.test(detail)
       if (detail === 'COMMIT' || detail === 'PREPARE TRANSACTION' || (detail === 'ROLLBACK' && !this.#isBlock))
         this.forget()

@@ -8,11 +8,12 @@ import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { HOME_IS_BEHIND } from '../../reads/admission.ts'
 import type { Reason } from '../../reads/admission.ts'
+import { SETTINGS_SQL } from '../../reads/settings.ts'
 import { closeStatement, parseStatement, statement } from '../../server-connection.ts'
-import type { Row } from '../../server-connection.ts'
 import { localUse } from '../../sql/local-use.ts'
 import { cannotLeave } from '../../sql/obstacles.ts'
 import { NAME_BYTES } from '../../sql/statements.ts'
+import type { Statement } from '../../sql/statements.ts'
 import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../../wire/messages.ts'
 import { SqlError, SQLSTATE, unlessRefused } from '../../wire/sql-error.ts'
 import { abort } from '../abort.ts'
@@ -30,7 +31,7 @@ import { usesLocal } from '../visit.ts'
 import { askHasWritten } from './hidden-write.ts'
 import { needsUnnamed, preparedBy } from './recording.ts'
 import type { Recording } from './recording.ts'
-import { failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
+import { acceptsSetting, failedReplay, Replay, withoutSetting, withSetting } from './replay.ts'
 import { mayRepeat, mayReplay } from './resend.ts'
 import { kindOf } from './statistics.ts'
 import { shouldStay } from './staying.ts'
@@ -41,7 +42,9 @@ import { shouldStay } from './staying.ts'
  */
 export const REROUTES_MAX = 8
 
-const SHOW_ISOLATION = statement('show default_transaction_isolation', [])
+const READ_SETTINGS = statement(SETTINGS_SQL, [])
+/** Matches the modes that a transaction can choose only before its first snapshot. */
+const NEEDS_NO_SNAPSHOT = /isolation|snapshot|deferrable|read[\s_]+(?:write|only\W+(?:to\W+)?(?:off|false))/i
 
 const TENANT_IS_MOVING = new SqlError(
   SQLSTATE.tryAgain,
@@ -149,14 +152,10 @@ export function relocate(
   // A database that cannot commit a mixed transaction refuses the write again, and the second replay goes to the home.
   const stays = cause === 'global' && !recorder.hasStayed && shouldStay(session, sent, refusal !== undefined)
   const [key, reason] = stays ? [session.destinations.routedKey(session.upstream.key), 'rows'] : [target, cause]
-  // This replay only shows that one is possible, and stands in during the move. The real one may begin with an added SET
-  // LOCAL.
+  // This replay only shows that one is possible, and stands in during the move. The real one may begin with an added
+  // setting.
   const provisional = Replay.of(taken)
-  if (
-    provisional === undefined ||
-    ((reason !== 'named' || replayValue !== undefined) &&
-      withSetting(taken, GLOBAL_WRITES.relocated, 'on') === undefined)
-  )
+  if (provisional === undefined || ((reason !== 'named' || replayValue !== undefined) && !acceptsSetting(taken)))
     return cannotReplay('its last statement was answered only in part')
   const statements = taken.sent.flatMap((whole) => watch.statementOf(whole) ?? [])
   // True if the key belongs in another database than the session, and no move of a tenant is the cause.
@@ -167,7 +166,7 @@ export function relocate(
     .find(Boolean)
   if (use !== undefined && isOwnedElsewhere && !tenancy.returnsBy(key)) return usesLocal(use)
 
-  const [{ isSkipping }, { isReadCommitted }] = [exchange, session.reads]
+  const { isSkipping } = exchange
   // No ReadyForQuery has reported a BEGIN in the open batch yet.
   const status = exchange.isInBatch && session.transaction.boundaries.hasBegin ? FAILED : exchange.status
   const [before, tenant] = [new Map(server.parameters), tenancy.current]
@@ -195,10 +194,8 @@ export function relocate(
   /** Rolls back, checks that the session may leave, moves it, and starts the replay. The client waits meanwhile. */
   const work = async (): Promise<Resumed> => {
     const hasWritten = mayHaveWritten && (await askHasWritten(session))
-    // The read checks do not ask for the settings of a session that has named its tenant.
-    const asksIsolation = !isReadCommitted && cause === 'global' && taken.sent[0]?.[0] !== CLIENT.query
-    const questions = asksIsolation ? [SHOW_ISOLATION] : []
-    const [[isolation] = []] = await session.step((signal) => undoAttempt(session, isSkipping, questions, signal))
+    await session.step((signal) => undoAttempt(session, isSkipping, signal))
+    const mayTakeSnapshot = !session.reads.settings.keepsSnapshot && ![...statements, current].some(mayChooseMode)
     session.reportParameters(before)
     if (hasWritten) return failWith(isOwnedElsewhere ? namedTooLate(undefined) : TENANT_IS_MOVING)
     if (refusal !== undefined && isOwnedElsewhere && watch.mayHaveObstacle) {
@@ -228,28 +225,32 @@ export function relocate(
     for (const [name, { sql, types }] of watch.deallocated)
       if (sql !== undefined) session.upstream.missing.set(name, parseStatement(name, sql, types))
     const visitsHome = reason === 'global' || (writesGlobal && !tenancy.isAwayFrom(session.destinations.homeKey))
-    const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined)
+    const checked = withCommitCheck(session, taken, visitsHome ? tenant : undefined, mayTakeSnapshot)
     // Rows that keep the ids of the first attempt would not match currval.
     const kept = statements.some(({ sql }) => /\b(?:curr|last)val\b/i.test(sql ?? '')) ? 'x' : replayValue
     const value = cause === 'home' ? recorder.replayedWith : stays ? MIXED.mayStay : replayValue && kept
     recorder.replayedWith = value
-    const recording = (value && withSetting(checked, MIXED.replayed, value)) || checked
+    const recording = value ? withSetting(checked, MIXED.replayed, value, mayTakeSnapshot) : checked
     play(session, recording)
-    session.transaction.quietSettings.beginReplay(
-      isReadCommitted || isolation === 'read committed',
-      current === undefined ? statements : [...statements, current],
-    )
     const replay = Replay.of(recording)
     if (replay === undefined) throw new Error('a setting has made a recording unfit for a replay')
     replay.isUnseen = taken.received.length === 0
     replay.isBlock = statements[0]?.shape.begins === true
     // A transaction that differs after a wait for the home needs no replay at its next attempt, so it is not counted.
-    if (replay.isChecking && cause !== 'home') replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
+    if (replay.isChecking && cause !== 'home' && !isRepeatable(session, statements))
+      replay.kind = kindOf(statements.map(({ sql }) => sql ?? ''))
     return { name: 'replaying', replay }
   }
   void session.aside(work, { name: 'replaying', replay: provisional })
   return undefined
 }
+
+const mayChooseMode = (given: Statement | undefined): boolean =>
+  given !== undefined && !given.shape.isAtomic && (given.sql === undefined || NEEDS_NO_SNAPSHOT.test(given.sql))
+
+/** Whether only a concurrent write can make a replay of these statements differ, so that a retry can always succeed. */
+const isRepeatable = ({ destinations, server }: SessionContext, statements: readonly Statement[]): boolean =>
+  statements.every((each) => !each.shape.rewinds && destinations.catalog.analyze(each, server)?.verdict.isRepeatable)
 
 /** The named statements of a transaction that is not replayed after all are prepared again at their next use. */
 function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {
@@ -311,33 +312,39 @@ export const permanentRefusal = (neededReplay: boolean): SqlError =>
  *
  * @param visitor the tenant of a transaction that goes to the home
  */
-function withCommitCheck({ tenancy }: SessionContext, taken: Recording, visitor: Key | undefined): Recording {
-  if (visitor !== undefined)
-    return withSetting(taken, GLOBAL_WRITES.visitor, `x${Buffer.from(keyBytes(visitor)).toString('hex')}`) ?? taken
-  return (tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on') : undefined) ?? taken
+function withCommitCheck(
+  { tenancy }: SessionContext,
+  taken: Recording,
+  visitor: Key | undefined,
+  mayTakeSnapshot: boolean,
+): Recording {
+  if (visitor === undefined)
+    return tenancy.isVisiting ? withSetting(taken, GLOBAL_WRITES.relocated, 'on', mayTakeSnapshot) : taken
+  const value = `x${Buffer.from(keyBytes(visitor)).toString('hex')}`
+  return withSetting(taken, GLOBAL_WRITES.visitor, value, mayTakeSnapshot)
 }
 
 /**
- * Rolls the first attempt back, and returns the rows of `questions`, which run afterwards.
+ * Rolls the first attempt back. The same round trip reads the session's isolation level, unless that is known.
  *
  * @param isSkipping the database is ignoring messages until the next Sync
  */
 async function undoAttempt(
-  { server, exchange, upstream }: SessionContext,
+  { server, exchange, upstream, reads: { settings } }: SessionContext,
   isSkipping: boolean,
-  questions: readonly Buffer[],
   signal: AbortSignal,
-): Promise<Row[]> {
+): Promise<void> {
   // A Sync would commit an open batch, unless that has failed.
   if (isSkipping) await server.ask([], signal).catch(unlessRefused)
   // A failed statement outside a block has rolled back already, and a ROLLBACK would log a warning.
   const status = isSkipping ? server.askedStatus : exchange.status
   const rollback = status === IDLE && (isSkipping || !exchange.isInBatch) ? [] : [ROLLBACK]
   // `currval` must not return the ids of an attempt that was undone.
-  const rows = await askOwn(server, signal, () => server.ask([...rollback, ...questions, DISCARD_SEQUENCES], signal))
+  const messages = [...rollback, ...(settings.isKnown ? [] : [READ_SETTINGS]), DISCARD_SEQUENCES]
+  const [row] = await askOwn(server, signal, () => server.ask(messages, signal))
+  if (row !== undefined) settings.note(row)
   if (upstream.known !== undefined) upstream.known.mayHaveIds = false
   exchange.restart(IDLE)
-  return rows
 }
 
 function replaced(answers: Buffer, refusal: Buffer | undefined, error: SqlError): Buffer {

@@ -3,7 +3,7 @@
 // balance is 90. This file compares the responses. In a recording, `sent` is the client's messages, and `received` the responses
 // that it has received.
 
-import { statement } from '../../server-connection.ts'
+import { OWN_STATEMENT, statement } from '../../server-connection.ts'
 import type { MessageReader } from '../../wire/message-reader.ts'
 import {
   CLIENT,
@@ -44,40 +44,53 @@ export const begunBy = (query: Buffer, tag: string): Recording => ({
   received: [message(SERVER.commandComplete, tag), ready(IN_TRANSACTION)],
 })
 
-const setLocalSql = (name: string, value: string): string => `set local ${name} = '${value}'`
+/** The number of messages that run one statement of the proxy in the extended protocol. Each has one response. */
+const SETTING_MESSAGES = 5
 
-/** Puts a `SET LOCAL` before the transaction, if it can. That takes no snapshot, so `BEGIN` can still choose the isolation level. */
-export function withSetting({ sent, received }: Recording, name: string, value: string): Recording | undefined {
-  const [set, done] = [setLocalSql(name, value), message(SERVER.commandComplete, 'SET')]
-  const [first] = sent
+/** Whether {@link withSetting} can be used. PostgreSQL 18 does not commit a Query that follows an Execute without a Sync. */
+export const acceptsSetting = ({ sent }: Recording): boolean =>
+  sent[0]?.[0] === CLIENT.query || (sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) === CLIENT.sync
+
+/**
+ * Puts a statement before the transaction that changes a setting until its end, if the recording accepts one.
+ *
+ * `SET LOCAL` takes no snapshot, so `BEGIN` can still choose the isolation level. But in the extended protocol, PostgreSQL
+ * logs the warning that it "can only be used in transaction blocks". `set_config` logs nothing.
+ *
+ * @param mayTakeSnapshot an earlier snapshot changes nothing for this transaction
+ */
+export function withSetting(recording: Recording, name: string, value: string, mayTakeSnapshot: boolean): Recording {
+  const { sent, received } = recording
+  const [[first], setLocal] = [sent, `set local ${name} = '${value}'`]
+  if (!acceptsSetting(recording)) return recording
   if (first?.[0] === CLIENT.query)
     return {
-      sent: sent.with(0, message(CLIENT.query, `${set}; ${new Fields(first).string()}`)),
-      received: [done, ...received],
+      sent: sent.with(0, message(CLIENT.query, `${setLocal}; ${new Fields(first).string()}`)),
+      received: [message(SERVER.commandComplete, 'SET'), ...received],
     }
-  // PostgreSQL 18 does not commit a Query that follows an Execute without a Sync.
-  if ((sent.find(([type]) => endsBatch(type))?.[0] ?? CLIENT.sync) !== CLIENT.sync) return undefined
+  const sql = mayTakeSnapshot ? `select where pg_catalog.set_config('${name}', '${value}', true) is null` : setLocal
+  const done = message(SERVER.commandComplete, mayTakeSnapshot ? 'SELECT 0' : 'SET')
   const closed = message(SERVER.closeComplete)
   const answers = [closed, message(SERVER.parseComplete), message(SERVER.bindComplete), done, closed]
-  return { sent: [...messagesOf(statement(set, [])), ...sent], received: [...answers, ...received] }
+  return { sent: [...messagesOf(statement(sql, [])), ...sent], received: [...answers, ...received] }
 }
 
-/** Undoes {@link withSetting}, if an earlier replay has put that setting before the transaction. */
+/** Returns the text of the statement that {@link withSetting} has added at this position in the extended protocol, if any. */
+function addedAt(sent: readonly Buffer[], at: number): string | undefined {
+  const parse = sent[at + 1]
+  const fields = parse?.[0] === CLIENT.parse ? new Fields(parse) : undefined
+  return fields?.string() === OWN_STATEMENT ? fields.string() : undefined
+}
+
+/** Undoes {@link withSetting}, if an earlier replay has put that setting first in the transaction. */
 export function withoutSetting(recording: Recording, name: string): Recording {
   const { sent, received } = recording
-  const isQuery = sent[0]?.[0] === CLIENT.query
-  // In the extended protocol, the text is in the second message, a Parse.
-  const start = sent[isQuery ? 0 : 1]?.toString('latin1', HEADER_BYTES) ?? ''
-  const set = setLocalSql(name, / = '(\w+)'/.exec(start)?.[1] ?? '')
-  if (isQuery && start.startsWith(`${set}; `))
-    return {
-      sent: sent.with(0, message(CLIENT.query, start.slice(`${set}; `.length, -1))),
-      received: received.slice(1),
-    }
-  // Each of these messages has one response.
-  const added = messagesOf(statement(set, []))
-  const isAdded = added.every((whole, at) => sent[at]?.equals(whole) === true)
-  return isAdded ? { sent: sent.slice(added.length), received: received.slice(added.length) } : recording
+  if (addedAt(sent, 0)?.includes(name) === true)
+    return { sent: sent.slice(SETTING_MESSAGES), received: received.slice(SETTING_MESSAGES) }
+  const text = sent[0]?.[0] === CLIENT.query ? new Fields(sent[0]).string() : ''
+  const added = `set local ${name} = '${/ = '(\w+)'/.exec(text)?.[1] ?? ''}'; `
+  if (!text.startsWith(added)) return recording
+  return { sent: sent.with(0, message(CLIENT.query, text.slice(added.length))), received: received.slice(1) }
 }
 
 /** Returns the error that ends a session whose replay cannot go on. @param wasChecking nothing was sent that could commit */
@@ -148,11 +161,11 @@ export class Replay {
   isBlock = false
   /** The recording consists of a BEGIN that the proxy has answered in place of a database. */
   isOnlyBegin = false
-  /** The client has no response yet. The expected responses belong to the proxy's own SET LOCAL. */
+  /** The client has no response yet. The expected responses belong to the proxy's own setting. */
   isUnseen = false
   /** The error with which the proxy has refused a statement of the replay. */
   refusal: SqlError | undefined
-  /** A hash of the statements without their literals, for `ReplayStatistics`. Empty unless the replay began with `isChecking`. */
+  /** A hash of the statements without their literals, for `ReplayStatistics`. Empty if its differences are not counted. */
   kind = ''
   /** The client knows of statements that a failed replay may not prepare. */
   readonly hasPrepared: boolean
@@ -185,8 +198,10 @@ export class Replay {
   /** Creates a replay. Returns undefined if the client has rows of a message that is not answered in full. */
   static of(recording: Recording): Replay | undefined {
     const last = recording.received.findLastIndex((whole) => !isAsynchronous(whole[0]) && reportsRows(whole))
+    let added = 0
+    while (addedAt(recording.sent, added) !== undefined) added += SETTING_MESSAGES
     // The client has seen nothing that depends on rows, so no message has to wait for a comparison.
-    if (last < 0) return new Replay(recording, 0)
+    if (last < added) return new Replay(recording, 0)
     const { messages, answers } = answeredPart(recording)
     return last < answers ? new Replay(recording, messages) : undefined
   }

@@ -8,10 +8,10 @@ const KINDS_MAX = 4096
  * What the sessions of one proxy learn from replays, in which a transaction is rolled back and run again in its tenant's
  * database. A replay fails if it gets other responses there. A transaction that always does, as with `SELECT now()`, should
  * get a permanent error instead of a request to retry.
+ *
+ * This only chooses between two errors for a transaction that has failed. No route and no result may depend on it.
  */
 export class ReplayStatistics {
-  /** A transaction could not be replayed, because one pipelined behind it had run. From now on, each waits for the one before. */
-  hasPipelineFailed = false
   /** How often each kind of transaction has got other responses in a replay. -Infinity once it has got the same. */
   readonly #differences = new Map<string, number>()
 
