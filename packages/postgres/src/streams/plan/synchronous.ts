@@ -34,7 +34,7 @@ const on = 'synchronous_standby_names'
 
 /** Whether commits wait for a standby that this agent has named. */
 export const isSynchronous = ({ node, synchronousNames }: Overview): boolean =>
-  node !== null && synchronousNames.includes(signatureOf(node))
+  typeof node === 'string' && synchronousNames.includes(signatureOf(node))
 
 /**
  * Whether the agent may set `synchronous_standby_names`, and no other software uses it. The setting applies to the
