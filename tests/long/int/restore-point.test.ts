@@ -124,10 +124,10 @@ it('undoes moves and a bad migration with the printed options of pgBackRest', as
 })
 
 it('gives the same rows again with the printed settings in one database, and the time in the other', async () => {
-  const again = await restoreAll(async (at, { settings, time, pgbackrest: [, , ...others] }) => {
-    const target = `--target=${time.replace('T', ' ').replace('Z', '+00')}`
-    await pgbackrest[at]('restore', '--delta', ...(at === 0 ? ['--type=time', target, ...others] : []))
-    if (at > 0) await appendFile(join(servers[at].dataFolder, 'postgresql.auto.conf'), `${settings.join('\n')}\n`)
+  const again = await restoreAll(async (at, { settings, time }) => {
+    const lines = at === 0 ? settings.with(0, `recovery_target_time = '${time}'`) : settings
+    await pgbackrest[at]('restore', '--delta')
+    await appendFile(join(servers[at].dataFolder, 'postgresql.auto.conf'), `${lines.join('\n')}\n`)
   })
   expect(again).toEqual(restored)
 })

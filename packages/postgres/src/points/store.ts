@@ -1,6 +1,7 @@
 import { codeOf, MeridianError } from '@meridian/topology'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { recoveryTime } from './target.ts'
 import type { RecoveryTarget } from './target.ts'
 
 // Stores restore points. Each database has the targets of all, so one survivor is enough to show them. They have no tenant data.
@@ -19,7 +20,11 @@ export interface RestorePoint {
 export async function readPoints(db: Database): Promise<RestorePoint[]> {
   try {
     const found = await rows<{ document: RestorePoint }>(db, 'select document from meridian.restore_point')
-    return found.map(({ document }) => document)
+    // Release 0.7.0 stored times with the suffix `Z`.
+    return found.map(({ document }) => ({
+      ...document,
+      targets: document.targets.map((target) => ({ ...target, time: recoveryTime(Date.parse(target.time)) })),
+    }))
   } catch (error) {
     if (codeOf(error) !== UNDEFINED_TABLE) throw error
     throw new MeridianError(

@@ -23,13 +23,19 @@ export interface RecoveryTarget {
   readonly systemIdentifier: string
   readonly timeline: number
   readonly lsn: string
-  /** A whole second by the server's clock, in ISO 8601. */
+  /** A whole second by the server's clock, in the form of {@link recoveryTime}. */
   readonly time: string
   /** The last WAL segment that recovery needs. */
   readonly walFile: string
   /** Whether `archive_mode` was on. */
   readonly wasArchiving: boolean
 }
+
+/**
+ * Formats a whole second in ISO 8601, as `2027-01-03T09:30:13+00:00`. A server does not start with the suffix `Z` in
+ * `recovery_target_time`, because it reads that setting before it knows the abbreviations of time zones.
+ */
+export const recoveryTime = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}+00:00`
 
 /** SQL: whether a rollout has begun a version of the schema here, and has not completed it. */
 export const HAS_ROLLOUT = 'exists (select from meridian.schema_version, meridian.schema where version > completed)'
@@ -85,7 +91,7 @@ export async function readTarget(db: Database, member: Member, before: DatabaseS
     systemIdentifier: after.system,
     timeline: Number.parseInt(after.timeline, 16),
     lsn,
-    time: new Date(timeMs).toISOString().replace('.000', ''),
+    time: recoveryTime(timeMs),
     ...archive,
   }
 }

@@ -56,6 +56,7 @@ export const pointLines = ({ keyspace, name, createdAt, pausedMs, state, targets
     ]),
     '',
     'Keep this output outside the databases: a restore to this point removes it from them.',
+    'A provider restores to a new server. Give it the parameters and the host name of the old one.',
     `After you have restored all databases, run: meridian postgres rejoin ${keyspace} --all`,
   ].map((line) => printable(line))
 
