@@ -132,9 +132,11 @@ export class Destinations implements Disposable {
     if (!found.ok) return WHY[found.reason]
     const { route } = found
     if (!hasDatabase(route)) return 'its leader is no agent of a PostgreSQL database'
-    // An operator can force a fence open in an emergency. That overrides a freeze in the map.
-    const isForced = route.frozen === true && this.#watches.get(route.clientAddress)?.isForced(this.routedKey(key))
-    return isForced ? { ...route, frozen: false } : route
+    // An operator can force a fence open in an emergency. That overrides a freeze in the map, as an admission of held
+    // transactions does.
+    const watch = route.frozen === true ? this.#watches.get(route.clientAddress) : undefined
+    const isOpen = watch?.isForced(this.routedKey(key)) === true || watch?.admits(this.routedKey(key)) === true
+    return isOpen ? { ...route, frozen: false } : route
   }
 
   /** Returns the key by which a session is routed. One without a tenant gets a key of the proxy's region, if that owns any. */
@@ -197,13 +199,18 @@ export class Destinations implements Disposable {
   /**
    * Returns the lease under which a transaction may begin at a destination. The map is ahead of the fence, so a lease with a
    * lower token is about to be frozen, unless the range was only split or merged. A move would have ended the lease.
+   *
+   * @param server the connection on which the transaction would begin, if that is known
    */
-  openLease({ clientAddress, token }: Destination, key: Key): ReadLease | undefined {
-    const lease = this.#watches.get(clientAddress)?.leaseOf(key)
-    if (lease !== undefined) this.unused.used(lease.start)
-    if (lease?.isOpen !== true || !isValid(lease)) return undefined
+  openLease({ clientAddress, token }: Destination, key: Key, server?: ServerConnection): ReadLease | undefined {
+    const watch = this.#watches.get(clientAddress)
+    const lease = watch?.leaseOf(key)
+    if (watch === undefined || lease === undefined) return undefined
+    this.unused.used(lease.start)
+    if (!(lease.isOpen || watch.admits(key)) || !isValid(lease)) return undefined
+    if (server !== undefined && watch.admission.excludes(server)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
-    if (lease.token.generation === token.generation && this.#watches.get(clientAddress)?.isForced(key)) return lease
+    if (lease.token.generation === token.generation && watch.isForced(key)) return lease
     // A token's generation rises with each change of owner or bounds. An older one is accepted if no failover has happened
     // since.
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation
@@ -224,13 +231,14 @@ export class Destinations implements Disposable {
     if (known?.isSpent === false && !mayDoBetter) return known
     const link = this.link(address)
     link.restart()
-    const watch = new FenceWatch(address, login, this.keyspace, this.proxyId, {
+    const watch: FenceWatch = new FenceWatch(address, login, this.keyspace, this.proxyId, {
       onPing: this.#measuredFrom === undefined ? undefined : (...ping) => link.note(...ping),
       onChange: () => {
         if (this.#isUnmapped) this.version++
         this.#wake()
       },
       onSetting: (name) => void (this.keyNames = keyNamesOf(name)),
+      onAdmit: () => this.#admitHeld(watch),
       onAbort: (processId) =>
         this.running
           .values()
@@ -340,8 +348,25 @@ export class Destinations implements Disposable {
     for (const wake of this.#waiting) wake()
   }
 
+  /** Lets the transactions begin that wait for this database. A running one may depend on them, even in another proxy. */
+  #admitHeld(watch: FenceWatch): void {
+    if (watch.admission.state !== 'closed') return
+    watch.admission.state = 'preparing'
+    for (const start of this.#leaving ?? watch.starts) if (watch.leaseOf(start)?.isLeaving === true) watch.poll(start)
+    watch.refresh(() => {
+      const running = this.running.values().map(({ server }) => server)
+      watch.admission.open(running, () => {
+        // Sessions remember that they were free to begin, until the version changes.
+        this.version++
+        this.#wake()
+      })
+      this.#wake()
+    })
+  }
+
   /** Releases the idle leases on shards that are frozen or have moved. That spares the freeze a round trip to this proxy. */
   #releaseLeaving(): void {
+    if (this.#watches.values().some(({ admission, failure }) => admission.state !== 'closed' && !failure)) return
     for (const start of this.#leaving ?? this.#allStarts()) {
       const found = this.find(start)
       if (typeof found === 'string' || found.frozen !== true) this.#leaving?.delete(start)

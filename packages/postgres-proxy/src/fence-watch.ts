@@ -13,6 +13,7 @@ import { getOrInsert, lastAtOrBelow, messageOf, rangeContains } from '@meridian/
 import type { Key, KeyRange, Token } from '@meridian/topology'
 import { openShared } from './login/proxy-login.ts'
 import { LoginRefused } from './login/refusals.ts'
+import { HeldAdmission } from './held-admission.ts'
 import { PING_SQL } from './meter/link.ts'
 import { CopyWatch, SAFE_SHARE } from './reads/copy-watch.ts'
 import type { ServedKeyspace } from './routes.ts'
@@ -128,6 +129,8 @@ export interface FenceEvents {
   onChange(): void
   /** Called when the transaction of this backend holds up a freeze. */
   onAbort(processId: number): void
+  /** Called when the database asks to admit the transactions that are held. */
+  onAdmit(): void
   /** If given, each renewal also measures the round trip. */
   readonly onPing?: ((ms: number, isSynchronous: boolean) => void) | undefined
 }
@@ -148,6 +151,7 @@ export class FenceWatch {
   readonly copy: CopyWatch = new CopyWatch((sql, onRow) => {
     if (this.#pendingQueries.length < POLLS_MAX) this.#ask(sql, onRow)
   })
+  readonly admission: HeldAdmission = new HeldAdmission()
   readonly #address: string
   readonly #keyspace: ServedKeyspace
   readonly #events: FenceEvents
@@ -244,6 +248,17 @@ export class FenceWatch {
     const [fence, shard] = [this.#fence, this.#shardOf(key)]
     if (fence === undefined || shard === undefined) return undefined
     return getOrInsert(this.#leases, shard.opening, () => this.#renewed(undefined, shard, fence, this.#sentAtMs))
+  }
+
+  /** Whether held transactions are being admitted, and the key's shard takes writes. */
+  admits(key: Key): boolean {
+    const shard = this.admission.state === 'open' ? this.#shardOf(key) : undefined
+    return shard?.state === 'open' && (this.#fence?.leases[shard.lease] ?? 0) > 0
+  }
+
+  /** Polls the fence, and calls `then` when the leases show its answer. */
+  refresh(then: () => void): void {
+    this.#poll('admission', then)
   }
 
   #shardOf(key: Key): ShardRow | undefined {
@@ -358,6 +373,7 @@ export class FenceWatch {
    * - `confirm N`: acknowledge the releases so far, as recall number N.
    * - `abort PID`: roll back the transaction of this backend.
    * - `changed`: poll the fence.
+   * - `admit`: let the held transactions begin.
    */
   #notified(fields: Fields): void {
     fields.int32()
@@ -370,9 +386,11 @@ export class FenceWatch {
     // it, and its last poll may have come before the freeze.
     if (order === 'changed') this.copy.doubt()
     if (order === 'abort') this.#events.onAbort(Number(number))
+    else if (order === 'admit') this.#events.onAdmit()
     else if (order === 'release') this.#recall(Number(number))
     else if (order === 'changed') this.#poll('change')
-    else if (order === 'confirm' && this.#hasUnknownRecall) this.#poll('recall', () => this.#confirm(Number(number)))
+    else if (order === 'confirm' && (this.#hasUnknownRecall || this.admission.state === 'preparing'))
+      this.#poll('recall', () => this.#confirm(Number(number)))
     else if (order === 'confirm') this.#confirm(Number(number))
   }
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { createSecureContext } from 'node:tls'
-import { PAUSE_CHANNEL, value } from '@meridian/postgres'
+import { PAUSE_CHANNEL, READ_LEASE, value } from '@meridian/postgres'
 import { selfSigned, startPostgres, TEST_PASSWORD } from '@meridian/postgres/testing'
 import { seededRandom, seedOf, tempDir, waitFor } from '@meridian/testkit'
 import { keyspaceName } from '@meridian/topology'
@@ -195,6 +195,31 @@ describe('a move', () => {
     await regions.openFence()
     expect([await written, await write(begun)]).toEqual(['west', 'west'])
     await Promise.all([held, begun, neighbour].map((client) => client.end()))
+  })
+
+  it('admits a held transaction on request, even after it has released its lease, but not one that was awaited', async () => {
+    await using other = await regions.startProxy()
+    const [outer, inner] = await Promise.all([running.connect(), other.connect()])
+    await write(inner)
+    await outer.query('begin')
+    await write(outer)
+    regions.announceFreeze()
+    const admitted = async (): Promise<unknown> => {
+      let answer: unknown
+      void write(inner).then((region) => (answer = region))
+      return await waitFor('the admission', () => regions.east.agent.query(READ_LEASE.admitSql).then(() => answer))
+    }
+    expect(await admitted()).toBe('east')
+    await outer.query('commit')
+    const next = write(outer)
+    expect(await admitted()).toBe('east')
+    await regions.closeFence()
+    const held = write(inner)
+    await regions.east.agent.query(READ_LEASE.admitSql)
+    regions.announceOwner('west')
+    await regions.openFence()
+    expect(await Promise.all([next, held])).toEqual(['west', 'west'])
+    await Promise.all([outer.end(), inner.end()])
   })
 
   it('holds a new transaction while the database pauses for a change of its schema', async () => {

@@ -1,3 +1,5 @@
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { Databases } from '../../../packages/postgres/src/schema/run/login/databases.ts'
 import { startMixed } from '../../support/postgres-mixed.ts'
@@ -21,6 +23,7 @@ const create = (name: string, exits = [0]) => point(`create shop ${name} --pause
 const untilTrue = (site: Site, condition: string) =>
   mixed.until(condition, async () => (await site.sql(`select where ${condition}`)).length > 0)
 const HOLDS = `pg_sequence_last_value('meridian.paused_until') > 0`
+const OPEN_WRITER = /eu-pg: the transaction of process \d+ is still open \(role app, application_name ''\)/
 
 async function beginSignUp(app, id: number): Promise<void> {
   const lock = 'select from seats where tenant = 57 and id = 0 for update'
@@ -98,7 +101,70 @@ it('leaves no pause behind if its connections are cut, as by a kill', async () =
 it('gives up, and does not end a transaction that stays open', async () => {
   await using app = await mixed.connect()
   await beginSignUp(app, 200)
-  expect(await point('create shop open --pause 100ms', [1])).toMatch(/the transaction of process \d+ is still open/)
+  expect(await point('create shop open --pause 100ms', [1])).toMatch(OPEN_WRITER)
   await app.query('commit')
   expect(await mixed.expectAtomic()).toContain(200)
+})
+
+it('lets other sessions go on while a transaction that began just before the pause stays open, and names it', async () => {
+  await using app = await mixed.connect()
+  await using other = await mixed.connect()
+  after('awaitReady', () => beginSignUp(app, 201))
+  let hasEnded = false
+  const creating = point('create shop open --pause 8s', [1]).finally(() => (hasEnded = true))
+  await untilTrue(mixed.eu, HOLDS)
+  for (let reads = 0; reads < 2; reads++) await other.query('select from seats where tenant = 57')
+  expect(await mixed.eu.sql(`select where ${HOLDS}`)).toHaveLength(1)
+  expect(hasEnded).toBe(false)
+  expect(await creating).toMatch(OPEN_WRITER)
+  await app.query('commit')
+  expect(await mixed.expectAtomic()).toContain(201)
+})
+
+it('shows the time of a point that 0.7.0 has stored in a form that PostgreSQL takes', async () => {
+  const [{ document }] = await mixed.us.sql(`select document from meridian.restore_point where name = 'first'`)
+  const targets = document.targets.map((target) => ({ ...target, time: '2027-01-03T09:30:13Z' }))
+  await mixed.us.sql(`insert into meridian.restore_point values ('old', $1)`, [{ ...document, name: 'old', targets }])
+  expect(await point('show shop old', [0, 6])).toMatch(/time +2027-01-03T09:30:13\+00:00\n/)
+})
+
+/**
+ * Runs `action` beside jobs that each write a row, work for `workMs`, and write another row on a second connection before they
+ * commit. Each begins again at once, so one of their transactions is always open. Returns their errors.
+ */
+async function besideJobs(workMs: readonly number[], action: () => Promise<unknown>): Promise<string[]> {
+  const errors: string[] = []
+  let hasEnded = false
+  const write = 'update seats set id = id where tenant = 57 and id = $1'
+  const job = async (ms: number, [first, second]: readonly number[]): Promise<void> => {
+    await using outer = await mixed.connect()
+    await using inner = await mixed.connect()
+    for (;;) {
+      if (hasEnded) return
+      try {
+        await outer.query('begin')
+        await outer.query(write, [first])
+        await delay(ms)
+        await inner.query(write, [second])
+        await outer.query('commit')
+      } catch (error) {
+        errors.push(`${error.code} ${error.message}`)
+        await outer.query('rollback')
+      }
+    }
+  }
+  const seats = await Array.fromAsync(workMs, async () => [(await mixed.signUp()).id, (await mixed.signUp()).id])
+  await Promise.all([action().finally(() => (hasEnded = true)), ...workMs.map((ms, at) => job(ms, seats[at]))])
+  return errors
+}
+
+it.each([[[1_500]], [[300, 700, 1_100]]])(
+  'is created beside jobs that need a second connection after %j ms, and fails none',
+  async (workMs) => expect(await besideJobs(workMs, () => create(`jobs-${workMs.length}`))).toEqual([]),
+)
+
+it('lets such a job finish in the pause of a migration too', async () => {
+  const urls = mixed.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
+  const psql = `${join(servers[0].programs.bin, 'psql')} -X -c create/**/index/**/on/**/users(id)`
+  expect(await besideJobs([500], () => mixed.command(`schema run shop --pause 60s ${urls} -- ${psql}`))).toEqual([])
 })

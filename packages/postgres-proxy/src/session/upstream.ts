@@ -133,7 +133,7 @@ export class Upstream {
     const key = destinations.routedKey(this.#key)
     const found = destinations.find(key)
     if (typeof found === 'string' || found.frozen === true || found.clientAddress !== this.server.address) return false
-    const lease = destinations.openLease(found, key)
+    const lease = destinations.openLease(found, key, this.server)
     if (lease === undefined) return false
     this.#settled = { key, lease }
     this.#settledAt = destinations.version

@@ -4,12 +4,11 @@ import { value } from '../db/connection.ts'
 import { overlapping } from '../db/key-sets.ts'
 import { Databases } from '../schema/run/login/databases.ts'
 import type { DatabasesOptions } from '../schema/run/login/databases.ts'
-import { LOGIN_LOCKS, openRecord, pauseRecord, undoRecord } from '../schema/run/record.ts'
+import { LOGIN_LOCKS, pauseRecord, undoRecord } from '../schema/run/record.ts'
 import { newId } from '../stored/names.ts'
-import { pauseSql } from '../stored/pause.ts'
+import { awaitOldWriters, quiesce } from './quiesce.ts'
 import { readPoints, storePoint } from './store.ts'
 import type { RestorePoint } from './store.ts'
-import { awaitProxies, awaitRunning } from './running.ts'
 import { HAS_ROLLOUT, readTarget } from './target.ts'
 import type { RecoveryTarget } from './target.ts'
 
@@ -23,10 +22,6 @@ import type { RecoveryTarget } from './target.ts'
 // The pause is that of a migration that changes nothing (see `schema/run/record.ts`). So the agents end it when this process
 // disconnects, whether after an error or a kill, or when it exceeds its limit.
 
-/** How long an open transaction gets for its first write. A longer wait would let every report prolong the pause. */
-const READERS_MS = 1_000
-/** The longest wait for open transactions in one statement. It must stay below the connection's statement timeout. */
-const WRITERS_MS_MAX = 20_000
 /**
  * The pause begins this long after a whole second. It must include a whole second and the round trips after that, so it then
  * lasts about one or two seconds, instead of anything up to a second more than the work takes.
@@ -84,7 +79,7 @@ async function whenReady<T>(options: PointOptions, work: (databases: Databases) 
         )
     })
     // A transaction that somebody has left open must fail the command before it makes other writers wait.
-    await databases.each((db) => awaitRunning(db, Math.min(databases.pauseMs, WRITERS_MS_MAX))).catch(refuse)
+    await awaitOldWriters(databases).catch(refuse)
     await databases.awaitReady()
     assertAgreement(databases)
     return await work(databases)
@@ -112,17 +107,7 @@ function targetsInPause(databases: Databases, id: string, interrupted: AbortSign
   let awaited = 'a transaction is still open, or a database does not answer'
   const pause = async (signal: AbortSignal): Promise<RecoveryTarget[]> => {
     try {
-      await databases.each(
-        (db) =>
-          Promise.all([
-            openRecord(db, id, undefined),
-            // The timeout releases the record if this process is suspended.
-            db.query(`set idle_session_timeout = ${Math.ceil(pauseMs)}; ${pauseSql(pauseMs)}`),
-            awaitProxies(db),
-            awaitRunning(db, Math.min(pauseMs, WRITERS_MS_MAX), READERS_MS),
-          ]),
-        signal,
-      )
+      await quiesce(databases, id, signal, (writer) => (awaited = writer))
       awaited = 'a database does not answer'
       await Promise.all([
         databases.each((db) => pauseRecord(db, id, endMs - clock.nowMs()), signal),

@@ -25,11 +25,15 @@ export interface DrainOptions {
   readonly keepsReaders?: boolean
   /** Ends the wait with an error. The shards may be frozen, but are not drained. */
   readonly signal?: AbortSignal
+  /** Writers that have used up their grace period before the freeze. */
+  readonly spent?: readonly HeldLock[]
 }
 
 /** Proxies hold new transactions back once the cluster announces a freeze. Running ones get this long for their first write. */
 const NOTICE_MS = 100
 const GRACE_MS = 2_000
+/** Before a freeze, the proxies admit their held transactions whenever a writer has been awaited for this long. */
+const ROUND_MS = 400
 /** After the grace: how long a proxy gets to roll a transaction back. */
 const ABORT_MS = 1_000
 /** How long terminated backends get to release their locks, in each of at most `TERMINATIONS_MAX` rounds. */
@@ -37,9 +41,37 @@ const TERMINATION_MS = 500
 const TERMINATIONS_MAX = 20
 const POLL_EVERY_MS_MAX = 25
 
-/** Waits until the proxies have drained the shards, but not for long. */
-export async function giveNotice(db: Database, shards: readonly ShardRow[], { signal }: DrainOptions): Promise<void> {
-  if (shards.length > 0) await awaitLocks(db, readersOf(shards), NOTICE_MS, signal)
+/**
+ * Before a freeze, lets the transactions finish that proxies run in these open shards. The proxies hold new ones back, which
+ * can be a deadlock. Example: a job updates a row, and writes an audit record on a second connection before it commits. So
+ * while a writer stays open, the proxies are asked now and then to admit the held transactions.
+ *
+ * @returns the writers that have been open for the whole grace period
+ */
+export async function giveNotice(
+  db: Database,
+  fence: FenceMirror,
+  shards: readonly ShardRow[],
+  { graceMs = GRACE_MS, signal }: DrainOptions,
+): Promise<HeldLock[]> {
+  const awaitProxies = (): Promise<HeldLock[]> => awaitLocks(db, readersOf(shards), NOTICE_MS, signal)
+  // A prepared transaction needs no further connection.
+  const readWriters = async (): Promise<HeldLock[]> =>
+    [...(await writersOf(db, fence, shards)).keys()].filter(({ pid }) => pid !== null)
+  if (shards.length === 0 || (await awaitProxies()).length === 0) return []
+  const endMs = performance.now() + graceMs
+  const first = await readWriters()
+  // `drain` ends overdue writers at once. A wait for them would make the caller abort each freeze.
+  if (signal !== undefined && (await overdue(db, first)).length > 0) return []
+  for (let writers = first; writers.length > 0; writers = await readWriters()) {
+    const left = await awaitLocks(db, locksOf(writers), ROUND_MS, signal)
+    if (left.length === 0) break
+    if (performance.now() >= endMs) return locksOf(first)(left)
+    await db.query(READ_LEASE.admitSql)
+    await awaitConfirmations(db, (locks) => locks.filter(({ kind }) => kind === PROXY_LOCKS), ROUND_MS, signal)
+    await delay(NOTICE_MS)
+  }
+  return []
 }
 
 const ONLY_MIXED_PREPARED = `select every(starts_with(gid, '${GID_PREFIX}')) from pg_prepared_xacts where database = current_database()`
@@ -64,7 +96,8 @@ export async function drain(
     writers = writers.filter(({ pid }) => pid !== null)
   // A caller with a signal may abort before the grace period ends. So writers that are abandoned or very old (overdue) are
   // ended first, without a grace period.
-  let ended = options.signal ? await endWriters(db, await overdue(db, writers), { graceMs: 0 }) : 0
+  const late = [...(options.spent ?? []), ...(options.signal ? await overdue(db, writers) : [])]
+  let ended = await endWriters(db, late, { graceMs: 0 })
   ended += await endWriters(db, writers, options)
   if (options.keepsReaders !== true) await recall(db, shards, options)
   return ended
@@ -87,17 +120,23 @@ async function awaitLocks(db: Database, choose: LockFilter, waitMs: number, sign
   }
 }
 
+/** The locks that these writers still hold. */
+function locksOf(writers: readonly HeldLock[]): LockFilter {
+  // A transaction that is prepared meanwhile keeps its locks, but loses its process ID and virtual transaction ID.
+  const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
+  const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
+  return (locks) => locks.filter((lock) => names.has(nameOf(lock)))
+}
+
 async function endWriters(
   db: Database,
   writers: readonly HeldLock[],
   { graceMs = GRACE_MS, signal }: DrainOptions,
 ): Promise<number> {
   if (writers.length === 0) return 0
-  // A transaction that is prepared meanwhile keeps its locks, but loses its process ID and virtual transaction ID.
-  const nameOf = ({ kind, key, pid, transaction }: HeldLock): string => `${kind} ${key} ${pid && transaction}`
-  const names = new Set(writers.flatMap((lock) => [nameOf(lock), nameOf({ ...lock, pid: null })]))
+  const choose = locksOf(writers)
   const pidsLeftAfter = async (waitMs: number): Promise<(number | null)[]> => {
-    const held = await awaitLocks(db, (locks) => locks.filter((lock) => names.has(nameOf(lock))), waitMs, signal)
+    const held = await awaitLocks(db, choose, waitMs, signal)
     return [...new Set(held.map(({ pid }) => pid))]
   }
   let pids = await pidsLeftAfter(graceMs)
@@ -158,15 +197,25 @@ async function recall(db: Database, shards: readonly ShardRow[], { signal }: Dra
     'release',
     shards.map(({ opening }) => opening),
   )
-  // Notifications arrive in order, so a proxy that confirms this number or a higher one has received the releases above.
+  const ofReaders: LockFilter = (locks) =>
+    choose(locks).filter(({ pid }) => readers.some((reader) => reader.pid === pid))
+  await awaitConfirmations(db, ofReaders, waitMsOf(READ_LEASE.ms), signal)
+}
+
+/** Waits until the chosen proxies have received all earlier notifications, or `waitMs` has passed. */
+async function awaitConfirmations(
+  db: Database,
+  choose: LockFilter,
+  waitMs: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  // Notifications arrive in order, so a proxy that confirms this number or a higher one has received the earlier ones.
   const number = await value<number>(
     db,
     `select n::integer, pg_notify($1, 'confirm ' || n) from nextval('meridian.recalls') n`,
     [READ_LEASE.channel],
   )
-  const isAwaited = ({ key, pid }: HeldLock): boolean =>
-    readers.some((reader) => reader.pid === pid) && key < (number ?? Infinity)
-  await awaitLocks(db, (locks) => choose(locks).filter(isAwaited), waitMsOf(READ_LEASE.ms), signal)
+  await awaitLocks(db, (locks) => choose(locks).filter(({ key }) => key < (number ?? Infinity)), waitMs, signal)
 }
 
 async function notify(db: Database, order: string, numbers: readonly number[]): Promise<void> {

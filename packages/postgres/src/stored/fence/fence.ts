@@ -212,21 +212,22 @@ export async function freezeShard(db: Database, id: ShardId, options: DrainOptio
 }
 
 /**
- * {@link freezeShard} for several shards. First the proxies get a moment to drain them.
+ * {@link freezeShard} for several shards. First the proxies get time to finish their transactions.
  *
  * @throws MeridianError RANGE_BUSY also if one is gone: another shard may have its keys open.
  */
 export async function freezeShards(db: Database, ids: readonly ShardId[], options: DrainOptions = {}): Promise<number> {
   const before = await readConverted(db)
-  await giveNotice(
+  const spent = await giveNotice(
     db,
+    before,
     rowsWithIds(before, ids).filter(({ state }) => state === 'open'),
     options,
   )
   const fence = await shut(db, ids, 'frozen')
   const frozen = rowsWithIds(fence, ids)
   if (frozen.length < new Set(ids).size) throw new MeridianError('RANGE_BUSY', 'a shard was replaced before its freeze')
-  return drain(db, fence, frozen, options)
+  return drain(db, fence, frozen, { ...options, spent })
 }
 
 /** Refuses new transactions and the commits of running ones. It does not wait: before a barrier, use {@link freezeShard}. */

@@ -7,6 +7,8 @@ import { PROXY_SESSION_SQL } from './proxy-sessions.ts'
 // while a proxy that has not heard of the move still sends SELECTs here. The fence, the triggers that enforce the list of
 // shards that this database owns, cannot refuse them, because triggers see only writes.
 
+const CHANNEL = 'meridian_read_lease'
+
 /** The function that proxies poll. It returns what has changed in the fence since this session's last call. */
 export const WATCH_SQL = `${UNREAD_SQL}${PROXY_SESSION_SQL}
 create or replace function meridian.watch_fence() returns jsonb language plpgsql as $$
@@ -34,12 +36,15 @@ end $$;`
  * waits until each proxy has confirmed, or until the read leases have expired. A poll that is sent after the notification
  * is answered after it, so it extends nothing. A proxy that has reported the shard as drained (no longer in use) is not
  * waited for. `abort PID` asks a proxy to roll back the transaction of that backend, and `changed` asks it to poll.
+ * `admit` asks it to begin the transactions that it holds now, because a running transaction may wait for one of them.
  */
 export const READ_LEASE = {
   ms: 2000,
-  channel: 'meridian_read_lease',
+  channel: CHANNEL,
   /** Registers the proxy. Its LISTEN must have committed first. */
   joinSql: `select pg_advisory_lock_shared(${PROXY_LOCKS}, 0)`,
+  /** Proxies of 0.7.0 ignore this. A `confirm` that follows is answered when the held transactions have been sent. */
+  admitSql: `notify ${CHANNEL}, 'admit'`,
   pollSql: 'select meridian.watch_fence()',
   confirmSql: (recall: number, last: number): string =>
     `select pg_advisory_lock_shared(${PROXY_LOCKS}, ${recall}); select pg_advisory_unlock_shared(${PROXY_LOCKS}, ${last})`,

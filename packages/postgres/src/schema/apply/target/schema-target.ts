@@ -11,6 +11,7 @@ import type { AgentLimits } from '../../../streams/plan/step.ts'
 import type { Session } from '../../../streams/session.ts'
 import type { Stalls } from '../../../streams/stall/stalls.ts'
 import { awaitLogin } from '../../run/await-login.ts'
+import { holdersSql, LOGIN_LOCKS } from '../../run/record.ts'
 import { parsePlannedVersion, PLAN_TEXT } from '../planned-version.ts'
 import { revertVersion } from './apply.ts'
 import { awaitRows } from './await-rows.ts'
@@ -146,8 +147,9 @@ export class SchemaTarget implements SubjectHandler {
     if (hasNewTables) await awaitStreams(context)
     // Keep the list of skipped checks after a mere check, so that the user can still read it.
     if ((stage === 'contract' && versionsToApply.length > 0) || stage === 'revert') this.#unchecked = []
-    // An earlier agent process may have committed its change, and died before it ended the pause of writes.
-    await db.query(END_PAUSE)
+    // An earlier agent process may have committed its change, and died before it ended the pause of writes. The pause of
+    // `schema run` or of a restore point must stay, or the proxies would stop holding transactions back.
+    await db.query(`${END_PAUSE} where not exists (${holdersSql(LOGIN_LOCKS.record)})`)
     await context.changed()
     // The last order remains in force after its rollout has ended. A stream that stops then is not the version's fault.
     if (stage !== 'contract' || !order.running || active.number === 0) return

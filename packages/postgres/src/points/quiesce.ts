@@ -1,0 +1,79 @@
+import type { Database } from '../db/connection.ts'
+import { waitSql } from '../schema/run/login/databases.ts'
+import type { Databases } from '../schema/run/login/databases.ts'
+import { openRecord } from '../schema/run/record.ts'
+import { PROXY_LOCKS, SHARED_LOCKS } from '../stored/fence/locks.ts'
+import { READ_LEASE } from '../stored/fence/read-lease.ts'
+import { pauseSql } from '../stored/pause.ts'
+import { awaitRunning } from './running.ts'
+
+// The first step of a restore point: the proxies hold new transactions back until no database has a running writer. That can
+// be a deadlock. Example: a job updates a row, and writes an audit record on a second connection before it commits. The pause
+// waits for the first connection, and holds the second.
+//
+// So it waits in rounds. After a round in which any database had a writer left, the proxies of all databases admit the
+// transactions that they hold. That also keeps one slow transaction from stopping all tenants.
+
+/** How long a proxy gets to confirm that it has received a notification. */
+const PROXY_MS_MAX = 1_000
+/** How long an open transaction gets for its first write. A longer wait would let every report prolong the pause. */
+const READERS_MS = 1_000
+/** The longest wait for open transactions in one statement. It must stay below the connection's statement timeout. */
+const WRITERS_MS_MAX = 20_000
+const FIRST_ROUND_MS = 400
+/** Each round is so much longer than the last. Otherwise slow transactions, admitted in each round, would never all have ended. */
+const ROUND_GROWTH = 1.5
+/** How long an admitted transaction gets to reach its database. */
+const ARRIVAL_SECONDS = 0.05
+
+const firstWriter = (writers: readonly (string | undefined)[], { members }: Databases): string | undefined =>
+  members.flatMap(({ node }, at) => (writers[at] === undefined ? [] : `${node}: ${writers[at]}`))[0]
+
+/** Waits for the writers that are running now, and holds nobody back. @throws if one outlasts the limit of the pause */
+export async function awaitOldWriters(databases: Databases): Promise<void> {
+  const writers = await databases.each((db) => awaitRunning(db, Math.min(databases.pauseMs, WRITERS_MS_MAX)))
+  const writer = firstWriter(writers, databases)
+  if (writer !== undefined) throw new Error(writer)
+}
+
+/**
+ * Opens the migration record `id` in all databases, and returns when the proxies hold all new transactions and no writer runs.
+ *
+ * @param signal only this ends the wait for a writer that stays open
+ * @param waitsFor is told the writer that has outlasted the last round
+ */
+export async function quiesce(
+  databases: Databases,
+  id: string,
+  signal: AbortSignal,
+  waitsFor: (writer: string) => void,
+): Promise<void> {
+  const { pauseMs } = databases
+  let roundMs = FIRST_ROUND_MS
+  let begin = (db: Database): Promise<unknown>[] => [
+    openRecord(db, id, undefined),
+    // The timeout releases the record if this process is suspended.
+    db.query(`set idle_session_timeout = ${Math.ceil(pauseMs)}; ${pauseSql(pauseMs)}`),
+    awaitProxies(db),
+  ]
+  const round = async (db: Database): Promise<string | undefined> => {
+    const [, writer] = await Promise.all([Promise.all(begin(db)), awaitRunning(db, roundMs, READERS_MS)])
+    return writer
+  }
+  for (;;) {
+    const writer = firstWriter(await databases.each(round, signal), databases)
+    if (writer === undefined) return
+    waitsFor(writer)
+    roundMs = Math.min(roundMs * ROUND_GROWTH, WRITERS_MS_MAX)
+    begin = (db) => [db.query(READ_LEASE.admitSql), awaitProxies(db), db.query(`select pg_sleep(${ARRIVAL_SECONDS})`)]
+  }
+}
+
+/** Waits until the proxies have received all earlier notifications. One that misses this can cause 40001, but no wrong point. */
+async function awaitProxies(db: Database): Promise<void> {
+  const late = `select from pg_locks where ${SHARED_LOCKS} and classid = ${PROXY_LOCKS} and objid::int8 < currval('meridian.recalls')`
+  await Promise.all([
+    db.query(`select pg_notify('${READ_LEASE.channel}', 'confirm ' || nextval('meridian.recalls'))`),
+    db.query(waitSql(`not exists (${late})`, PROXY_MS_MAX)),
+  ])
+}
