@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto'
-import { mkdir, mkdtemp, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rmdir, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { EXIT_CODES, printable, shellWord, tableLines, wholeNumber } from '@meridian/cli'
@@ -18,6 +18,7 @@ import type { DrillOrder } from '../run/run-drill.ts'
 import { withWorkloadFor } from '../workload/choose-workload.ts'
 import { check } from './drill-check.ts'
 import { labelOf, venueOf } from './drill-venue.ts'
+import { leaveLab } from './leave-lab.ts'
 
 const SEED_MAX = 2 ** 31 - 1
 /** In the report's folder, for a drill that has no file of its own. */
@@ -122,7 +123,7 @@ export async function runDrills(
 async function inNewLab(context: CommandContext, order: DrillOrder, labs: Labs, basePort: number | undefined) {
   const drill = await withWorkloadFor(context, order.drill)
   const dataDir = await mkdtemp(join(tmpdir(), 'meridian-drill-'))
-  let isKept = false
+  let verdict: DrillResult['verdict'] | undefined
   try {
     context.terminal.note(`starting a lab for ${drill.name}`)
     const { context: _, refusal: __, ...unnamed } = context.options
@@ -133,11 +134,10 @@ async function inNewLab(context: CommandContext, order: DrillOrder, labs: Labs, 
       there,
     )
     const result = await runDrill(there, { ...order, drill, inLab: labs.faults(dataDir), stores: lab.regions })
-    isKept = result.verdict === 'failed'
-    if (isKept) context.terminal.note(`the logs of the lab are kept in ${dataDir}`)
+    ;({ verdict } = result)
     return result
   } finally {
-    if (!isKept) await rm(dataDir, { recursive: true, force: true })
+    await leaveLab(context.terminal, dataDir, order.folder, verdict)
   }
 }
 

@@ -17,7 +17,10 @@ const mapping = <Shape extends z.ZodRawShape>(shape: Shape) =>
       const keys = Object.keys(shape).join(', ')
       if (input === undefined) return undefined
       if (code === 'unrecognized_keys') return keys === '' ? 'write {}' : `use one of: ${keys}`
-      return keys === '' ? 'write {}' : `write keys with values; the keys are: ${keys}`
+      if (keys === '') return 'write {}'
+      if (typeof input === 'string' && Object.hasOwn(shape, input))
+        return `write a colon and a value after ${input}; {} stands for the defaults`
+      return `write ${input === null ? '{} for the defaults, or ' : ''}keys with values; the keys are: ${keys}`
     },
   })
 
@@ -164,7 +167,8 @@ export const STEPS = {
   }).describe('Runs a program of yours as a fault. undo ends it, also if the drill is killed.'),
 } as const
 
-export type StepName = keyof typeof STEPS
+/** A file may say `drain`, which is read as `evacuate`. */
+export type StepName = Exclude<keyof typeof STEPS, 'drain'>
 
 /** One step, with durations in ms. */
 export type Step = {
@@ -176,7 +180,13 @@ const step = mapping(STEPS)
   .refine((found) => Object.keys(found).length === 1, 'a step is one word with its value; begin the next one with "- "')
   .meta({ minProperties: 1, maxProperties: 1 })
   // The check above leaves one entry, and STEPS has parsed its value.
-  .transform((found) => Object.entries(found).map(([word, value]) => ({ name: word, with: value }))[0] as Step)
+  .transform(
+    (found) =>
+      Object.entries(found).map(([word, value]) => ({
+        name: word === 'drain' ? 'evacuate' : word,
+        with: value,
+      }))[0] as Step,
+  )
 
 export const workloadSpec = mapping({
   kind: z

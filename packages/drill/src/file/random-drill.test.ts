@@ -60,7 +60,7 @@ describe('a random drill', () => {
         expect(new Set(hit).size, says).toBe(hit.length)
         const losesCopies = endangering.length > 0 || events.some((step) => fieldOf(step, 'process') === 'postgres')
         expect(losesCopies && events.some(({ name }) => name === 'promote'), says).toBe(false)
-        const needsHeal = events.some((step) => isWhole(step) || step.name === 'drain')
+        const needsHeal = events.some((step) => isWhole(step) || step.name === 'evacuate')
         expect(round.at(-1)?.name === 'heal', says).toBe(needsHeal)
         const returned = (rounds[at + 1] ?? []).flatMap((step) => (step.name === 'return' ? step.with : []))
         expect(returned, says).toEqual(endangering.flatMap(regionsOf))
@@ -92,7 +92,7 @@ describe('a random drill', () => {
 
   it('plays every event alone, and beside another', () => {
     const rounds = drills.flatMap(roundsOf).map((round) => round.filter(isEvent))
-    const words = 'change-password cut drain kill migrate move-home pause promote restore-point stop transfer'.split(
+    const words = 'change-password cut evacuate kill migrate move-home pause promote restore-point stop transfer'.split(
       ' ',
     )
     for (const size of [1, 2]) {

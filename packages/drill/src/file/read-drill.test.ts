@@ -27,6 +27,8 @@ describe('a drill file', () => {
     [withSteps('loose: {}'), /^mine.yaml:3:5 steps\[0\].loose: unknown key; use one of: wait, until, heal, lose/],
     [withSteps('wait: 10'), /^mine.yaml:3:11 steps\[0\].wait: write it like 30s or 250ms$/],
     [withSteps('wait: soon'), /^mine.yaml:3:11 steps\[0\].wait: "soon" is not a duration: write 30s/],
+    [withSteps('migrate'), /^mine.yaml:3:5 steps\[0\]: write a colon and a value after migrate; \{\} stands/],
+    [withSteps('migrate:'), /steps\[0\].migrate: write \{\} for the defaults, or keys with values/],
     [withSteps('kill: eu-west'), /^mine.yaml:3:11 steps\[0\].kill: write keys with values; the keys are: region, for/],
     [withSteps('kill: { for: 2h }'), /^mine.yaml:3:18 steps\[0\].kill.for: at most 1h/],
     [withSteps('kill: { region: $hair }'), /:3:21 .*one of \$region, \$heir/],
@@ -90,7 +92,7 @@ describe('a step', () => {
     ['run: { command: [a, 0755, 1.10], undo: [true], cutsOff: false }', 'run a 0755 1.10', false, /--accept-loss/],
     ['cut: { from: b, direction: in }', 'cut $region from b, inbound only', false, /needs a lab/],
     ['stop: { process: agent, region: $home }', 'stop agent of $home', false, /needs a lab/],
-    ['drain: {}', 'drain $region', false, undefined],
+    ['drain: {}', 'evacuate $region', false, undefined],
     ['kill: { zone: z }', 'kill zone z of $region', false, /needs a lab/],
   ])('%s', (written, text, whole, refusal) => {
     const drill = parse(withSteps(written), 'region=a')

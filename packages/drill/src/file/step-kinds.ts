@@ -16,7 +16,7 @@ const LAB_FAULTS: readonly StepName[] = [
   'flap',
   'delay',
 ]
-const FAULTS: readonly StepName[] = [...LAB_FAULTS, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'drain', 'run']
+const FAULTS: readonly StepName[] = [...LAB_FAULTS, 'lose', 'silence', 'isolate', 'crash', 'evacuate', 'run']
 
 /** A step that ends by itself, and that the cluster may refuse. */
 export type OperationStep = Extract<Step, { name: 'transfer' | (typeof POSTGRES_OPERATIONS)[number] }>
@@ -33,7 +33,7 @@ export const needsPostgres = ({ name }: Step): boolean => OF_POSTGRES.includes(n
 export function isWhole(step: Step): boolean {
   if (step.name === 'run') return step.with.cutsOff
   if (typeof step.with !== 'object' || !isFault(step.name)) return false
-  if (['evacuate', 'drain', 'delay', 'jump-clock', ...OF_POSTGRES].includes(step.name)) return false
+  if (['evacuate', 'delay', 'jump-clock', ...OF_POSTGRES].includes(step.name)) return false
   return !['process', 'zone', 'node', 'from'].some((part) => part in step.with)
 }
 
@@ -86,7 +86,6 @@ export function stepText(step: Step, named: (region: string) => string = (region
     case 'lose':
     case 'silence':
     case 'evacuate':
-    case 'drain':
       return `${step.name} ${named(step.with.region)}`
     case 'fill-slot':
     case 'halt-migration':

@@ -8,7 +8,11 @@ import { counted, MEASURE_TITLES, valueText } from './words.ts'
 /** What a comparison reads of a report.json. */
 export const comparedReport = z.object({
   verdict: z.enum(VERDICTS),
-  drill: z.object({ name: z.string(), workload: z.object({ kind: z.string(), rate: z.number() }) }),
+  drill: z.object({
+    name: z.string(),
+    workload: z.object({ kind: z.string(), rate: z.number(), writes: z.string().optional() }),
+  }),
+  probed: z.boolean().optional(),
   run: z.object({ id: z.string(), region: z.string(), setting: z.string(), startedAt: z.string() }),
   baseline: z.object({ gapMs: z.number().nullable() }),
   objectives: z
@@ -101,12 +105,13 @@ const runOf = ({ run: { id, region, setting, startedAt } }: ComparedReport): Com
   startedAt,
 })
 
-const factsOf = ({ drill, run }: ComparedReport): ReadonlyMap<string, string> =>
+const factsOf = ({ drill, run, probed }: ComparedReport): ReadonlyMap<string, string> =>
   new Map([
     ['drill', drill.name],
     ['region', run.region],
     ['setting', run.setting],
     ['workload', `${drill.workload.kind} at ${drill.workload.rate}/s`],
+    ['writes', probed === true ? 'only probes' : drill.workload.writes === 'all' ? 'every kind' : 'one kind'],
   ])
 
 const trendOf = (a: number, b: number, noise: number): Trend =>

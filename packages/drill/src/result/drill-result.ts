@@ -169,8 +169,10 @@ export interface DrillResult {
   readonly writes: Readonly<Record<'acknowledged' | 'failed' | 'unknown' | 'excused', number>>
   /** Empty unless the workload has `writes: all`. `writes`, `pairs` and `load` then count only its transfers. */
   readonly writeKinds: readonly WriteKindResult[]
-  /** The oldest first. Null if the stored data was not read. */
+  /** The oldest first. Null if none was found, and some stored data was not read. */
   readonly lost: readonly LostWriteResult[] | null
+  /** How many acknowledged writes were not looked for. Any of them may be lost too. */
+  readonly unread: number
   /** The real tenants on PostgreSQL, for each outage that the drill caused. Null if the servers did not tell. */
   readonly outages: readonly OutageReport[] | null
   /** The real tenants that planned transfers paused, for each keyspace. */

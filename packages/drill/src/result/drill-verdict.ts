@@ -2,7 +2,7 @@ import { changesOf, changesSomething } from './drill-timeline.ts'
 import type { DrillTimeline } from './drill-timeline.ts'
 import type { DrillResult, Objective } from './drill-result.ts'
 import { tenantMeasures } from './real-tenants.ts'
-import { counted, MEASURE_TITLES, objectiveTexts, sentence, timeText } from './words.ts'
+import { counted, MEASURE_TITLES, measureTitle, objectiveTexts, sentence, timeText } from './words.ts'
 import { longestKindPauseMs } from './write-kind-lines.ts'
 
 type Findings = Omit<DrillResult, 'verdict' | 'why'>
@@ -49,7 +49,7 @@ export function decide(timeline: DrillTimeline, findings: Findings): Decision {
         `writes from ${client} to the range of ${range} had not resumed after ${timeText(open.ms)}, when the drill ended`,
       )
   }
-  if (missed.length > 0) return decided('failed', missed.map(missText).join('; '))
+  if (missed.length > 0) return decided('failed', missed.map((each) => missText(each, findings)).join('; '))
 
   if (idle !== undefined)
     return decided('void', `nothing shows that the fault "${idle.says}" had an effect, so the drill proves nothing`)
@@ -75,19 +75,22 @@ function changedWithoutFault(timeline: DrillTimeline): boolean {
   )
 }
 
-function missText(objective: Objective): string {
+function missText(objective: Objective, findings: Findings): string {
   const { limit, measured } = objectiveTexts(objective)
   const { name, unit } = objective
   const found =
     unit === 'ms'
       ? `the ${MEASURE_TITLES[name]} was ${measured}`
-      : `there ${objective.measured === 1 ? 'was' : 'were'} ${counted(objective.measured ?? 0, MEASURE_TITLES[name].slice(0, -1))}`
+      : `there ${objective.measured === 1 ? 'was' : 'were'} ${counted(objective.measured ?? 0, measureTitle(name, findings).slice(0, -1))}`
   return `${found}, and the objective is ${limit}`
 }
 
 function passText({ recoveryMs, lost, probed, outages, writeKinds }: Findings): string {
   if (probed) {
-    const listed = `the quarantine lists ${counted(tenantMeasures(outages).lost ?? 0, 'lost transaction')}`
+    const listed =
+      outages?.length === 0
+        ? 'no outage hit a tenant'
+        : `the quarantine lists ${counted(tenantMeasures(outages).lost ?? 0, 'lost transaction')}`
     return recoveryMs === null ? listed : `the fence was closed for at most ${timeText(recoveryMs)}, and ${listed}`
   }
   const count = lost?.length ?? 0

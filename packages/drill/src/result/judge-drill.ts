@@ -4,7 +4,6 @@ import { stepText } from '../file/step-kinds.ts'
 import { judgeWorkload } from '../workload/judge-workload.ts'
 import type { LostWrite } from '../workload/judge-workload.ts'
 import type { TimedWrite } from '../workload/timed-write.ts'
-import { NO_LOSS } from '../workload/workload-claim.ts'
 import { changesOf, timelineOf, overlap } from './drill-timeline.ts'
 import type { DrillTimeline } from './drill-timeline.ts'
 import { RESULT_FORMAT, RESULT_VERSION } from './drill-result.ts'
@@ -25,7 +24,6 @@ const INTERVALS_MAX = 200
 const INTERVAL_MS_MIN = 500
 /** A write that waits out an outage is acknowledged too. The timeline must not show it as served. */
 const PROMPT_MS_MIN = 1000
-const UNREAD = { claim: 'no-loss', says: NO_LOSS, why: 'without the table meridian_drill, the workload writes no rows' }
 
 /**
  * The verdict and the measures of a drill. The same history always gives the same result.
@@ -40,9 +38,10 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
   const pauses = pausesOf(timeline)
   const workload = judgeWorkload(history)
   const stores = storeClaims(timeline)
+  const { unread } = workload
   const wasRead =
     workload.lost.length > 0 ||
-    workload.claims.some(({ claim, verdict }) => claim === 'no-loss' && verdict !== 'unknown')
+    (unread === 0 && workload.claims.some(({ claim, verdict }) => claim === 'no-loss' && verdict !== 'unknown'))
   const recovery = recoveryOf(timeline, pauses)
   const lost = wasRead ? lostOf(timeline, workload.lost) : null
   const writes = countWrites(timeline, pauses)
@@ -67,7 +66,7 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
       witnessed,
     },
     drill: begun.drill,
-    objectives: objectivesOf(timeline, pauses, { recovery, lost, writes, outages, moves, probed }),
+    objectives: objectivesOf(timeline, pauses, { recovery, lost, unread, writes, outages, moves, probed }),
     recovery,
     pairs: pairsOf(timeline, pauses),
     baseline: {
@@ -77,13 +76,14 @@ export function judgeDrill(history: readonly HistoryEvent[]): DrillResult {
     writes,
     writeKinds: writeKindsOf(history),
     lost,
+    unread,
     outages,
     moves,
     probed,
     faults: faultsOf(timeline, pauses),
     steps: stepsOf(timeline),
     claims: [...workload.claims, ...stores.claims],
-    notJudged: [...(probed ? [UNREAD] : []), ...workload.notJudged, ...stores.notJudged],
+    notJudged: [...workload.notJudged, ...stores.notJudged],
     changes: timeline.seen.map(({ t, what, subject, from, to }) => ({ atMs: msAt(t), what, subject, from, to })),
     load: loadOf(timeline, pauses),
   }

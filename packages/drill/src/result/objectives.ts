@@ -7,15 +7,16 @@ import { controlGaps, worstOf } from './pauses.ts'
 import type { Pauses } from './pauses.ts'
 import { tenantMeasures } from './real-tenants.ts'
 
-type Findings = Pick<DrillResult, 'recovery' | 'lost' | 'writes' | 'outages' | 'moves' | 'probed'>
+type Findings = Pick<DrillResult, 'recovery' | 'lost' | 'unread' | 'writes' | 'outages' | 'moves' | 'probed'>
 
 /** Each measure beside its objective, if the drill has one, and beside what `region what-if` predicted. */
 export function objectivesOf(
   timeline: DrillTimeline,
   { pairs }: Pauses,
-  { recovery, lost, writes, outages, moves, probed }: Findings,
+  { recovery, lost: found, unread, writes, outages, moves, probed }: Findings,
 ): readonly Objective[] {
-  const { objectives: wanted } = timeline.begun.drill
+  const { objectives: wanted, steps } = timeline.begun.drill
+  const lost = unread === 0 ? found : null
   const takeovers = takeoversOf(timeline)
   // The prediction is about the loss of the region under test.
   const lostRegion =
@@ -26,11 +27,11 @@ export function objectivesOf(
     name: MeasureName,
     unit: Objective['unit'],
     limit: Objective['limit'] | undefined,
-    found: number | null,
+    value: number | null,
     prediction: number | null = null,
     atLeast = false,
   ): Objective => {
-    const measured = found === null || timeline.ended === undefined ? null : Math.round(found)
+    const measured = value === null || timeline.ended === undefined ? null : Math.round(value)
     const missed =
       limit === 'declared' ? lost?.some(({ declared }) => !declared) : atLeast || (measured ?? 0) > (limit ?? 0)
     const status = limit === undefined ? 'none' : measured === null ? 'unknown' : missed === true ? 'missed' : 'met'
@@ -47,6 +48,8 @@ export function objectivesOf(
   const control = controlGaps(timeline)?.gaps
   const oldestMs = lost?.reduce((most, { ageMs }) => Math.max(most, ageMs), 0) ?? null
   const tenants = tenantMeasures(outages)
+  // Only the losses of outages are counted, and a promotion is no outage.
+  const hasUncountedLoss = probed && steps.some((step) => step.name === 'promote' && step.with.lose !== undefined)
   const isHit = outages?.length !== 0
   const tenantPauseMs = moves.reduce<number | null>(
     (most, { longestFreezeMs: ms }) => (most === null || ms === null ? null : Math.max(most, ms)),
@@ -75,7 +78,14 @@ export function objectivesOf(
       : []),
     // The quarantine also lists commits that nobody saw acknowledged. So a workload that knows its own is the better judge.
     ...(isHit || probed
-      ? [row('lostTransactions', 'count', probed ? wanted.lostWrites : undefined, tenants.lost)]
+      ? [
+          row(
+            'lostTransactions',
+            'count',
+            probed ? wanted.lostWrites : undefined,
+            hasUncountedLoss ? null : tenants.lost,
+          ),
+        ]
       : []),
   ]
 }

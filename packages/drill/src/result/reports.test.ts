@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { compareDrills } from './compare-drills.ts'
 import { judgeDrill } from './judge-drill.ts'
 import { junitXml } from './junit.ts'
 import { reportPage } from './page/report-page.ts'
@@ -73,3 +74,43 @@ test.each<[string, Partial<Sample>, failures: number, errors: number]>([
     )
   },
 )
+
+/** The sample as the workload on PostgreSQL records it. `read` are the ranges whose tenants were read in the end. */
+function onPostgres(read: readonly string[] | 'only probes', more: Partial<Sample> = {}) {
+  const sample = sampleHistory({ ...LOSS, ...more })
+  const t = sample.at(-1)?.t ?? 0
+  const history = sample.flatMap((event) => {
+    if (event.kind === 'drill.workload') return { ...event, probes: read === 'only probes' }
+    if (event.kind !== 'write') return event
+    return { ...event, kind: 'txn', tenant: event.key.slice(0, 3), id: event.key }
+  })
+  const idsOf = (tenant: string) =>
+    history.flatMap((event) => (event.tenant === tenant && event.status === 'ok' ? event.id : []))
+  const stored = (read === 'only probes' ? [] : read).map((range) => {
+    const tenant = `${range}/`
+    return { kind: 'txn.stored', t0: t, t, tenant, ids: idsOf(tenant), sum: 1, expectedSum: 1 }
+  })
+  return judgeDrill([...history, ...stored])
+}
+
+test('a workload that only asks the fence is never said to have written', () => {
+  const result = onPostgres('only probes')
+  const [page, lines] = [reportPage(result), resultLines(result, layout).join(' ')]
+  expect(page).toMatch(new RegExp(`had ${result.writes.acknowledged} probes acknowledged.* No row was written`))
+  expect(lines).toMatch(/failed probes +0 .*No row was written/)
+  for (const report of [page, lines, junitXml(result)])
+    expect(report).not.toMatch(/\d writes|acknowledged writes|writes acknowledged|[fF]ailed writes|quarantine lists 0/)
+  expect(compareDrills(onPostgres(['us', 'eu', 'ap']), result).unlike).toEqual(['the writes: one kind and only probes'])
+})
+
+test('the losses of an outage say nothing about those of a promotion', () => {
+  const { objectives } = onPostgres('only probes', { steps: [...LOSS.steps, [{ promote: { lose: '1s' } }, 40]] })
+  expect(objectives).toContainEqual(expect.objectContaining({ name: 'lostTransactions', status: 'unknown' }))
+})
+
+test('what was not read is not reported as right', () => {
+  const [whole, partial] = [onPostgres(['us', 'eu', 'ap']), onPostgres(['us', 'ap'])]
+  const sums = ({ claims }: typeof whole) => claims.find(({ claim }) => claim === 'sums')?.verdict
+  expect([whole.unread, sums(whole), sums(partial)]).toEqual([0, 'valid', 'unknown'])
+  expect(reportPage(partial)).toMatch(/Not known: the stored data of [1-9]\d* acknowledged writes was not read/)
+})

@@ -3,10 +3,12 @@ import type { Layout, Tone } from '@meridian/cli'
 import type { DrillResult, Objective } from './drill-result.ts'
 import { movedRows, movesSummary, worstTenants } from './real-tenants.ts'
 import {
+  attemptNoun,
   baselineWarnings,
   counted,
   lagText,
-  MEASURE_TITLES,
+  measureTitle,
+  NO_ROWS_WRITTEN,
   objectiveTexts,
   phaseTime,
   phaseTitle,
@@ -29,7 +31,7 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
     const { limit, measured, predicted } = objectiveTexts(objective)
     const { name, status } = objective
     return [
-      MEASURE_TITLES[name],
+      measureTitle(name, result),
       measured,
       limit || '-',
       predicted || '-',
@@ -48,6 +50,7 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
   )
   const valid = claims.filter((claim) => claim.verdict === 'valid')
   const notes = [
+    ...(result.probed ? [NO_ROWS_WRITTEN] : []),
     ...result.faults.map(({ says, signs, lag }) =>
       sentence(
         `fault "${says}": ${[...signs.slice(0, SIGNS_SHOWN), ...(signs.length === 0 ? ['no effect was seen'] : []), ...(lag === null ? [] : [lagText(lag)])].join('; ')}`,
@@ -58,7 +61,9 @@ export function resultLines(result: DrillResult, layout: Layout): string[] {
       : [`Recovery of the range of ${recovery.range}: ${phases.join(', ')}.`]),
     ...(result.writes.excused === 0
       ? []
-      : [`Not counted: ${counted(result.writes.excused, 'write')} that clients inside a lost region could not make.`]),
+      : [
+          `Not counted: ${counted(result.writes.excused, attemptNoun(result))} that clients inside a lost region could not make.`,
+        ]),
     ...baselineWarnings(result.baseline),
     `Claims: ${valid.length} of ${claims.length} hold${notJudged.length === 0 ? '' : `, ${notJudged.length} not judged`}.`,
     ...(verdict === 'stopped' ? [] : claims).flatMap((claim) =>

@@ -23,9 +23,13 @@ const SLOWER_MS_MIN = 40
 const SLOWER_SHARE_MIN = 0.1
 const LATENCIES_MIN = 5
 
-const PLANNED: readonly StepName[] = ['transfer', 'evacuate', 'drain', 'return', 'split', 'merge']
+const PLANNED: readonly StepName[] = ['transfer', 'evacuate', 'return', 'split', 'merge']
 /** Only its own proof shows that one of these has happened, and its pauses prove nothing about a fault beside it. */
 const PAUSING: readonly string[] = POSTGRES_OPERATIONS
+
+/** Without its table, a workload on PostgreSQL writes no rows. */
+const nounOf = ({ history }: Pick<DrillTimeline, 'history'>): string =>
+  eventsOf(history, 'drill.workload')[0]?.probes === true ? 'probe' : 'write'
 
 /** A move that the drill asked for. Its effects on its ranges are not those of a fault. */
 interface Move extends Interval {
@@ -55,9 +59,8 @@ function movesOf(timeline: DrillTimeline, fault: Fault): readonly Move[] {
   const operations = timeline.seen.filter(
     ({ what, subject }) => what === 'operation' && !subject.startsWith('takeover '),
   )
-  const isOwn = ({ name }: { name: StepName }): boolean => (name === 'drain' ? 'evacuate' : name) === fault.fault
   const moves = timeline.steps
-    .filter((step) => PLANNED.includes(step.name) && !(isOwn(step) && within(fault.t0, step)))
+    .filter((step) => PLANNED.includes(step.name) && !(step.name === fault.fault && within(fault.t0, step)))
     .map((step) => {
       // The operation may outlast the step that began it.
       const own = new Set(operations.filter(({ t }) => within(t, step)).map(({ subject }) => subject))
@@ -133,7 +136,7 @@ function gapSigns(
   return [
     ...(write === undefined
       ? []
-      : [`writes from ${write.client} to the range of ${write.range} paused for ${timeText(write.ms)}`]),
+      : [`${nounOf(timeline)}s from ${write.client} to the range of ${write.range} paused for ${timeText(write.ms)}`]),
     ...(commit === undefined ? [] : [`the global tier committed nothing for ${timeText(commit.ms)}`]),
   ]
 }
@@ -159,7 +162,7 @@ function errorSigns(
       'refused or not answered',
       eventsOf(history, 'refused').filter(({ t }) => !moves.some((move) => within(t, move))),
     ],
-    ['write', 'not acknowledged', writes.filter(({ status, t }) => status !== 'ok' && t <= measured.to)],
+    [nounOf({ history }), 'not acknowledged', writes.filter(({ status, t }) => status !== 'ok' && t <= measured.to)],
     ['commit', 'not made by the global tier', eventsOf(history, 'drill.commit').filter(({ ok }) => !ok)],
   ] as const
   const scale = (during.to - during.from) / Math.max(baseline.to - baseline.from, NS_PER_MS)
@@ -194,6 +197,6 @@ function latencySigns(fault: Fault, timeline: DrillTimeline): string[] {
   const most = longestOf(rises.filter(({ client, range }) => client === fault.region || range === fault.region))
   if (most === undefined || most.ms - common < Math.max(SLOWER_MS_MIN, most.usual * SLOWER_SHARE_MIN)) return []
   return [
-    `writes from ${most.client} to the range of ${most.range} took ${timeText(most.fastest)} instead of ${timeText(most.usual)}`,
+    `${nounOf(timeline)}s from ${most.client} to the range of ${most.range} took ${timeText(most.fastest)} instead of ${timeText(most.usual)}`,
   ]
 }

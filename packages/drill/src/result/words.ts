@@ -24,6 +24,16 @@ export const MEASURE_TITLES: Readonly<Record<MeasureName, string>> = {
   lostTransactions: 'lost transactions',
 }
 
+/** What `writes`, `pairs` and `load` of a result count. A probe asks the fence whether it would admit a write, and writes no row. */
+export const attemptNoun = ({ probed, writeKinds }: Pick<DrillResult, 'probed' | 'writeKinds'>): string =>
+  probed ? 'probe' : writeKinds.length > 0 ? 'transfer' : 'write'
+
+export const measureTitle = (name: MeasureName, result: Pick<DrillResult, 'probed' | 'writeKinds'>): string =>
+  name === 'failedWrites' ? `failed ${attemptNoun(result)}s` : MEASURE_TITLES[name]
+
+export const NO_ROWS_WRITTEN =
+  'No row was written, because there is no table meridian_drill. Each probe only asked the fence whether it would admit a write.'
+
 export const valueText = (value: number, unit: Objective['unit']): string =>
   unit === 'ms' ? timeText(value) : countText(value)
 

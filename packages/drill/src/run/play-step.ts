@@ -15,9 +15,8 @@ import type { Stage } from './stage.ts'
 type StepOf<Name extends Step['name']> = Extract<Step, { name: Name }>
 type FaultStep = Exclude<Step, OperationStep | StepOf<'wait' | 'until' | 'heal' | 'return' | 'split' | 'merge'>>
 
-/** In a lab, a region is lost by killing it. A database is drained by evacuating its region. */
+/** In a lab, a region is lost by killing it. */
 export function stepFor(step: Step, isLab: boolean): Step {
-  if (step.name === 'drain') return { name: 'evacuate', with: step.with }
   return step.name === 'lose' ? { name: isLab ? 'kill' : 'silence', with: step.with } : step
 }
 
@@ -61,7 +60,7 @@ async function faultOf(
   region: RegionId,
   signal: AbortSignal,
 ): Promise<() => Promise<StartedFault>> {
-  if (step.name === 'evacuate' || step.name === 'drain') return () => evacuate(stage, region, signal)
+  if (step.name === 'evacuate') return () => evacuate(stage, region, signal)
   const forMs = step.with.for
   const inLab = (fault: LabFault) => (): Promise<StartedFault> => {
     if (stage.inLab === undefined) throw new Error(`assertion: ${fault.kind} without a lab`)

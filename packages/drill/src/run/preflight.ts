@@ -109,11 +109,7 @@ export async function obstaclesTo(
   for (const { kind, operation } of running)
     if (!['drill', 'delete-keyspace'].includes(kind)) obstacles.push(`${kind} ${operation} is running: wait for it`)
   for (const each of lost) obstacles.push(...dangersOf(each, await whatIf(cluster, each, signal)))
-  const evacuated = regionsHit(
-    { steps: drill.steps.filter(({ name }) => name === 'evacuate' || name === 'drain') },
-    cluster,
-    region,
-  )
+  const evacuated = regionsHit({ steps: drill.steps.filter(({ name }) => name === 'evacuate') }, cluster, region)
   for (const each of evacuated) obstacles.push(...(await stayingIn(cluster, each, signal)))
   return obstacles
 }

@@ -9,6 +9,7 @@ import { transactionClaims } from './postgres/transaction-claims.ts'
 import { programClaims } from './program-claims.ts'
 import { timedWrite } from './timed-write.ts'
 import type { TimedWrite } from './timed-write.ts'
+import { NO_LOSS } from './workload-claim.ts'
 
 /** An acknowledged write that the final state lacks. */
 export interface LostWrite extends TimedWrite {
@@ -25,13 +26,21 @@ export interface JudgedWorkload {
   readonly notJudged: readonly Pick<JudgedClaim, 'claim' | 'says' | 'why'>[]
   /** In the order in which they were acknowledged. Empty if the final state was not read; `no-loss` is unknown then. */
   readonly lost: readonly LostWrite[]
+  /** How many acknowledged writes were not looked for, because their stored data was not read. */
+  readonly unread: number
+}
+
+const NO_ROWS = {
+  claim: 'no-loss',
+  says: NO_LOSS,
+  why: 'without the table meridian_drill, the workload writes no rows',
 }
 
 /** Judges what the clients of a workload saw. It needs no events of the stores, so a lab and a deployment are judged alike. */
 export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload {
   const [layout] = eventsOf(history, 'drill.workload')
-  if (layout === undefined) return { claims: [], notJudged: [], lost: [] }
-  if (layout.probes === true) return { claims: programClaims(history), notJudged: [], lost: [] }
+  if (layout === undefined) return { claims: [], notJudged: [], lost: [], unread: 0 }
+  if (layout.probes === true) return { claims: programClaims(history), notJudged: [NO_ROWS], lost: [], unread: 0 }
   const judgement = eventsOf(history, 'txn').length > 0 ? transactionClaims(history) : keyClaims(history)
   const { events, lost, isListed } = judgement
   const claims = judgement.claims.flatMap(({ name, says, check, applies, excused }): JudgedClaim[] => {
@@ -46,6 +55,7 @@ export function judgeWorkload(history: readonly HistoryEvent[]): JudgedWorkload 
   return {
     claims: [...claims, ...(others?.claims ?? []), ...programClaims(history)],
     notJudged: others?.notJudged ?? [],
+    unread: judgement.unread + (others?.unread ?? 0),
     lost: lost
       .flatMap(({ event, key, declared }) => {
         const write = timedWrite(event, layout)

@@ -57,7 +57,8 @@ export function keyClaims(history: History): Judgement {
       excused: true,
     },
   ]
-  return { events, claims, lost, isListed: reports.length > 0 }
+  const unread = writes.filter(({ status, keyspace }) => status === 'ok' && !state.complete(keyspace)).length
+  return { events, claims, lost, unread, isListed: reports.length > 0 }
 }
 
 function checker(name: string): WorkloadClaim {

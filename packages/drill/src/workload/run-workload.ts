@@ -2,14 +2,15 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { connectAt, EXIT_CODES, printable, tableLines } from '@meridian/cli'
 import type { Cell, CommandContext, Layout } from '@meridian/cli'
 import type { MeridianClient } from '@meridian/client'
-import { hostClock, Recorder } from '@meridian/history'
+import { eventsOf, hostClock, Recorder } from '@meridian/history'
 import { counted, formatMs, keyspaceName, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { workloadSpec } from '../file/drill-file.ts'
 import type { WorkloadSpec } from '../file/drill-file.ts'
-import type { WriteKindResult } from '../result/drill-result.ts'
+import type { DrillResult } from '../result/drill-result.ts'
 import { longestGaps } from '../result/gaps.ts'
 import type { Gap } from '../result/gaps.ts'
+import { attemptNoun, NO_ROWS_WRITTEN } from '../result/words.ts'
 import { writeKindLines } from '../result/write-kind-lines.ts'
 import { writeKindsOf } from '../result/write-kinds.ts'
 import { judgeWorkload } from './judge-workload.ts'
@@ -68,8 +69,9 @@ export async function runWorkload(
     const writes = recorder.events.flatMap((event) => timedWrite(event, workload.layout) ?? [])
     const [gaps, judged] = [longestGaps(writes, fromNs, toNs), judgeWorkload(recorder.events)]
     const writeKinds = writeKindsOf(recorder.events)
-    if (terminal.json) terminal.documentLine({ ...resultJson(id, writes, gaps, judged), writeKinds })
-    else terminal.printAll(resultLines(writes, gaps, writeKinds, judged, terminal.layout))
+    const made = { writeKinds, probed: eventsOf(recorder.events, 'drill.workload')[0]?.probes === true }
+    if (terminal.json) terminal.documentLine({ ...resultJson(id, writes, gaps, judged), ...made })
+    else terminal.printAll(resultLines(writes, gaps, made, judged, terminal.layout))
     if (judged.claims.some(({ verdict }) => verdict !== 'valid')) context.exitWith(EXIT_CODES.findings)
   } finally {
     await removeWorkload(ending, places, id).catch((error: unknown) => {
@@ -160,7 +162,7 @@ function resultJson(
 function resultLines(
   writes: readonly TimedWrite[],
   gaps: readonly Gap[],
-  kinds: readonly WriteKindResult[],
+  made: Pick<DrillResult, 'writeKinds' | 'probed'>,
   { claims, notJudged, lost }: JudgedWorkload,
   layout: Layout,
 ): string[] {
@@ -174,19 +176,20 @@ function resultLines(
   const declared = lost.filter((write) => write.declared).length
   return [
     '',
-    `${counted(acknowledged, kinds.length > 0 ? 'transfer' : 'write')} acknowledged, ${failed} failed, ${unknown} with an unknown outcome`,
+    `${counted(acknowledged, attemptNoun(made))} acknowledged, ${failed} failed, ${unknown} with an unknown outcome`,
+    ...(made.probed ? [NO_ROWS_WRITTEN] : []),
     ...(lost.length === 0
       ? []
       : [`${counted(lost.length, 'acknowledged write')} lost; the quarantine lists ${declared}`]),
     '',
-    'Longest time without an acknowledged write:',
+    `Longest time without an acknowledged ${made.probed ? 'probe' : 'write'}:`,
     ...tableLines(
       [{ title: 'client in' }, ...ranges.map((range) => ({ title: `range ${range}`, align: 'right' as const }))],
       clients.map((client) => [client, ...ranges.map((range) => cell(client, range))]),
       layout,
     ),
     '',
-    ...writeKindLines(kinds, layout),
+    ...writeKindLines(made.writeKinds, layout),
     ...tableLines(
       [{ title: 'verdict' }, { title: 'claim' }, { title: 'why', wrap: true }],
       [

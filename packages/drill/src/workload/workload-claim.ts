@@ -14,6 +14,8 @@ export interface Judgement {
   readonly events: readonly HistoryEvent[]
   readonly claims: readonly WorkloadClaim[]
   readonly lost: readonly { readonly event: HistoryEvent; readonly key: string; readonly declared: boolean }[]
+  /** How many acknowledged writes were not looked for, because their stored data was not read. */
+  readonly unread: number
   /** The complete quarantine is recorded. */
   readonly isListed: boolean
 }

@@ -35,11 +35,11 @@ export function claimsSection({ claims }: DrillResult): Markup | null {
   return longSection('Invariants', table([words('Claim, and its evidence'), figures('Result')], rows))
 }
 
-export function limitsSection({ notJudged, faults, run, baseline }: DrillResult): Markup {
+export function limitsSection({ notJudged, faults, run, baseline, probed }: DrillResult): Markup {
   const items = [
     run.setting === 'lab'
       ? 'It ran in a lab on one machine. The figures of a deployment differ.'
-      : 'Its clients wrote only to the ranges of its own workload.',
+      : `Its clients ${probed ? 'probed' : 'wrote to'} only the ranges of its own workload.`,
     ...baselineWarnings(baseline),
     ...new Set(faults.filter((fault) => fault.note !== '').map((fault) => `Fault "${fault.says}": ${fault.note}`)),
     ...[...Map.groupBy(notJudged, ({ why }) => why)].map(
@@ -87,7 +87,7 @@ const quoted = (argument: string): string =>
 export const startText = ({ startedAt }: DrillResult['run']): string =>
   startedAt.replace(/^(.{10})T(.{8})(\.\d+)?Z$/, '$1 $2 UTC')
 
-export function runSection({ run, drill }: DrillResult): Markup {
+export function runSection({ run, drill, probed }: DrillResult): Markup {
   const versions = [...Map.groupBy(Object.entries(run.versions), ([, version]) => version)]
   const facts: readonly (readonly [string, MarkupPart])[] = [
     ['Run by', run.requester],
@@ -98,7 +98,7 @@ export function runSection({ run, drill }: DrillResult): Markup {
     ['Versions', versions.map(([version, of]) => `${version} (${of.map(([name]) => name).join(', ')})`).join('; ')],
     [
       'Workload',
-      `${drill.workload.kind}${drill.workload.writes === 'all' ? ' with every kind of write' : ''}, ${drill.workload.rate} writes per second, seed ${run.seed}`,
+      `${drill.workload.kind}${drill.workload.writes === 'all' ? ' with every kind of write' : ''}, up to ${drill.workload.rate} ${probed ? 'probes' : 'writes'} per second, seed ${run.seed}`,
     ],
     [
       'To repeat it',

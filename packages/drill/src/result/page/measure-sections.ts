@@ -2,10 +2,12 @@ import { markup, px, table } from '@meridian/tax/page'
 import type { Markup, MarkupPart } from '@meridian/tax/page'
 import type { DrillResult, Objective, Pause, Phase } from '../drill-result.ts'
 import {
+  attemptNoun,
   counted,
   countText,
   lagText,
-  MEASURE_TITLES,
+  measureTitle,
+  NO_ROWS_WRITTEN,
   objectiveTexts,
   phaseTime,
   phaseTitle,
@@ -25,18 +27,19 @@ const STATUS: Readonly<Record<Objective['status'], MarkupPart>> = {
   none: '',
 }
 
-export function objectivesSection({ objectives, writes, writeKinds, drill }: DrillResult): Markup {
+export function objectivesSection(result: DrillResult): Markup {
+  const { objectives, writes, writeKinds, drill, probed } = result
   const rows = objectives.map((objective) => {
     const { limit, measured, predicted } = objectiveTexts(objective)
     return [
-      capital(MEASURE_TITLES[objective.name]),
+      capital(measureTitle(objective.name, result)),
       markup`<b>${measured}</b>`,
       limit || '–',
       predicted || '–',
       STATUS[objective.status],
     ]
   })
-  const noun = writeKinds.length === 0 ? 'write' : 'transfer'
+  const noun = attemptNoun(result)
   const excused =
     writes.excused === 0
       ? ''
@@ -49,6 +52,7 @@ export function objectivesSection({ objectives, writes, writeKinds, drill }: Dri
     table([words('Measure'), figures('Measured'), figures('Objective'), figures('Predicted'), figures('Result')], rows),
     note([
       `The workload (${drill.workload.kind}) had ${counted(writes.acknowledged, noun)} acknowledged.${excused}`,
+      probed ? ` ${NO_ROWS_WRITTEN}` : null,
       writeKinds.length === 0
         ? null
         : ' The recovery time, the failed writes and the timeline are those of the transfers.',
@@ -57,15 +61,16 @@ export function objectivesSection({ objectives, writes, writeKinds, drill }: Dri
   )
 }
 
-const PHASE_ENDS: Readonly<Record<Phase['name'], string>> = {
+const PHASE_ENDS: Readonly<Record<Exclude<Phase['name'], 'first-write'>, string>> = {
   detect: 'the cluster shows that something is wrong',
   confirm: 'the lease is over, and a second region agrees',
   commit: 'the global tier names the new owner',
   open: 'the range has a new leader',
-  'first-write': 'a write is acknowledged',
 }
 
-export function phasesSection({ recovery }: DrillResult): Markup | null {
+export function phasesSection(result: DrillResult): Markup | null {
+  const { recovery } = result
+  const noun = attemptNoun(result)
   if (recovery === null || recovery.phases.length === 0) return null
   const { client, range, phases, fromMs, ms } = recovery
   const percent = (part: number): string => px((100 * part) / Math.max(1, ms))
@@ -77,7 +82,7 @@ export function phasesSection({ recovery }: DrillResult): Markup | null {
         : markup`<span class="bar"><i style="margin-left:min(${percent(before)}%,100% - 2px);width:${percent(phase.ms)}%"></i></span>`
     return [
       capital(phaseTitle(phase)),
-      PHASE_ENDS[phase.name],
+      phase.name === 'first-write' ? `a ${noun} is acknowledged` : PHASE_ENDS[phase.name],
       phase.ms === null ? 'not seen' : phaseTime(phase.ms),
       bar,
     ]
@@ -89,12 +94,13 @@ export function phasesSection({ recovery }: DrillResult): Markup | null {
     'Phases of the recovery',
     table([words('Phase'), words('Ends when'), figures('Took'), words('')], rows),
     note(
-      `For writes from ${client} to the range of ${range}, from the last acknowledgement at ${atText(fromMs)}. The runner polls the cluster, so it sees the end of a phase a little late.${missed}`,
+      `For ${noun}s from ${client} to the range of ${range}, from the last acknowledgement at ${atText(fromMs)}. The runner polls the cluster, so it sees the end of a phase a little late.${missed}`,
     ),
   )
 }
 
-export function pairsSection({ pairs, recovery, baseline }: DrillResult): Markup | null {
+export function pairsSection(result: DrillResult): Markup | null {
+  const { pairs, recovery, baseline } = result
   if (pairs.length === 0) return null
   const clients = [...new Set(pairs.map(({ client }) => client))].toSorted()
   const pauseText = ({ ms, open }: Pause): string => `${open ? 'more than ' : ''}${timeText(ms)}`
@@ -115,7 +121,7 @@ export function pairsSection({ pairs, recovery, baseline }: DrillResult): Markup
       ]),
     )
   const notes = [
-    'The longest time between two acknowledged writes. A range has the name of its first owner.',
+    `The longest time between two acknowledged ${attemptNoun(result)}s. A range has the name of its first owner.`,
     ...(baseline.gapMs === null
       ? []
       : [`In the ${timeText(baseline.ms)} before the first change it was at most ${timeText(baseline.gapMs)}.`]),
@@ -131,15 +137,16 @@ export function pairsSection({ pairs, recovery, baseline }: DrillResult): Markup
   )
 }
 
-export function lostSection({ lost, faults }: DrillResult): Markup {
+export function lostSection({ lost, unread, faults }: DrillResult): Markup {
   const lags = faults.flatMap(({ says, lag }) =>
     lag === null ? [] : [note(`The fault "${says}" let the standbys catch up first. ${sentence(lagText(lag))}`)],
   )
+  const unreadText = `the stored data of ${counted(unread, 'acknowledged write')} was not read after the drill`
   const [oldest, newest] = [lost?.[0], lost?.at(-1)]
   if (lost === null || oldest === undefined || newest === undefined) {
     const text =
       lost === null
-        ? 'Not known: the stored data was not read after the drill.'
+        ? `Not known: ${unread === 0 ? 'the stored data was not read after the drill' : unreadText}.`
         : 'None. Every acknowledged write was found after the drill.'
     return section('Lost writes', markup`<p>${text}</p>`, lags)
   }
@@ -163,6 +170,7 @@ export function lostSection({ lost, faults }: DrillResult): Markup {
       [words('Key or transaction'), words('Client'), figures('Acknowledged'), figures('Age'), figures('Quarantine')],
       rows,
     ),
+    unread === 0 ? null : note(`More may be lost: ${unreadText}.`),
     lost.length > shown.length ? note(`${countText(lost.length - shown.length)} more are in report.json.`) : null,
     lags,
   )

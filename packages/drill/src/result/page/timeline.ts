@@ -1,7 +1,7 @@
 import { axisTicks, markup, px } from '@meridian/tax/page'
 import type { Markup } from '@meridian/tax/page'
 import type { Change, ClientLoad, DrillResult, Span } from '../drill-result.ts'
-import { timeText } from '../words.ts'
+import { attemptNoun, timeText } from '../words.ts'
 
 const WIDTH = 770
 const LEFT = 138
@@ -54,7 +54,7 @@ export function timeline(result: DrillResult): Markup {
       ...bands('owner', held('owner', range)),
       ...bands('leader', held('leader', range)),
     ]),
-    heading(`Share of writes acknowledged within ${timeText(result.load.promptMs)}, by client`),
+    heading(`Share of ${attemptNoun(result)}s acknowledged within ${timeText(result.load.promptMs)}, by client`),
     ...result.load.clients.map((client): Row => ({
       title: client.region,
       height: CHART + 4,

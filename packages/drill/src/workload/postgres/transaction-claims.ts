@@ -36,9 +36,15 @@ export function transactionClaims(history: readonly HistoryEvent[]): Judgement {
     const isEmpty = verdict.verdict === 'unknown' && verdict.counts['lost'] === 0
     return isEmpty ? { ...verdict, verdict: 'valid' } : verdict
   }
+  const checkAllSums = (): Verdict => {
+    const verdict = checkSums(history)
+    const isPartial = verdict.verdict === 'valid' && unread.length > 0
+    return isPartial ? { ...verdict, verdict: 'unknown', why: `tenant ${unread[0]} was not read` } : verdict
+  }
   return {
     events: history,
     lost,
+    unread: acknowledged.filter(({ tenant }) => !stored.has(tenant)).length,
     isListed,
     claims: [
       { name: 'no-loss', says: NO_LOSS, check: checkNoLoss, excused: true },
@@ -48,7 +54,7 @@ export function transactionClaims(history: readonly HistoryEvent[]): Judgement {
         check: checkDeclared,
         applies: () => lost.length > 0 || wasTakenOver(history),
       },
-      { name: 'sums', says: 'transactions are whole, and none that was refused is stored', check: checkSums },
+      { name: 'sums', says: 'transactions are whole, and none that was refused is stored', check: checkAllSums },
     ],
   }
 }

@@ -46,5 +46,6 @@ export function judgeAllWrites(ledger: WriteLedger): JudgedWorkload {
     })),
     notJudged: leftOut.map(([claim, says]) => ({ claim, says, why: LEFT_OUT })),
     lost,
+    unread: ledger.writes.filter((write) => write.status === 'ok' && ledger.fateOf(write) === 'unread').length,
   }
 }
