@@ -277,7 +277,9 @@ export class SupervisedProcess {
     // Code 0 after it was ready: another program asked it to stop. A manual restart is not a crash.
     if (wasReady && exit === 'code 0') this.#attempts = 0
     if (this.#around.clock.nowMs() - this.#startedMs >= STABLE_MS) this.#attempts = 0
-    this.#around.onEvent({ kind: 'exited', name, exit, logTail: logTail(logFile), again: this.#attempts > 0 })
+    // The log says nothing about a kill that was ordered.
+    const tail = this.#intent === 'kill' ? '' : logTail(logFile)
+    this.#around.onEvent({ kind: 'exited', name, exit, logTail: tail, again: this.#attempts > 0 })
     if (this.#intent !== 'kill' && !this.#awaited) this.#restart()
   }
 

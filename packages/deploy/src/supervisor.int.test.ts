@@ -19,6 +19,7 @@ const [name, journal, port, manner] = process.argv.slice(2)
 const tell = (what) => appendFileSync(journal, name + ' ' + what + '\\n')
 process.on('SIGTERM', () => { tell('term'); if (manner !== 'stubborn') process.exit(0) })
 if (manner === 'broken') { console.error('no \\u001b[31mluck'); process.exit(3) }
+if (manner === 'chatty') console.error('a line of its log')
 require('node:net').createServer((socket) => {
   socket.on('error', () => {})
   socket.on('data', (data) => { if (String(data) === 'crash') process.exit(7); socket.write(data) })
@@ -190,9 +191,10 @@ describe('a supervisor', () => {
 
   it('does not restart a process that it killed until it is asked to', async () => {
     await using w = world()
-    await w.supervisor.start([await w.spec('a')])
+    await w.supervisor.start([await w.spec('a', { manner: 'chatty' })])
     const before = w.statusOf('a').pid
     await w.supervisor.kill('a')
+    expect(w.events.at(-1)).toMatchObject({ kind: 'exited', logTail: '' })
     expect(w.statusOf('a')).toMatchObject({ state: 'dead', lastExit: 'SIGKILL', pid: undefined })
     await w.supervisor.restart('a')
     expect(w.statusOf('a')).toMatchObject({ state: 'ready', restarts: 1 })

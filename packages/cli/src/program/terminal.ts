@@ -20,6 +20,7 @@ export interface Sinks {
 const COLUMNS_DEFAULT = 80
 
 const ITEMS_PER_WRITE = 1000
+const LOG_PROGRESS_EVERY_MS = 5_000
 
 /** Returns to the start of the line and clears it. */
 const WIPE = '\r\u001b[2K'
@@ -34,6 +35,7 @@ export class Terminal {
   readonly #quiet: boolean
   readonly #completed: (text: string) => string
   #progress = false
+  #lastProgress = ''
 
   /** @param completed adds to the commands that a note suggests what they need to reach the same cluster */
   constructor(
@@ -118,10 +120,20 @@ export class Terminal {
   /** One progress line that replaces the previous one; only on a terminal. */
   progress(text: string): void {
     const { stderr } = this.#sinks
+    this.#lastProgress = text
     if (this.#quiet || stderr.isTTY !== true) return
     const width = Math.max(1, (stderr.columns ?? COLUMNS_DEFAULT) - 1)
     stderr.write(`${WIPE}${cutTo(printable(text), width)}`)
     this.#progress = true
+  }
+
+  /** Until disposed, writes the latest text of `progress` as a note now and then, if stderr is a file or a pipe. */
+  logProgress(): Disposable {
+    const log = (): void => {
+      if (this.#sinks.stderr.isTTY !== true && this.#lastProgress !== '') this.note(this.#lastProgress)
+    }
+    const timer = setInterval(log, LOG_PROGRESS_EVERY_MS).unref()
+    return { [Symbol.dispose]: () => clearInterval(timer) }
   }
 
   /** Removes the line of `progress` before other output. */

@@ -74,7 +74,10 @@ export async function brokenBy(
   if (mixedWrites.length > 0 || countedSinceWallMs === undefined) broken.push(...ofMixed.splice(0))
   for (const list of [broken, forwarded, ofMixed, twoPhase])
     list.sort((a, b) => b.calls - a.calls || a.text.localeCompare(b.text) || a.region.localeCompare(b.region))
-  const age = `statements that name no tenant may be refused after this change. The proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run`
+  const age =
+    'statements that name no tenant may be refused after this change, because their rows may then be in several databases, as for an UPDATE of all tenants. ' +
+    `${broken.length + ofMixed.length + unknown.length === 0 ? 'No recorded statement would be refused, but the' : 'The'} proxies have recorded statements for only ${formatMs(Math.min(...young.values()))}, so they may have missed rare ones. ` +
+    'To check those, run your scheduled jobs through a proxy, and then repeat the command with --dry-run'
   return {
     brokenStatements: broken.slice(0, LISTED_MAX),
     forwardedStatements: forwarded.slice(0, LISTED_MAX),

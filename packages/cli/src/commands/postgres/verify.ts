@@ -24,11 +24,13 @@ export async function runVerify(
   options: VerifyOptions,
 ): Promise<void> {
   const { terminal } = context
+  using _ = terminal.logProgress()
+  terminal.progress('connecting to the databases')
   const verified = await withDatabases(context, named, options, (databases) =>
     verify(databases, {
       lagMsMax: context.options.timeoutMs,
       differentMax: options.limit,
-      onProgress: (text) => terminal.progress(text),
+      onProgress: (text) => terminal.progress(`checking ${text}`),
     }),
   )
   const { comparisons, unchecked, duplicates, orphans, cascades, unlisted } = verified

@@ -8,6 +8,9 @@ it('the end of a log is printed line by line', () => {
     'one',
     'two',
   ])
+  expect(worldLines({ kind: 'process', event: { ...exited, logTail: '' } }).map((line) => line.trim())).toEqual([
+    'us-east/nats exited (code 1)',
+  ])
   // A process that is tried for hours must not fill the terminal.
   expect(worldLines({ kind: 'process', event: { ...exited, again: true } })).toHaveLength(1)
 })

@@ -16,6 +16,7 @@ export function progressLine(progress: RegionProgress): string | undefined {
     case 'exited':
       if (progress.exit === 'code 0') return `${progress.name} has ended`
       if (progress.again) return `${progress.name} exited again (${progress.exit})`
+      if (progress.logTail === '') return `${progress.name} exited (${progress.exit})`
       return `${progress.name} exited (${progress.exit}); last lines of its log:\n${progress.logTail}`
     case 'restarting':
       return `${progress.name} restarts in ${(progress.inMs / 1000).toFixed(1)} s (attempt ${progress.attempt})`
