@@ -363,6 +363,7 @@ begin
   if not exists (select from meridian.burial where ctid = new.ctid) then return null; end if;
   with taken as (delete from meridian.burial returning graves)
   select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
+  perform meridian.check_at_owners(all_graves);
   perform meridian.try_cascade(all_graves);
   -- The trial may have taken long, so check the write lease again.
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
@@ -566,6 +567,19 @@ begin
   if has_news then perform meridian.apply_news(stream, m, new.news); end if;
   if m.barrier is not null then perform meridian.durable(); end if;
   return null;
+end $$;
+
+CREATE FUNCTION meridian.await_deleter(its_ticket integer) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + 100;
+begin
+  while not pg_try_advisory_xact_lock_shared(1296388721, its_ticket) loop
+    if meridian.now_ms() > end_ms then return 'running'; end if;
+    perform pg_sleep(0.002);
+  end loop;
+  return case when exists (select from meridian.checked_delete where ticket = its_ticket) then 'committed' else 'aborted' end;
 end $$;
 
 CREATE FUNCTION meridian.await_mixed(request uuid) RETURNS text
@@ -781,14 +795,16 @@ declare
   image jsonb;
   graves jsonb;
   sets_default boolean;
+  has_period boolean;
   stand_in text := '-';
 begin
   if current_setting('meridian.rows', true) = 'unfenced'
     or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid)) then return null; end if;
   execute meridian.image_query(tg_relid) into image using old;
-  select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd') into graves, sets_default
-    from meridian.referable_keys(tg_relid, image);
+  select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd'), bool_or(action = 'p')
+    into graves, sets_default, has_period from meridian.referable_keys(tg_relid, image);
   if graves is null then return null; end if;
+  if has_period then perform meridian.guard_period(tg_relid, old, old, true); end if;
   if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
     raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
       hint = 'Run meridian postgres install again.';
@@ -935,6 +951,47 @@ begin
 exception when insufficient_privilege or undefined_table or syntax_error then
   return format('the table %s was rewritten or truncated', title);
 end $_$;
+
+CREATE FUNCTION meridian.check_at_owners(graves jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  keys text;
+  ticket integer;
+  packet record;
+  received bytea := '';
+  answer jsonb;
+begin
+  if not pg_sequence_last_value('meridian.check_tickets') is not null or (select bool_and(start_key = below) and bool_or(end_key = '')
+      from (select *, lag(end_key, 1, '') over (order by start_key) as below from meridian.shard where id is null or state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()) owned) then
+    return;
+  end if;
+  if not meridian.may_be_refused(graves) then return; end if;
+  select jsonb_object_agg(relation, its_keys) into keys from (
+    select relation, jsonb_agg(key) as its_keys from jsonb_to_recordset(graves) g (relation text, key jsonb) group by 1) tables;
+  if octet_length(keys) > 4194304 then
+    raise exception using errcode = '54000', hint = 'Delete fewer rows in each transaction.',
+      message = 'meridian: this transaction deletes more than 4 MiB of keys that other regions have to check';
+  end if;
+  ticket := nextval('meridian.check_tickets');
+  perform pg_advisory_xact_lock(1296388721, ticket);
+  insert into meridian.checked_delete values (ticket);
+  if meridian.send_packets(ticket, false, keys) then
+    loop
+      select * into packet from meridian.take_packet(ticket, 30000);
+      received := received || packet.data;
+      exit when packet.is_last is not false;
+    end loop;
+    answer := convert_from(received, 'UTF8')::jsonb;
+  end if;
+  if answer is null then
+    raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
+      message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
+  elsif answer ? 'code' then
+    raise exception using errcode = answer ->> 'code', message = answer ->> 'message', hint = answer ->> 'hint',
+      schema = concat(answer ->> 'schema'), table = concat(answer ->> 'table'), constraint = concat(answer ->> 'constraint');
+  end if;
+end $$;
 
 CREATE FUNCTION meridian.check_claim_doubts() RETURNS void
     LANGUAGE plpgsql
@@ -1411,6 +1468,8 @@ begin
     perform meridian.unseen(format('delete from only %s s where ctid = %L and s.* *= $1', tg_relid::regclass, said[2]), old);
   end if;
   execute meridian.image_query(tg_relid) into image using old;
+  -- After SET CONSTRAINTS ALL IMMEDIATE, each deleted row would ask the other regions by itself.
+  set constraints meridian.at_burial deferred;
   insert into meridian.burial select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key))
     from meridian.referable_keys(tg_relid, image);
   return null;
@@ -1791,6 +1850,7 @@ begin
         message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
         hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
     end if;
+    perform meridian.guard_period(tg_relid, old, new, false);
     -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
     insert into meridian.tombstone values (r.relation, r.key) on conflict do nothing;
   end loop;
@@ -1816,6 +1876,27 @@ begin
   end loop;
   return null;
 end $$;
+
+CREATE FUNCTION meridian.guard_period(part regclass, old_row anyelement, new_row anyelement, is_deleted boolean) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  fk record;
+  is_kept boolean := false;
+begin
+  if not pg_sequence_last_value('meridian.check_tickets') is not null or meridian.coverage() ->> 'state' in ('owner', 'complete') then return; end if;
+  for fk in select conname, string_agg(format(case n when cardinality(confkey) then '($2).%1$I @> ($1).%1$I'
+        else '($2).%1$I::text = ($1).%1$I::text' end, attname), ' and ') as keeps
+      from pg_constraint c cross join unnest(confkey) with ordinality k (number, n) join pg_attribute on (attrelid, attnum) = (confrelid, number)
+      where contype = 'f' and conparentid = 0 and coalesce(pg_partition_root(confrelid), confrelid) = coalesce(pg_partition_root(part), part)
+        and exists (select from pg_index where indexrelid = c.conindid and indisexclusion) and exists (select from pg_trigger where tgconstraint = c.oid) and not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '') group by c.oid, conname loop
+    if not is_deleted then execute 'select ' || fk.keeps into is_kept using old_row, new_row; end if;
+    continue when is_kept;
+    raise exception using errcode = '0A000', constraint = fk.conname,
+      message = format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part),
+      hint = 'Move the home to a region that has a copy of every tenant.';
+  end loop;
+end $_$;
 
 CREATE FUNCTION meridian.has_changed(part oid, was anyelement, becomes anyelement) RETURNS boolean
     LANGUAGE plpgsql
@@ -2352,6 +2433,35 @@ CREATE FUNCTION meridian.mark_cascade(begins boolean) RETURNS text
     LANGUAGE sql
     RETURN CASE WHEN begins THEN set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true) ELSE (set_config('meridian.cascaded'::text, concat(current_setting('meridian.cascaded'::text, true), substr(current_setting('meridian.gates'::text, true), ((current_setting('meridian.cascade_at'::text))::integer + 1))), true) || set_config('meridian.cascade_at'::text, (length(concat(current_setting('meridian.gates'::text, true))))::text, true)) END;
 
+CREATE FUNCTION meridian.may_be_refused(graves jsonb) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+begin
+  return exists (
+    with recursive reached (id) as (
+      select fk.oid from pg_constraint fk
+        where contype = 'f' and conparentid = 0 and exists (select from pg_trigger where tgconstraint = fk.oid) and not exists (select from pg_index where indexrelid = fk.conindid and indisexclusion) and not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '')
+          and confrelid in (select to_regclass(relation) from jsonb_to_recordset(graves) g (relation text))
+      union select further.oid from reached join pg_constraint fk on fk.oid = id and fk.confdeltype = 'c'
+        join pg_constraint further on further.contype = 'f' and further.conparentid = 0
+          and coalesce(pg_partition_root(further.confrelid), further.confrelid) = coalesce(pg_partition_root(fk.conrelid), fk.conrelid) and exists (select from pg_trigger where tgconstraint = further.oid))
+    select from reached join pg_constraint fk on fk.oid = id
+    where confdeltype in ('a', 'r') or exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '')
+      -- The bits 8 and 16 of tgtype stand for DELETE and UPDATE.
+      or exists (select from pg_trigger join pg_proc p on p.oid = tgfoid
+        where tgrelid in (select fk.conrelid union select relid::oid from pg_partition_tree(fk.conrelid)) and not tgisinternal and tgenabled in ('O', 'A')
+          and pronamespace <> 'meridian'::regnamespace and tgtype & case confdeltype when 'c' then 8 else 16 end <> 0)
+      or exists (select from pg_rewrite where ev_class = conrelid)
+      or confdeltype <> 'c' and exists (
+        select from pg_attribute join pg_type t on t.oid = atttypid join pg_class c on c.oid = attrelid
+        where attrelid = conrelid and attnum = any(coalesce(confdelsetcols, conkey))
+          and (attnotnull or typtype = 'd' or relkind = 'p' or atthasdef and confdeltype = 'd' or exists (
+            select from pg_depend where refclassid = 'pg_class'::regclass and (refobjid, refobjsubid) = (attrelid, attnum)
+              and (classid, objid) <> ('pg_constraint'::regclass, fk.oid) and classid <> 'pg_rewrite'::regclass
+              and not (classid = 'pg_class'::regclass and exists (
+                select from pg_index where indexrelid = objid and not indisunique and indexprs is null))))));
+end $$;
+
 CREATE FUNCTION meridian.may_change_claim(claimant bigint, writer bigint) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -2857,6 +2967,7 @@ begin
         hash_array_extended(array(select t::text from (select freezes, jsonb_hash_extended(ids, 0) from meridian.drawn order by source) t), 0),
         hash_array_extended(array(select xmin from meridian.schema), 0));
       when 'tombstones' then answer := case when not exists (select from meridian.tombstone) then '' end;
+      when 'questions' then answer := case when not (coalesce(pg_sequence_last_value('meridian.packet_header'), 0) <> 0 and coalesce(pg_sequence_last_value('meridian.packet_header'), 0) & 32768 = 0) then '' end;
       when 'migration' then answer := hash_array_extended(array(select xmin from meridian.migration), 0);
       when 'claims' then answer := case when not exists (select from meridian.unclaimed_write) then '' end || concat_ws(' ',
         hash_array_extended(array(select t::text from (
@@ -2941,6 +3052,28 @@ begin
   end if;
   delete from meridian.copy where start_key >= a and start_key < meridian.bound(b);
   insert into meridian.copy values (a, copy, copy ->> 'stream', next);
+end $$;
+
+CREATE FUNCTION meridian.put_packet(ticket integer, flags integer, data bytea) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  header bigint;
+  is_free boolean;
+begin
+  perform pg_advisory_xact_lock(1296388720, 0);
+  header := coalesce(pg_sequence_last_value('meridian.packet_header'), 0);
+  is_free := header = 0 or header >> 16 <> ticket and pg_try_advisory_xact_lock_shared(1296388721, (header >> 16)::integer);
+  if is_free then
+    perform setval('meridian.packet_header', 0);
+    perform setval(('meridian.packet_' || n)::regclass, ('x' || encode(substr(data, 8 * n - 7, 8), 'hex'))::bit(64)::bigint)
+      from generate_series(1, (length(data) + 7) / 8) n;
+    perform setval('meridian.packet_header', ticket::bigint << 16 | flags | length(data));
+  end if;
+  -- The rollback of this block releases the locks, and keeps the values of the sequences.
+  raise sqlstate 'MD010';
+exception when sqlstate 'MD010' then
+  return is_free;
 end $$;
 
 CREATE FUNCTION meridian.raise_conflict(what text) RETURNS void
@@ -3392,6 +3525,29 @@ begin
   delete from meridian.signal where ctid = sent;
 end $$;
 
+CREATE FUNCTION meridian.send_packets(ticket integer, is_answer boolean, message text) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  data bytea := convert_to(message, 'UTF8');
+  direction integer := is_answer::integer * 32768;
+  end_ms bigint;
+begin
+  for place in 1..length(data) by 256 loop
+    end_ms := meridian.now_ms() + 5000;
+    while not meridian.put_packet(ticket, direction | (place + 256 > length(data))::integer * 16384,
+        substr(data, place, 256)) loop
+      if meridian.now_ms() > end_ms then return false; end if;
+      perform pg_sleep(0.001);
+    end loop;
+  end loop;
+  while coalesce(pg_sequence_last_value('meridian.packet_header'), 0) >> 15 = (ticket::bigint << 16 | direction) >> 15 loop
+    if meridian.now_ms() > end_ms then return false; end if;
+    perform pg_sleep(0.001);
+  end loop;
+  return true;
+end $$;
+
 CREATE TABLE meridian.claimed_index (
     name text NOT NULL COLLATE pg_catalog."C",
     relation regclass NOT NULL,
@@ -3642,6 +3798,33 @@ begin
   from meridian.stamp, meridian.stamp_of(name) found_as;
 end $$;
 
+CREATE FUNCTION meridian.take_packet(wanted integer, wait_ms bigint, OUT ticket integer, OUT is_last boolean, OUT data bytea) RETURNS record
+    LANGUAGE plpgsql
+    AS $$
+declare
+  end_ms bigint := meridian.now_ms() + wait_ms;
+  header bigint;
+begin
+  loop
+    header := coalesce(pg_sequence_last_value('meridian.packet_header'), 0);
+    if header <> 0 and (case when header & 32768 <> 0 then header >> 16 end) is not distinct from wanted then
+      begin
+        perform pg_advisory_xact_lock(1296388720, 0);
+        if header = coalesce(pg_sequence_last_value('meridian.packet_header'), 0) then
+          select header >> 16, header & 16384 <> 0,
+              substr(string_agg(int8send(pg_sequence_last_value(('meridian.packet_' || n)::regclass)), '' order by n), 1, (header & 16383)::integer)
+            into ticket, is_last, data from generate_series(1, 32) n;
+          perform setval('meridian.packet_header', 0);
+        end if;
+        raise sqlstate 'MD010';
+      exception when sqlstate 'MD010' then null;
+      end;
+    end if;
+    exit when ticket is not null or meridian.now_ms() >= end_ms;
+    perform pg_sleep(0.001);
+  end loop;
+end $$;
+
 CREATE FUNCTION meridian.take_pending_claims() RETURNS jsonb
     LANGUAGE plpgsql
     AS $$
@@ -3717,9 +3900,12 @@ declare
   tenant bigint;
 begin
   for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
-      from meridian.referrers(graves) f order by acts loop
+      from meridian.referrers(graves) f where true order by acts loop
     if not r.acts then
-      raise exception using errcode = '23503', constraint = r.name,
+      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
+      raise exception using constraint = r.name, errcode = case when current_setting('server_version_num')::integer >= 180000
+          and exists (select from pg_constraint where conrelid = r.child::regclass and conname = r.name and confdeltype = 'r')
+          then '23001' else '23503' end,
         message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
     end if;
     tenant := r.tenant;
@@ -3975,6 +4161,20 @@ CREATE UNLOGGED SEQUENCE meridian.calm
     MINVALUE -9223372036854775808
     NO MAXVALUE
     CACHE 1;
+
+CREATE SEQUENCE meridian.check_tickets
+    AS integer
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+    CYCLE;
+
+CREATE UNLOGGED TABLE meridian.checked_delete (
+    ticket integer NOT NULL
+)
+WITH (vacuum_truncate='false');
 
 CREATE TABLE meridian.child_table (
     relation regclass NOT NULL,
@@ -4502,6 +4702,237 @@ CREATE UNLOGGED TABLE meridian.overdue_reader (
     lsn pg_lsn NOT NULL
 )
 WITH (vacuum_truncate='false');
+
+CREATE UNLOGGED SEQUENCE meridian.packet_1
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_10
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_11
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_12
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_13
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_14
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_15
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_16
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_17
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_18
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_19
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_2
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_20
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_21
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_22
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_23
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_24
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_25
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_26
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_27
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_28
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_29
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_3
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_30
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_31
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_32
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_4
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_5
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_6
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_7
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_8
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_9
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1;
+
+CREATE UNLOGGED SEQUENCE meridian.packet_header
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE UNLOGGED SEQUENCE meridian.paused_until
     START WITH 0
@@ -5083,6 +5514,10 @@ ALTER TABLE meridian.boot ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.burial FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.burial ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.checked_delete FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.checked_delete ENABLE ALWAYS TRIGGER only_agent;
 
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.child_table FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 

@@ -11,7 +11,7 @@ create table members (tenant bigint, user_id int references users on delete casc
 create table badges (tenant bigint, user_id int, primary key (tenant, user_id), foreign key (tenant, user_id) references members on delete cascade);
 create table tickets (tenant bigint, id int, author int references users on delete set null, primary key (tenant, id));
 create table tasks (tenant bigint, id int, holder int default null references users on delete set default, primary key (tenant, id));
-create table bills (tenant bigint primary key, payer int references users);`
+create table bills (tenant bigint primary key, payer int);`
 const USERS = [1, 2, 3, 4, 5]
 const NAMED = `select array(select id from users order by 1) as users,
   array(select user_id from members union select user_id from badges union select author from tickets where author is not null
@@ -29,7 +29,7 @@ export interface People extends AsyncDisposable {
   swept(users: readonly number[], sites?: readonly Site[], tombstones?: number): Promise<unknown>
 }
 
-/** Users 1 to 5 are members of tenant 5, which is at the home in `us`, and of tenant {@link AWAY} in `eu`. */
+/** No foreign key can refuse the delete of a user, so that needs no other region. Users 1 to 5 are members of tenant 5, which is at the home in `us`, and of tenant {@link AWAY} in `eu`. */
 export async function startPeople(servers: readonly PostgresServer[]): Promise<People> {
   await using stack = new AsyncDisposableStack()
   const regions = stack.use(

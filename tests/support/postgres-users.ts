@@ -8,7 +8,7 @@ export const usersSchema = (keyType: KeyType = 'bigint'): Omit<RegionsOptions, '
   global: ['users'],
   schema: `
     create table users (id int primary key, mail text unique);
-    create table members (tenant ${keyType}, user_id int references users, primary key (tenant, user_id));
+    create table members (tenant ${keyType}, user_id int references users on delete cascade, primary key (tenant, user_id));
     create table tags (id int primary key, tenant ${keyType}, name text);
     alter table tags replica identity full;`,
 })

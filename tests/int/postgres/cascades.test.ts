@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest'
+import { at } from '../../support/postgres-bank.ts'
 import { AWAY, startPeople } from '../../support/postgres-people.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
 describe('regions with global rows', () => {
   const servers = sharedServers(2)
 
-  it('cascade a delete, keep a job to its own rows, and draw new tenants in the last range', async () => {
+  it('cascade or refuse a delete, keep a job to its own rows, and draw new tenants in the last range', async () => {
     await using people = await startPeople(servers)
     const { regions } = people
     const { us, eu } = regions
@@ -21,5 +22,17 @@ describe('regions with global rows', () => {
     expect(Number((await eu.sql('select tenant from orgs'))[0]?.['tenant'])).toBeGreaterThanOrEqual(AWAY)
     expect(await us.sql('insert into orgs default values returning tenant')).toEqual([{ tenant: '1' }])
     expect(await regions.differences()).toEqual([])
+
+    for (const site of regions.sites) await site.sql('alter table bills add foreign key (payer) references users')
+    await regions.command(`replication set ${at(AWAY)} --standbys none`)
+    await regions.until('the home lacks the tenant', async () => {
+      return (await us.sql(`select from members where tenant = ${AWAY}`)).length === 0
+    })
+    await eu.sql(`insert into bills values (${AWAY}, 2)`)
+    await expect(app.query('delete from users where id = 2')).rejects.toMatchObject({
+      code: '23503',
+      constraint: 'bills_payer_fkey',
+    })
+    await app.query('delete from users where id = 1')
   })
 })

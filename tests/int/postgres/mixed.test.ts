@@ -10,7 +10,7 @@ const servers = sharedServers(2)
 const stack = new AsyncDisposableStack()
 let regions, open
 let serial = 0
-const GLOBAL = ['users', 'keys', 'audit', 'ranks', 'badges', 'plans']
+const GLOBAL = ['users', 'keys', 'audit', 'ranks', 'badges', 'plans', 'clubs', 'rooms']
 const PAY = 'update accounts set balance = balance + 1 where tenant = 57'
 const SIGN_UP = 'insert into users (name) values ($1) returning id, joined::text, token'
 const balance = async () => (await regions.eu.sql('select balance from accounts where tenant = 57'))[0].balance
@@ -36,6 +36,7 @@ beforeAll(async () => {
       joined timestamptz default now(), token uuid default gen_random_uuid(), twice int generated always as (2 * seats) stored,
       odd json, ratio float8, span interval, tags text[]);
     create table keys (name text primary key, holder bigint references users on delete cascade);
+    create table clubs (id bigint primary key); create table rooms (id bigint primary key references clubs on delete cascade);
     create table audit (what text); alter table audit replica identity full;
     create table ranks (id int primary key, place int unique deferrable);
     create table plans (id int primary key, name text) partition by list (id); create table first_plan partition of plans for values in (1);
@@ -157,12 +158,14 @@ it('commits the net effect of savepoints, immediate constraints and odd values',
 it.each([
   ['update users set seats = 5 where id = ID', 'update users set seats = seats + 1 where id = ID', '40001'],
   ['update users set seats = 5 where id = ID', 'update users set seats = 0 where id = ID', '40001'],
-  ['delete from users where id = ID', `insert into keys values ('ID', ID)`, '40001'],
-  [`insert into keys values ('ID', ID)`, 'delete from users where id = ID', '40001'],
+  // No tenant can refer to a club. The delete of a user would wait for the held stream.
+  ['delete from clubs where id = ID', 'insert into rooms values (ID)', '40001'],
+  ['insert into rooms values (ID)', 'delete from clubs where id = ID', '40001'],
   [`insert into keys values ('ID')`, `insert into keys values ('ID')`, '23505 .*keys_pkey'],
 ])('commits nothing if the home has run "%s" before "%s"', async (atHome, mixed, error) => {
   const app = await connect('shop/57')
   const [id, before] = [await newUser(app), await balance()]
+  await app.query(`insert into clubs values (${id})`)
   await using _ = await holdStream()
   await regions.us.sql(atHome.replaceAll('ID', id))
   for (const sql of ['begin', PAY, mixed.replaceAll('ID', id)]) await app.query(sql)

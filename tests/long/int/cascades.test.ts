@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at } from '../../support/postgres-bank.ts'
 import { AWAY, startPeople } from '../../support/postgres-people.ts'
-import { dropSlots, sharedServers } from '../../support/postgres-regions.ts'
+import { proxyOf } from '../../support/postgres-reads.ts'
+import { dropSlots, nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
 import type { PostgresRegions, Site } from '../../support/postgres-regions.ts'
 
 const REUSE = 'its cascade has not ended'
@@ -112,6 +113,81 @@ describe('the cascade of a deleted global row', () => {
     expect(await regions.differences()).toEqual([])
   })
 
+  const BILLS = {
+    schema:
+      'create table users (id int primary key); create table bills (tenant bigint primary key, payer int references users)',
+    tables: ['bills'],
+    global: ['users'],
+  }
+
+  async function billsIn(regions: PostgresRegions, owners: Record<number, Site>): Promise<void> {
+    await regions.open()
+    await regions.settled()
+    await regions.us.sql('insert into users values (1), (2), (3)')
+    for (const [tenant, { name }] of Object.entries(owners))
+      await regions.until('the move', () => regions.command(`tenant move shop/${tenant} --to ${name}`), MOVE_ABORTED)
+    await regions.settled()
+  }
+
+  const onlyUsers = ({ until, sites }: PostgresRegions, ids: number[]): Promise<unknown> =>
+    until('all have the same users', async () => {
+      for (const site of sites)
+        expect(await site.sql('select id from users order by 1')).toEqual(ids.map((id) => ({ id })))
+      return true
+    })
+
+  it('is checked in a third region for a mixed transaction', async () => {
+    await using stack = new AsyncDisposableStack()
+    const regions = stack.use(
+      await startPostgresRegions({
+        ...BILLS,
+        servers,
+        database: 'third',
+        agent: () => ({ limits: { deleteAfterMs: 1000, idleMs: 500 } }),
+      }),
+    )
+    const [, eu, ap] = regions.sites as [Site, Site, Site]
+    await billsIn(regions, { 57: eu, 77: ap })
+    const app = await (await proxyOf(stack, regions, 'eu', 'third')).connect()
+    stack.defer(() => app.end())
+    const payAndDelete = async (user: number): Promise<void> => {
+      for (const sql of ['begin', 'insert into bills values (57, 3)', `delete from users where id = ${user}`, 'commit'])
+        await app.query(sql)
+    }
+    await regions.command(`replication set ${at(77)} --standbys none`)
+    await regions.until('only ap has its bill', async () => {
+      await ap.sql('insert into bills values (77, 1) on conflict (tenant) do update set payer = 1')
+      return (await regions.us.sql('table bills')).length + (await eu.sql('table bills')).length === 0
+    })
+    await expect(payAndDelete(1)).rejects.toMatchObject({ code: '23503' })
+    await payAndDelete(2)
+    await onlyUsers(regions, [1, 3])
+    expect(await ap.sql('select payer from bills where tenant = 77')).toEqual([{ payer: 1 }])
+  })
+
+  it('is checked by the standby for which its commit waits', async () => {
+    const two = servers.slice(0, 2)
+    for (const server of two) {
+      const admin = await server.database('postgres').connect('postgres')
+      await admin.query('grant alter system on parameter synchronous_standby_names to meridian')
+    }
+    await using regions = await startPostgresRegions({
+      ...BILLS,
+      servers: two,
+      agent: (name) => ({ synchronousStandby: nodeOf(name === 'us' ? 'eu' : 'us'), isStrict: true }),
+    })
+    const { us, eu } = regions
+    for (const { database } of regions.sites)
+      await (await database.connect('postgres')).query('grant execute on function pg_reload_conf to meridian')
+    await billsIn(regions, { 57: eu })
+    await regions.until('commits wait for eu', () => us.positions().some(({ synchronous }) => synchronous))
+    const app = await us.database.session()
+    await app.query('delete from users where id = 2')
+    await onlyUsers(regions, [1, 3])
+    // The lock of the check would otherwise have ended only with the timeout of its idle transaction.
+    expect(two[1]?.logs()).not.toContain('idle-in-transaction timeout')
+  })
+
   it('reaches a tenant that the home lacks, through a new copy of the home', async () => {
     await using people = await startPeople(servers.slice(0, 2))
     const { regions } = people
@@ -123,7 +199,8 @@ describe('the cascade of a deleted global row', () => {
           .length === 0
       )
     })
-    await eu.sql(`insert into bills values (${AWAY}, 2)`)
+    // The home does not know this key, so it asks no other region, and the sweep meets an orphan.
+    await eu.sql(`alter table bills add foreign key (payer) references users; insert into bills values (${AWAY}, 2)`)
     regions.cutStreams('us', true)
     await remove(regions, us, 1)
     await dropSlots(us, `slot_name !~ 'spare'`)

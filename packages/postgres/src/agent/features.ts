@@ -8,6 +8,7 @@ import { AssumptionWatch } from '../assumptions/watch.ts'
 import { ClaimKeeper } from '../claims/claim-keeper.ts'
 import { LostClaims } from '../claims/lost-claims.ts'
 import { NewTenants } from '../global/new-tenants.ts'
+import { ReferenceChecker } from '../global/reference-checker.ts'
 import { Sweeper } from '../global/sweeper.ts'
 import { Coordinator } from '../mixed/coordinator.ts'
 import { Resolver } from '../mixed/resolver.ts'
@@ -75,13 +76,14 @@ const quarantine: Open = (run) => ({
 })
 
 /** Looks after the tables that one region writes and all regions have, and after the ids of new tenants. */
-const globalTables: Open = (run, { config: { clock, log } }) => {
+const globalTables: Open = (run, { config: { database: address, clock, log } }) => {
   const { session } = run
   const sweeper = new Sweeper({ session, peers: run.reconciler.peers, clock, log })
+  const checker = new ReferenceChecker({ session, address, peers: run.reconciler.peers, clock, log })
   const tenants = new NewTenants({ session, assignments: () => run.assignments, clock, log })
   return {
     loops: [(signal) => tenants.run(signal)],
-    watches: [...sweeper.watches, mixedWriteCounter(run, clock, log)],
+    watches: [...sweeper.watches, checker.watch, mixedWriteCounter(run, clock, log)],
     notes: () => [...sweeper.notes, ...tenants.notes],
   }
 }

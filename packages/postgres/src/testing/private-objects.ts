@@ -5,26 +5,27 @@ import { namesIn } from '../stored/privileges.ts'
 
 export const PRIVATE_FUNCTIONS = namesIn(`
   after_hole announce application_path apply_changes apply_news assert_filters assert_guarded at_burial at_change
-  at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_news await_tables await_vote awaited
-  awaits_cascade
+  at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_deleter await_news await_tables await_vote
+  awaited awaits_cascade
   bound
-  can_claim cascade catalog_digest change_claim change_of check_claim_doubts child_branch claim_hash claims_for
-  commit_mixed compile_child compile_children continues copies_in coverage
+  can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
+  claims_for commit_mixed compile_child compile_children continues copies_in coverage
   decision_for declare_unread doubt durable
   echoes end_blocker end_stream exempt_names
   follow follow_exemptions
-  give_up_tenant global_parents guard_ddl
+  give_up_tenant global_parents guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
   id_sequences image_query image_sql index_keys insert_claim is_sound is_source
   keep_barrier key_condition
   leave_update_of look_for_changes
-  mark_cascade may_change_claim
+  mark_cascade may_be_refused may_change_claim
   name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
   only_agent open_request outdated_copies
-  parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy
+  parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
   raise_conflict record_claim referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents
-  seal_request secretly send_mark settle_claim signal_change spanning_indexes stamp_of stored_value sweep swept
-  table_states take_pending_claims tell_ids timeline try_cascade
+  seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
+  swept
+  table_states take_packet take_pending_claims tell_ids timeline try_cascade
   unseen
   write_as_application write_claim write_claim_briefly
   xor`)
@@ -32,6 +33,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
 export const PRIVATE_RELATIONS = namesIn(`
   agent applied_mixed
   boot burial
+  check_tickets checked_delete
   child_table claim claim_doubt claim_settings claimed_index commit_turn copy copy_leased_until copy_outdated_at
   course
   drawn
@@ -44,7 +46,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   mixed_secret mixed_since mixed_votes
   named_checks
   openings overdue_reader
-  parameters pending_claim proof proxy_session purges
+  packet packet_header parameters pending_claim proof proxy_session purges
   read_at read_checks reader recalls restore restore_point role_record role_secret
   schema schema_step schema_version seen seen_before seen_catalog seen_n_seq signal stamp stream stuck_cascade
   successor

@@ -7,11 +7,46 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 // not write these orders, and an apply worker fires no foreign key actions, so they would be left dangling.
 //
 // So the delete leaves a tombstone, a replicated row with the deleted key. The home tries the cascade before it commits
-// (`try_cascade`). Then the agent beside each database runs it for the tenants that it owns (`sweep`), and `swept` reports
-// which tombstones a database no longer needs.
+// (`try_cascade`), and so do the other owners if it could fail (`reference-check-sql.ts`). Then the agent beside
+// each database runs it for the tenants that it owns (`sweep`), and `swept` reports which tombstones it no longer needs.
 
 /** SQLSTATE of a cascade whose statement succeeds, and leaves a referring row. */
 export const ROWS_KEPT = 'MD011'
+
+/**
+ * PL/pgSQL that fails as the cascade of `graves` would fail, and changes nothing. It needs the variables `r` and `tenant`.
+ *
+ * @param condition limits it to some of the rows `f` of `meridian.referrers`
+ */
+export const trialSql = (
+  type: KeyType,
+  condition = 'true',
+): string => `for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
+      from meridian.referrers(graves) f where ${condition} order by acts loop
+    if not r.acts then
+      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
+      raise exception using constraint = r.name, errcode = case when current_setting('server_version_num')::integer >= 180000
+          and exists (select from pg_constraint where conrelid = r.child::regclass and conname = r.name and confdeltype = 'r')
+          then '23001' else '23503' end,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
+    end if;
+    tenant := r.tenant;
+    begin
+      perform set_config('meridian.rows', '', true), set_config('meridian.admitted', ${tagSql(type)}, true),
+        set_config('meridian.globals', '', true);
+      perform meridian.cascade(graves, tenant);
+      perform meridian.write_as_application('set constraints all immediate', null, null);
+      if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
+        raise exception using errcode = '0A000',
+          message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
+            substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
+          hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+      end if;
+      raise sqlstate 'MD010';
+    -- PostgreSQL allows a delete whose cascade leaves rows.
+    exception when sqlstate 'MD010' or sqlstate '${ROWS_KEPT}' then null;
+    end;
+  end loop;`
 
 /**
  * Runs the actions of foreign keys for global rows that are gone. `graves` is a JSON array of rows of `meridian.tombstone`.
@@ -137,29 +172,7 @@ declare
   r record;
   tenant ${type};
 begin
-  for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
-      from meridian.referrers(graves) f order by acts loop
-    if not r.acts then
-      raise exception using errcode = '23503', constraint = r.name,
-        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
-    end if;
-    tenant := r.tenant;
-    begin
-      perform set_config('meridian.rows', '', true), set_config('meridian.admitted', ${tagSql(type)}, true),
-        set_config('meridian.globals', '', true);
-      perform meridian.cascade(graves, tenant);
-      perform meridian.write_as_application('set constraints all immediate', null, null);
-      if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-        raise exception using errcode = '0A000',
-          message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
-            substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
-          hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
-      end if;
-      raise sqlstate 'MD010';
-    -- PostgreSQL allows a delete whose cascade leaves rows.
-    exception when sqlstate 'MD010' or sqlstate '${ROWS_KEPT}' then null;
-    end;
-  end loop;
+  ${trialSql(type)}
 end $$;
 
 -- Filters the given tombstones down to those that this database has.
@@ -190,5 +203,4 @@ create or replace function meridian.swept(graves jsonb) returns jsonb language s
     select * from jsonb_to_recordset(case when exists (select from meridian.copy where start_key = '' and document is not null)
       then meridian.present_graves(graves) else graves end) g (relation text, key jsonb)
     except select relation, key from meridian.referrers(graves)) done $$;
-revoke all on function meridian.write_as_application, meridian.cascade, meridian.try_cascade, meridian.sweep from public;
 `

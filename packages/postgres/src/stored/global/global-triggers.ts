@@ -6,6 +6,8 @@ import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { ShardedTable, Tables } from '../../db/tables-file.ts'
 import { IS_RELAYED, IS_TENTATIVE, RECORD_TRIGGER } from '../mixed/protocol.ts'
 import { cascadeSql } from './cascade-sql.ts'
+import { MAILBOX_SQL } from './mailbox-sql.ts'
+import { REFERENCE_CHECK_SQL } from './reference-check-sql.ts'
 import { skipSql } from './skip-sql.ts'
 import { TOMBSTONE_SQL } from './tombstone-sql.ts'
 
@@ -16,7 +18,8 @@ import { TOMBSTONE_SQL } from './tombstone-sql.ts'
 // transactions that write global rows together with a tenant of another region: see `../mixed/`.
 
 /** The tables and functions for deletes of global rows, and for the setting `meridian.rows`. The script is idempotent. */
-export const deletesSql = (type: KeyType): string => `${skipSql(type)}${TOMBSTONE_SQL}${cascadeSql(type)}`
+export const deletesSql = (type: KeyType): string =>
+  `${skipSql(type)}${TOMBSTONE_SQL}${cascadeSql(type)}${MAILBOX_SQL}${REFERENCE_CHECK_SQL}`
 
 export const SKIP_TRIGGER = 'Meridian_skip'
 

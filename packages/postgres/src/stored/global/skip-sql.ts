@@ -50,5 +50,4 @@ begin
   if current_setting('meridian.rows', true) <> '' then return meridian.passes_over(tenant::${type}); end if;
   return false;
 end $$;
-grant execute on function meridian.owns, meridian.passes_over, meridian.leaves_out to public;
 `

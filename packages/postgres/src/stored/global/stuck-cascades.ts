@@ -30,7 +30,7 @@ export const HOME_STREAM_STALE = Symbol('no mark of the home')
 
 const SHOWN_MAX = 5
 /** Classes of SQLSTATE whose messages have names, and no values. */
-const WITHOUT_VALUES = /^(23|42|54)/
+export const WITHOUT_VALUES = /^(23|42|54)/
 
 /** Whether an error is transient: writes are paused, the write lease has ended, or a lock was not granted. */
 export const passes = (error: unknown): boolean => codeOf(error) === '40001' || isLockFailure(error)

@@ -71,13 +71,15 @@ declare
   image jsonb;
   graves jsonb;
   sets_default boolean;
+  has_period boolean;
   stand_in text := '-';
 begin
   if ${IS_EXEMPT} then return null; end if;
   execute meridian.image_query(tg_relid) into image using old;
-  select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd') into graves, sets_default
-    from meridian.referable_keys(tg_relid, image);
+  select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key)), bool_or(action = 'd'), bool_or(action = 'p')
+    into graves, sets_default, has_period from meridian.referable_keys(tg_relid, image);
   if graves is null then return null; end if;
+  if has_period then perform meridian.guard_period(tg_relid, old, old, true); end if;
   if not exists (select from meridian.listed_table where relation = 'meridian.tombstone'::regclass) then
     raise exception using errcode = '55000', message = 'meridian: this database had no global rows when it was installed',
       hint = 'Run meridian postgres install again.';
@@ -105,6 +107,8 @@ begin
     perform meridian.unseen(format('delete from only %s s where ctid = %L and s.* *= $1', tg_relid::regclass, said[2]), old);
   end if;
   execute meridian.image_query(tg_relid) into image using old;
+  -- After SET CONSTRAINTS ALL IMMEDIATE, each deleted row would ask the other regions by itself.
+  set constraints meridian.at_burial deferred;
   insert into meridian.burial select jsonb_agg(distinct jsonb_build_object('relation', relation, 'key', key))
     from meridian.referable_keys(tg_relid, image);
   return null;
@@ -119,6 +123,7 @@ begin
   if not exists (select from meridian.burial where ctid = new.ctid) then return null; end if;
   with taken as (delete from meridian.burial returning graves)
   select jsonb_agg(grave) into all_graves from taken, jsonb_array_elements(graves) grave;
+  perform meridian.check_at_owners(all_graves);
   perform meridian.try_cascade(all_graves);
   -- The trial may have taken long, so check the write lease again.
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
@@ -166,6 +171,7 @@ begin
         message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
         hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
     end if;
+    perform meridian.guard_period(tg_relid, old, new, false);
     -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
     insert into meridian.tombstone values (r.relation, r.key) on conflict do nothing;
   end loop;
@@ -191,7 +197,6 @@ begin
   end loop;
   return null;
 end $$;
-revoke all on function meridian.unseen from public;
 `
 
 /**

@@ -1,5 +1,6 @@
 import { claimFactsSql } from '../claims/facts-sql.ts'
 import { HAS_ENDED, IS_PROXY_ABSENT } from '../fence/proxy-sessions.ts'
+import { HAS_QUESTION } from '../global/mailbox-sql.ts'
 import { STREAM_NAME_PATTERN } from '../names.ts'
 import { COPY_ORIGIN_PREFIX } from '../own-writes.ts'
 import { versionsOf } from './versions-sql.ts'
@@ -66,6 +67,8 @@ export const INPUTS = {
     ),
   },
   tombstones: { everyMs: 500, sql: whileAny('meridian.tombstone') },
+  /** Whether a transaction waits for the agent to check its deletes of global rows. */
+  questions: { everyMs: 0, sql: `case when not (${HAS_QUESTION}) then '' end` },
   migration: { everyMs: 1_000, sql: versionsOf('meridian.migration') },
   claims: {
     everyMs: 1_000,
