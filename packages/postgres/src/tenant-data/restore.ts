@@ -15,6 +15,8 @@ import { asSoleWriter } from './sole-writer.ts'
 import type { Waiting } from './sole-writer.ts'
 import { columnList, countRows, readTenantTables } from './tenant-rows.ts'
 import type { TenantTable } from './tenant-rows.ts'
+import { checkUniqueKeys } from './unique-keys.ts'
+import type { OtherDatabases } from './unique-keys.ts'
 
 // Replaces a tenant's rows by those of an export. `stageExport` loads and checks the files in temporary tables, while the tenant
 // still writes. `restoreTenant` then writes the differences in one transaction of the same session.
@@ -89,7 +91,11 @@ interface RestoreOptions extends Waiting {
   /** A new folder for an export of the rows that are replaced. */
   readonly saveTo?: string | undefined
   readonly onProgress: OnProgress
+  /** Where the unique values are checked. Without them, this database must own all tenants. */
+  readonly others?: OtherDatabases
 }
+
+const NO_OTHERS: OtherDatabases = { reached: new Map(), unreached: new Map(), isRestricted: false }
 
 /** Numbers of rows. */
 export type RowChanges = Record<'inserted' | 'updated' | 'deleted', number>
@@ -97,7 +103,7 @@ export type RowChanges = Record<'inserted' | 'updated' | 'deleted', number>
 /** Call it on the connection of {@link stageExport}, at the tenant's owner. */
 export function restoreTenant(db: Client, manifest: Manifest, options: RestoreOptions): Promise<RowChanges> {
   const { tenant } = manifest
-  const { saveTo, onProgress } = options
+  const { saveTo, onProgress, others = NO_OTHERS } = options
   onProgress("waiting for the tenant's transactions")
   return asSoleWriter(db, tenant, ['insert', 'update', 'delete'], options, async (tables) => {
     if (await value(db, 'select true from meridian.erased_tenant where tenant = $1', [tenant]))
@@ -110,6 +116,8 @@ export function restoreTenant(db: Client, manifest: Manifest, options: RestoreOp
       await mergeRows(db, table, stagedName(manifest, table.name), changes)
       await checkClaims(db, table)
     }
+    onProgress('checking the unique values in the other databases')
+    await checkUniqueKeys(db, tables, others)
     onProgress('checking the rows and their foreign keys')
     const counts = await countRows(db, tenant)
     const wrong = manifest.tables.find((each) => counts.get(each.name) !== each.rows)

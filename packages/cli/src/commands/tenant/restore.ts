@@ -77,7 +77,9 @@ export function runRestore(
     ]
     if (!terminal.json) terminal.printAll(lines.map(printable))
     for (const [database, why] of unreached)
-      terminal.note(`warning: the sequences of ${database} are not checked: ${why}`)
+      terminal.note(
+        `warning: the sequences of ${database} are not checked, and if it owns tenants, the restore cannot check unique values: ${why}`,
+      )
     if (dryRun)
       return terminal.show(
         () => plan,
@@ -91,7 +93,9 @@ export function runRestore(
 
     await record({})
     for (const db of databases.values()) await advanceSequences(db, manifest)
-    const changes = await restoreTenant(owner, manifest, { saveTo, waitMs: options.wait, signal, onProgress })
+    const reached = new Map([...databases].filter(([, db]) => db !== owner))
+    const others = { reached, unreached, isRestricted: located.residency.length > 0 }
+    const changes = await restoreTenant(owner, manifest, { saveTo, others, waitMs: options.wait, signal, onProgress })
     terminal.show(
       () => ({ ...plan, ...changes }),
       () => [
