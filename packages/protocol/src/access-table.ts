@@ -138,6 +138,7 @@ export const ACCESS: AccessTable = {
     describeTables: { processes: servers },
     countMixedWrites: { processes: servers },
     findLocalData: { processes: servers },
+    countGlobalReferences: { processes: servers },
     measureDisk: { processes: servers },
   },
   AdviceService: {

@@ -5,6 +5,7 @@ import { TenantDataServiceDefinition } from '@meridian/protocol'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { repeatErasures } from '../../../packages/cli/src/commands/tenant/repeat-erasures.ts'
+import { restrictTenants } from '../../support/restricted-tenants.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -12,7 +13,7 @@ import { sharedServers } from '../../support/postgres-regions.ts'
 
 const servers = sharedServers(2)
 const stack = new AsyncDisposableStack()
-const TABLES = ['accounts', 'members', 'teams', 'players', 'events']
+const TABLES = ['accounts', 'members', 'teams', 'players', 'events', 'addresses', 'handles']
 const MORE = `
   create table teams (tenant bigint not null, id bigint generated always as identity primary key, name text, captain bigint,
     loud text generated always as (upper(name)) stored, unique (tenant, name), constraint of_team unique (tenant, id));
@@ -24,6 +25,12 @@ const MORE = `
   create table early partition of events for values from (0) to (10);
   create table late partition of events default;
   alter table events replica identity full; alter table early replica identity full; alter table late replica identity full;
+  create table addresses (id int primary key, tenant bigint, team bigint references teams, player bigint references players);
+  create table favourites (id int primary key, team bigint references teams on delete cascade);
+  create table handles (tenant bigint not null, id bigserial primary key, n bigserial, name text, ratio float8, span int4range,
+    constraint by_name unique (n, name), constraint by_span exclude using gist (span with &&));
+  create unique index by_ratio on handles (n, abs(ratio)) nulls not distinct where name <> 'free';
+  alter table addresses replica identity full; alter table handles replica identity full;
   create materialized view names as select name from teams`
 let regions, connect, folder, good, original
 
@@ -44,6 +51,7 @@ beforeAll(async () => {
     database: 'data',
     schema: `${SCHEMA}; ${MORE}`,
     tables: TABLES,
+    global: ['people', 'favourites'],
   }))
   folder = stack.use(await tempDir('tenant-data-')).path
   good = join(folder, 'good')
@@ -161,7 +169,7 @@ it('erases the tenant everywhere, and says which database it could not check', a
   )
   expect(await secrets(regions.eu)).not.toEqual([])
   const report = await tenant('erase shop/57 --yes --reason asked')
-  expect(report).toMatch(/eu-pg is clean.*global tables: people.*local tables: jobs.*Erased shop\/57/s)
+  expect(report).toMatch(/eu-pg is clean.*global tables: favourites, people.*local tables: jobs.*Erased shop\/57/s)
   for (const site of regions.sites)
     expect([await rowsOf(57, site), await secrets(site), await rowsOf(1, site)]).toEqual([[], [], others])
   expect(await regions.eu.sql('select statements from meridian.lost')).toEqual([
@@ -201,4 +209,63 @@ it('lets no erased tenant return', async () => {
     .listErasures({ keyspace: 'shop', pageToken: '' })
   expect(erasures).toMatchObject([{ tenant: '20' }, { tenant: '57' }])
   expect(await regions.differences()).toEqual([])
+})
+
+it('counts the global rows that refer to a tenant, before and after its restriction, and does not erase it', async () => {
+  const { us, command } = regions
+  await us.sql(`insert into teams (tenant, id) overriding system value values (61, 61); insert into players values (61, 61, 61);
+    insert into addresses values (1, null, 61, 61), (2, null, null, 61), (3, 61, 61, null), (4, null, null, null);
+    insert into favourites values (1, 61), (2, null)`)
+  const tables = [
+    { table: 'addresses', rows: 2 },
+    { table: 'favourites', rows: 1 },
+  ]
+  const references = { tables, regions: ['us'], unknown: '' }
+  const forecast = JSON.parse(await command('tenant restrict shop/61 --to eu --dry-run --json', [0, 6]))
+  expect(forecast.globalReferences).toEqual(references)
+  expect(forecast.warnings).toContainEqual(expect.stringMatching(/^2 global rows of addresses .* will stay in us/))
+  await restrictTenants(regions, { us: 60, eu: 61 })
+
+  const report = async () => JSON.parse(await command('residency report --restricted --json', [0, 6])).ranges
+  expect(await report()).toMatchObject([
+    { state: 'met', globalReferences: null },
+    { state: 'violated', globalReferences: references },
+  ])
+  expect(await command('residency report', [6])).toMatch(/forbidden: 1 global row of favourites .* in us/)
+  const rows = await rowsOf(61, regions.eu)
+  expect(await tenant('erase shop/61 --yes', [6])).toMatch(/2 global rows of addresses.*is NOT erased/s)
+  const erased = JSON.parse(await tenant('erase shop/61 --dry-run --json', [6]))
+  expect([erased.globalReferences, erased.complete, await rowsOf(61, regions.eu)]).toEqual([tables, false, rows])
+
+  await us.sql('delete from addresses where tenant is null; delete from favourites')
+  await regions.until('the rules are met', async () => (await report()).every(({ state }) => state === 'met'))
+  const locker = await regions.eu.database.connect()
+  await locker.query('begin; lock public.favourites')
+  expect((await report())[1]).toMatchObject({
+    state: 'unknown',
+    globalReferences: { tables: [], unknown: expect.stringMatching(/^eu: /) },
+  })
+  await locker.end()
+})
+
+it('refuses to repeat a unique value of a tenant that only another database has', async () => {
+  const { us, eu } = regions
+  const restore = `restore shop/60 ${folder}/60 --yes`
+  await us.sql(`insert into handles values (60, 7, 7, 'ann', 1.5, '[1,5)'), (60, 8, 8, 'bo', null, null)`)
+  await tenant(`export shop/60 ${folder}/60 --yes`)
+  await us.sql('delete from handles')
+  for (const [key, row] of [
+    ['handles_pkey', `7, 1, 'cy', 2, null`],
+    ['by_name', `1, 7, 'ann', 2, null`],
+    ['by_ratio', `1, 7, 'cy', -1.5, null`],
+    ['by_ratio', `1, 8, 'cy', null, null`],
+    ['by_span', `1, 1, 'cy', 2, '[4,9)'`],
+  ]) {
+    await eu.sql(`delete from handles; insert into handles values (61, ${row})`)
+    await expect(tenant(restore)).rejects.toThrow(new RegExp(`tenant 61 in eu-pg now has .* ${key}\\.`))
+  }
+  await eu.sql(`delete from handles; insert into handles values (61, 1, 7, 'free', 1.5, '[5,9)')`)
+  await expect(tenant(restore, [0], [us])).rejects.toThrow("cannot check the export's unique values")
+  expect(await rowsOf(60)).toEqual([])
+  expect(await tenant(restore)).toContain('2 rows inserted')
 })

@@ -26,6 +26,7 @@ const NO_ROWS = implement(TenantRowsServiceDefinition, {
   measureTenants: () => Promise.resolve({ tenants: [] }),
   expediteDeletion: () => Promise.resolve({}),
   findLocalData: () => Promise.resolve({ found: [] }),
+  countGlobalReferences: () => Promise.resolve({ counts: [] }),
   measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
   describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),

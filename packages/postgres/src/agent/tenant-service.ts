@@ -7,17 +7,22 @@ import {
   messageOf,
   TENANT_ORDERS_MAX,
 } from '@meridian/topology'
+import type { KeyRange } from '@meridian/topology'
 import { TenantRowsServiceDefinition } from '@meridian/protocol'
 import { implement } from '@meridian/rpc'
 import type { Service } from '@meridian/rpc'
 import { fullServerLines } from '../db/connection-slots.ts'
+import { transaction } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { holds, union } from '../db/key-sets.ts'
 import { keysOfSpan } from '../db/keys.ts'
 import { cachedByCatalog } from '../pulse/cached.ts'
 import type { Watch } from '../pulse/watch.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { describeTables } from '../tenants/describe-tables.ts'
+import { countGlobalReferences, readKeysToTenants } from '../tenants/global-references.ts'
+import type { GlobalReferences } from '../tenants/global-references.ts'
 import { findLocalData } from '../tenants/local-data.ts'
 import { measureDisk } from '../tenants/measure-disk.ts'
 import { measureTenants } from '../tenants/measure-tenants.ts'
@@ -74,6 +79,11 @@ export function tenantService(current: () => AgentRun): Service {
       }
     },
     findLocalData: async () => ({ found: await current().session.forSteps.use(findLocalData).catch(failed) }),
+    countGlobalReferences: async ({ keyspace, spans }) => {
+      if (spans.length > TENANT_ORDERS_MAX)
+        throw new MeridianError('REQUEST_TOO_LARGE', `spans: at most ${TENANT_ORDERS_MAX}`)
+      return { counts: await countReferences(current(), keyspace, spans.map(keysOfSpan)).catch(failed) }
+    },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {
       if (request.tenants.length > TENANT_ORDERS_MAX)
@@ -89,6 +99,29 @@ export function tenantService(current: () => AgentRun): Service {
         .catch(failed)
     },
   })
+}
+
+/** No caller waits longer for a count. */
+const COUNT_TIMEOUT = '5s'
+
+async function countReferences(
+  run: AgentRun,
+  keyspace: string,
+  ranges: readonly KeyRange[],
+): Promise<GlobalReferences[]> {
+  const { state, forSteps } = run.session
+  if (keyspace !== state.keyspace) throw new MeridianError('KEYSPACE_UNKNOWN', `its database serves ${state.keyspace}`)
+  const keys = await forSteps.use(readKeysToTenants)
+  if (keys.length === 0) return []
+  const { local } = await run.read(false)
+  const current = local.copies.filter((copy) => copy.state === 'leading' || copy.state === 'following')
+  const present = union([...current, ...local.unclaimed])
+  const hasGlobalRows = present[0]?.start === EMPTY_KEY
+  if (!hasGlobalRows || !ranges.every((range) => holds(present, range)))
+    throw new MeridianError('UNAVAILABLE', 'its database has no current copy of these tenants and of the global rows')
+  return forSteps.use((db) =>
+    transaction(db, () => countGlobalReferences(db, state.keyType, keys, ranges), { statement_timeout: COUNT_TIMEOUT }),
+  )
 }
 
 /** The home is the writer of the first range of tenants. Undefined until the region has assigned the ranges. */

@@ -1,13 +1,15 @@
 import { pollUntil, systemClock } from '@meridian/loop'
-import { counted, messageOf } from '@meridian/topology'
+import { counted, messageOf, spanOfTenant } from '@meridian/topology'
 import { refreshView } from '../assumptions/refresh-view.ts'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { formatTable, quoteTable } from '../db/quoting.ts'
+import { readInstallation } from '../stored/installation.ts'
 import { readMaterializedViews } from '../stored/materialized-views.ts'
 import { rebuildStatistics } from '../stored/statistics.ts'
 import { isLockFailure } from '../stored/table-locks.ts'
 import { reachMark } from '../streams/verify/reach-mark.ts'
+import { countGlobalReferences, readKeysToTenants } from '../tenants/global-references.ts'
 import { deleteAtOwner, deleteCopy, limitWaits, prepareAnalyze, storeErasure } from './erasures.ts'
 import type { Erasure } from './erasures.ts'
 import type { OnProgress } from './folder.ts'
@@ -38,6 +40,25 @@ export async function findTraces(db: Database, tenant: string): Promise<Traces> 
     quarantineEntries: (await entriesWith(db, tenant)).length,
     claims: await countClaims(db, tenant),
   }
+}
+
+/**
+ * Counts the global rows that refer to the tenant's rows, by table. An erasure would leave them in every region, without their
+ * parents. A database may lack the tenant or the newest global rows, so the highest count of a table is taken.
+ */
+export async function findGlobalReferences(
+  databases: Iterable<Database>,
+  tenant: string,
+): Promise<{ table: string; rows: number }[]> {
+  const highest = new Map<string, number>()
+  for (const db of databases) {
+    const { keyType } = await readInstallation(db)
+    const counts = await countGlobalReferences(db, keyType, await readKeysToTenants(db), [
+      spanOfTenant(keyType, tenant),
+    ])
+    for (const { table, rows } of counts) highest.set(table, Math.max(rows, highest.get(table) ?? 0))
+  }
+  return [...highest].map(([table, rows]) => ({ table, rows }))
 }
 
 interface EraseOptions extends Waiting {

@@ -1,7 +1,7 @@
 // The entry point `@meridian/postgres/tenant-data`: the export, restore and erasure of one tenant.
 
 /** @internal */
-export { eraseTenant, findTraces } from './erase.ts'
+export { eraseTenant, findGlobalReferences, findTraces } from './erase.ts'
 /** @internal */
 export { readErasures, repeatErasuresIn } from './erasures.ts'
 /** @internal */

@@ -9,9 +9,11 @@ import type { ChannelPool, HandlersOf } from '@meridian/rpc'
 import { allowedRegions, invalidField, keyspaceName, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeRecord, RangeDescriptor, RegionId } from '@meridian/topology'
 import type { RunBackupTask } from '../jobs/backup-storage.ts'
+import type { AskParts } from '../tenants/ask-owners.ts'
 import { backupHolders } from './backup-holders.ts'
 import { findCopies, spanOf } from './find-copies.ts'
 import type { Holder } from './find-copies.ts'
+import { findGlobalReferences } from './global-references.ts'
 import { judgeResidency, NOT_RESTRICTED } from './report.ts'
 
 export interface ReportParts {
@@ -29,7 +31,7 @@ export const PAGE_MAX = 1000
 const WAIT_MS = { global: 2000, holders: 4000, region: 6000 }
 
 export function reportHandlers(
-  parts: () => ReportParts,
+  parts: () => ReportParts & AskParts,
 ): Pick<HandlersOf<typeof ResidencyServiceDefinition>, 'reportResidency'> {
   return {
     reportResidency: async ({ keyspace, restrictedOnly, pageSize, pageToken }, { signal }) => {
@@ -46,11 +48,14 @@ export function reportHandlers(
         throw new MeridianError('KEYSPACE_UNKNOWN', `there is no keyspace ${name}`)
       const rest = all.filter((range) => isBehind(range, after) && !(restrictedOnly && !allowedRegions(range)))
       const ranges = rest.slice(0, Math.min(pageSize || PAGE_MAX, PAGE_MAX))
-      const answers = await askRegions(server, ranges, signal)
+      const [answers, references] = await Promise.all([
+        askRegions(server, ranges, signal),
+        findGlobalReferences(server, ranges, signal),
+      ])
       unasked.push(...[...answers.values()].flatMap((answer) => answer.unasked))
       const last = ranges.at(-1)
       return {
-        ranges: judgeResidency(ranges, answers, unasked),
+        ranges: judgeResidency(ranges, answers, unasked, references),
         unasked,
         notRestricted: NOT_RESTRICTED,
         nextPageToken: last === undefined || rest.length === ranges.length ? '' : tokenOf(last),

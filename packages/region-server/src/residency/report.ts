@@ -1,21 +1,27 @@
 import { toWireRange } from '@meridian/protocol'
-import type { DataCopy, FindCopiesResponse, RangeResidency, UnaskedPlace } from '@meridian/protocol'
+import type { DataCopy, FindCopiesResponse, GlobalReferences, RangeResidency, UnaskedPlace } from '@meridian/protocol'
 import { allowedRegions, mayHold, regionId } from '@meridian/topology'
 import type { RangeDescriptor, RegionId } from '@meridian/topology'
 
 export const NOT_RESTRICTED = [
   'The bounds of ranges and shards are keys. They are in all regions and routers.',
   'Audit records, logs, metrics and traces may name such bounds. They are in all regions.',
-  'Global rows of PostgreSQL, such as users and sessions, are in every region of their keyspace. The rule of a tenant or range does not restrict them.',
+  'Global rows of PostgreSQL, such as users and sessions, are in every region of their keyspace. The rule of a tenant or range does not restrict them. The report counts only those with a foreign key to a restricted row.',
   'What a client reads is wherever that client is. So are backups and exports that a command writes on its own machine.',
   'The report does not see disks of removed nodes and regions, free space in files, backups outside the backup places, or WAL archives and unlisted tables of PostgreSQL.',
 ]
 
-/** Compares what the regions have found with the rules. Pure. @param answers for the spans of `ranges`, in their order */
+/**
+ * Compares what the regions have found with the rules. Pure.
+ *
+ * @param answers for the spans of `ranges`, in their order
+ * @param references for each of `ranges`, the global rows that refer to it from forbidden regions
+ */
 export function judgeResidency(
   ranges: readonly RangeDescriptor[],
   answers: ReadonlyMap<RegionId, FindCopiesResponse>,
   unasked: readonly UnaskedPlace[],
+  references: readonly (GlobalReferences | undefined)[] = [],
 ): RangeResidency[] {
   const found = Map.groupBy(
     [...answers].flatMap(([region, { copies }]) => copies.map((copy) => ({ ...copy, region }))),
@@ -31,8 +37,9 @@ export function judgeResidency(
     }))
     return {
       range: toWireRange(range),
-      state: stateOf(range, copies, unasked),
+      state: stateOf(range, copies, unasked, references[at]),
       copies,
+      globalReferences: references[at],
       formerRegions: (range.formerRegions ?? []).map(({ region, untilMs }) => ({ region, untilWallMs: untilMs })),
     }
   })
@@ -42,9 +49,15 @@ export function judgeResidency(
 const roleOf = ({ owner, standbys }: RangeDescriptor, region: RegionId): string =>
   region === owner ? 'owner' : standbys.includes(region) ? 'standby' : 'leftover'
 
-function stateOf(range: RangeDescriptor, copies: readonly DataCopy[], unasked: readonly UnaskedPlace[]): string {
+function stateOf(
+  range: RangeDescriptor,
+  copies: readonly DataCopy[],
+  unasked: readonly UnaskedPlace[],
+  references: GlobalReferences | undefined,
+): string {
   if (allowedRegions(range) === undefined) return 'unrestricted'
-  if (copies.some(({ forbidden }) => forbidden)) return 'violated'
+  if (copies.some(({ forbidden }) => forbidden) || references?.tables.length) return 'violated'
+  if (references?.unknown) return 'unknown'
   const mayHide = ({ region, pool }: UnaskedPlace): boolean =>
     region === '' || (!mayHold(range, regionId(region)) && (pool === undefined || pool === (range.pool ?? '')))
   return unasked.some(mayHide) ? 'unknown' : 'met'

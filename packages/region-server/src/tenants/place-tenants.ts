@@ -1,7 +1,13 @@
 import { hash } from 'node:crypto'
 import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
 import type { JobRecord, JobStep } from '@meridian/global'
-import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantOrder, TenantPlacement } from '@meridian/protocol'
+import type {
+  GlobalReferences,
+  PlaceTenantsRequest,
+  PlaceTenantsResponse,
+  TenantOrder,
+  TenantPlacement,
+} from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
 import {
   counted,
@@ -22,6 +28,7 @@ import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
+import { findGlobalReferences, referenceWarnings, sumReferences } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
 import type { StatementParts } from '../statements/broken-statements.ts'
@@ -160,14 +167,21 @@ async function preview(
   const obstacles = obstaclesTo(server, keyspace, changing)
   await giveWay(goals)
   const breakage = breakageOf(server, checked, changing, signal)
-  const [empty, { canCommitMixed: _, ...mixed }, statements] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),
+    isHome ? undefined : stayingBehind(server, keyspace, goals, signal),
   ])
   const changes = described(changing, sitesOf(server.globalView.regions))
-  const warnings = [...changes.warnings, ...empty, ...mixed.warnings, ...statements.warnings]
-  return { ...changes, ...mixed, ...statements, obstacles, warnings }
+  const warnings = [
+    ...changes.warnings,
+    ...empty,
+    ...mixed.warnings,
+    ...statements.warnings,
+    ...referenceWarnings(globalReferences),
+  ]
+  return { ...changes, ...mixed, ...statements, globalReferences, obstacles, warnings }
 }
 
 /** Commits the job. @throws MeridianError RANGE_BUSY if a job that has begun since the check has one of its tenants */
@@ -244,6 +258,25 @@ async function withoutRows(
   const empty = goals.filter(({ key }) => !known.has(key)).map(({ tenant }) => formatTenant(tenant))
   const named = `${empty.slice(0, NAMED_MAX).join(', ')}${empty.length > NAMED_MAX ? ', ...' : ''}`
   return empty.length === 0 ? [] : [`${counted(empty.length, 'tenant')} without rows: ${named}. Check the spelling`]
+}
+
+/** The global rows that refer to these tenants, and that their new rules will not remove from forbidden regions. */
+async function stayingBehind(
+  server: PreviewParts,
+  keyspace: KeyspaceName,
+  goals: readonly Goal[],
+  signal: AbortSignal,
+): Promise<GlobalReferences | undefined> {
+  const ranges = await flatMapInTurns(goals, ({ key, start, end, to: { residency } }) =>
+    residency === undefined ? [] : [{ ...server.ownership.lookupLocal(keyspace, key), start, end, residency }],
+  )
+  return sumReferences(
+    await findGlobalReferences(
+      server,
+      ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1)),
+      signal,
+    ),
+  )
 }
 
 const toWire = ({ owner, standbys, residency = [] }: Placement): TenantPlacement => ({

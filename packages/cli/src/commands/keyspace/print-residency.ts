@@ -55,7 +55,11 @@ export const reportJson = (report: ResidencyReport) => ({
   violated: countIn(report, 'violated'),
   unknown: countIn(report, 'unknown'),
   met: countIn(report, 'met'),
-  ranges: described(report).map(({ range, ...found }) => ({ ...ruleJson(range), ...found })),
+  ranges: described(report).map(({ range, ...found }) => ({
+    ...ruleJson(range),
+    ...found,
+    globalReferences: found.globalReferences ?? null,
+  })),
   unasked: report.unasked,
   notRestricted: report.notRestricted,
 })
@@ -72,6 +76,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
   quarantine:
     'it may be the last copy of these writes. Save what you need, then delete it for good: meridian quarantine drop',
 }
+
+const GLOBAL_ROWS_REMEDY =
+  'global rows: they have no tenant, so every region stores them. Delete them, set their foreign keys to NULL, or keep such data in a tenant table'
 
 export function reportLines(report: ResidencyReport, layout: Layout): string[] {
   const ranges = described(report)
@@ -96,6 +103,13 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
       const more = holderCount > holders.length ? ` and ${holderCount - holders.length} more` : ''
       return `forbidden: ${kind} of ${formatPlace(range)} in ${region}: ${holders.join(', ')}${more}`
     }),
+    ...ranges.flatMap(({ range, globalReferences: { tables = [], regions = [], unknown = '' } = {} }) => [
+      ...tables.map(
+        ({ table: name, rows }) =>
+          `forbidden: ${counted(rows, 'global row')} of ${name} with a foreign key to ${formatPlace(range)}, in ${regions.join(', ')}`,
+      ),
+      ...(unknown ? [`not counted: the global rows with a foreign key to ${formatPlace(range)}: ${unknown}`] : []),
+    ]),
     ...report.unasked.map(({ region, name, reason }) => `not asked: ${name || region || 'the global tier'}: ${reason}`),
   ]
   const remedies = Object.entries(REMEDIES).filter(([kind]) => forbidden.some((copy) => copy.kind === kind))
@@ -103,6 +117,7 @@ export function reportLines(report: ResidencyReport, layout: Layout): string[] {
     ...(ranges.length === 0 ? [] : [...table, '']),
     ...findings.map((line) => layout.paint('bad', printable(line))),
     ...remedies.map(([kind, remedy]) => `${kind}: ${remedy}`),
+    ...(ranges.some(({ globalReferences }) => globalReferences?.tables.length) ? [GLOBAL_ROWS_REMEDY] : []),
     conclusion(report),
     '',
     'Not restricted:',

@@ -90,7 +90,7 @@ export function addResidency(program: Command): void {
       .summary('Ask all nodes where the data is.')
       .description(
         'Asks the nodes of all regions what they have of each range, and compares that with the rules. ' +
-          `Exits with ${EXIT_CODES.findings} if a forbidden region has data, or could not be asked.`,
+          `Exits with ${EXIT_CODES.findings} if a forbidden region has data, including global rows that refer to the range, or could not be asked.`,
       )
       .argument('[keyspace]', 'only this keyspace', keyspaceName)
       .option('--restricted', 'only ranges that have a rule')

@@ -1,6 +1,6 @@
 import { formatTable, readInstallation } from '@meridian/postgres'
 import type { Installation, QualifiedName } from '@meridian/postgres'
-import { eraseTenant, findTraces } from '@meridian/postgres/tenant-data'
+import { eraseTenant, findGlobalReferences, findTraces } from '@meridian/postgres/tenant-data'
 import { EXIT_CODES, TenantDataServiceDefinition } from '@meridian/protocol'
 import type { RecordErasureResponse } from '@meridian/protocol'
 import { counted } from '@meridian/topology'
@@ -34,7 +34,8 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
     )
     const unchecked = [...unreached].map(([database, problem]) => ({ database, problem }))
     const remains = remainsOf(await readInstallation(owner))
-    const plan = { keyspace, tenant, dryRun, found, remains }
+    const globalReferences = await findGlobalReferences(databases.values(), tenant)
+    const plan = { keyspace, tenant, dryRun, found, globalReferences, remains }
     const lines = [
       `Erase ${name}:`,
       ...found.map(
@@ -42,10 +43,23 @@ export function runErase(context: CommandContext, path: TenantPath, options: Pla
           `  ${database}: ${counted(rows, 'row')} in ${counted(tables, 'table')}, ${counted(claims, 'claim')}, ${quarantineEntries} in quarantine`,
       ),
       ...unchecked.map(({ database, problem }) => `  ${database}: unknown: ${problem}`),
+      ...globalReferences.map(
+        ({ table, rows }) =>
+          `  every region: ${counted(rows, 'global row')} of ${table} with a foreign key to its rows`,
+      ),
     ]
     if (!terminal.json) terminal.printAll(lines.map(printable))
     if (!located.erased && sum(found.map(({ rows }) => rows)) === 0)
       terminal.note('warning: the tenant has no rows. Check its spelling')
+    // Without their parents, nothing would show any more that these rows belong to the tenant.
+    if (globalReferences.length > 0) {
+      context.exitWith(EXIT_CODES.findings)
+      const verdict = `${name} ${dryRun ? 'would NOT be' : 'is NOT'} erased, because these global rows would remain in every region. Nothing was changed. Delete them, or set their foreign keys to NULL, and run the command again.`
+      return terminal.show(
+        () => ({ ...plan, complete: false, checked: [], clean: [], unfinished: unchecked }),
+        () => [printable(verdict)],
+      )
+    }
     if (dryRun) {
       if (unchecked.length > 0) context.exitWith(EXIT_CODES.findings)
       return terminal.show(
@@ -96,7 +110,7 @@ function remainsOf({ global = [], shared, local = [] }: Installation): string[] 
     ...listed('global', global),
     ...listed('shared', shared),
     ...listed('local', local),
-    'rows without a tenant, unlisted tables, and large objects',
+    'rows without a tenant that have no foreign key to its rows, unlisted tables, and large objects',
     'free space in tables and indexes, until VACUUM FULL',
     'WAL, server logs, backups, clones, exports, and the databases of removed regions',
     "Meridian's records and audit log, which keep the tenant's id",

@@ -197,6 +197,7 @@ export async function runPlacement(context: CommandContext, options: PlaceOption
       dryRun,
       ...plan,
       countedSinceWallMs: plan.countedSinceWallMs ?? null,
+      globalReferences: plan.globalReferences ?? null,
       tookMs,
     }),
     () => [

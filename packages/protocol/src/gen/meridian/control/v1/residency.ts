@@ -86,6 +86,22 @@ export interface RangeResidency {
   copies: DataCopy[];
   /** Regions that were its owner or standby, and are neither now. */
   formerRegions: FormerRegion[];
+  /** With any such rows, the state is "violated". If they could not be counted, it is not "met". Absent: there are none. */
+  globalReferences?: GlobalReferences | undefined;
+}
+
+/** Global rows of PostgreSQL that have a foreign key to the rows of restricted tenants, and are stored in forbidden regions. */
+export interface GlobalReferences {
+  tables: ReferringTable[];
+  /** The forbidden regions that have the global rows. */
+  regions: string[];
+  /** Why some rows could not be counted. Empty: the counts are complete. */
+  unknown: string;
+}
+
+export interface ReferringTable {
+  table: string;
+  rows: number;
 }
 
 /** Data of a range in one region. */
@@ -648,7 +664,7 @@ export const ReportResidencyResponse: MessageFns<ReportResidencyResponse> = {
 };
 
 function createBaseRangeResidency(): RangeResidency {
-  return { range: undefined, state: "", copies: [], formerRegions: [] };
+  return { range: undefined, state: "", copies: [], formerRegions: [], globalReferences: undefined };
 }
 
 export const RangeResidency: MessageFns<RangeResidency> = {
@@ -664,6 +680,9 @@ export const RangeResidency: MessageFns<RangeResidency> = {
     }
     for (const v of message.formerRegions) {
       FormerRegion.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.globalReferences !== undefined) {
+      GlobalReferences.encode(message.globalReferences, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -711,6 +730,139 @@ export const RangeResidency: MessageFns<RangeResidency> = {
             }
 
             message.formerRegions.push(FormerRegion.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.globalReferences = GlobalReferences.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGlobalReferences(): GlobalReferences {
+  return { tables: [], regions: [], unknown: "" };
+}
+
+export const GlobalReferences: MessageFns<GlobalReferences> = {
+  encode(message: GlobalReferences, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.tables) {
+      ReferringTable.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.regions) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.unknown !== "") {
+      writer.uint32(26).string(message.unknown);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GlobalReferences {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGlobalReferences();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tables.push(ReferringTable.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.regions.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.unknown = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReferringTable(): ReferringTable {
+  return { table: "", rows: 0 };
+}
+
+export const ReferringTable: MessageFns<ReferringTable> = {
+  encode(message: ReferringTable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.table !== "") {
+      writer.uint32(10).string(message.table);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(17).double(message.rows);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReferringTable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReferringTable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.table = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.rows = reader.double();
             continue;
           }
         }

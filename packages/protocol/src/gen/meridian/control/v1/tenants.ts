@@ -7,6 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Operation } from "./operations.ts";
+import { GlobalReferences, KeySpan } from "./residency.ts";
 
 export interface Tenant {
   tenant: string;
@@ -134,6 +135,8 @@ export interface PlaceTenantsResponse {
   brokenStatements: BrokenStatement[];
   /** Statements that would be forwarded to another region afterwards, the 1,000 most frequent. They prevent nothing. */
   forwardedStatements: BrokenStatement[];
+  /** The global rows that refer to the restricted tenants, and stay in forbidden regions. Absent: there are none. */
+  globalReferences?: GlobalReferences | undefined;
 }
 
 /** A statement that proxies have seen in sessions without a tenant, within the last eight days. */
@@ -332,6 +335,24 @@ export interface DatabaseLocalData {
   found: LocalData[];
   /** Why the database did not tell. Empty: it did. */
   unknown: string;
+}
+
+export interface CountGlobalReferencesRequest {
+  keyspace: string;
+  /** At most 10,000, in order of start, without overlaps. */
+  spans: KeySpan[];
+}
+
+export interface CountGlobalReferencesResponse {
+  counts: SpanReferences[];
+}
+
+/** The global rows of one table that refer to the tenants of one span. */
+export interface SpanReferences {
+  /** Index in `spans`. */
+  span: number;
+  table: string;
+  rows: number;
 }
 
 export interface FindLocalDataRequest {
@@ -1223,6 +1244,7 @@ function createBasePlaceTenantsResponse(): PlaceTenantsResponse {
     countedSinceWallMs: undefined,
     brokenStatements: [],
     forwardedStatements: [],
+    globalReferences: undefined,
   };
 }
 
@@ -1254,6 +1276,9 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
     }
     for (const v of message.forwardedStatements) {
       BrokenStatement.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.globalReferences !== undefined) {
+      GlobalReferences.encode(message.globalReferences, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -1341,6 +1366,14 @@ export const PlaceTenantsResponse: MessageFns<PlaceTenantsResponse> = {
             }
 
             message.forwardedStatements.push(BrokenStatement.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.globalReferences = GlobalReferences.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -2981,6 +3014,177 @@ export const DatabaseLocalData: MessageFns<DatabaseLocalData> = {
   },
 };
 
+function createBaseCountGlobalReferencesRequest(): CountGlobalReferencesRequest {
+  return { keyspace: "", spans: [] };
+}
+
+export const CountGlobalReferencesRequest: MessageFns<CountGlobalReferencesRequest> = {
+  encode(message: CountGlobalReferencesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.keyspace !== "") {
+      writer.uint32(10).string(message.keyspace);
+    }
+    for (const v of message.spans) {
+      KeySpan.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountGlobalReferencesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountGlobalReferencesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.keyspace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.spans.push(KeySpan.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCountGlobalReferencesResponse(): CountGlobalReferencesResponse {
+  return { counts: [] };
+}
+
+export const CountGlobalReferencesResponse: MessageFns<CountGlobalReferencesResponse> = {
+  encode(message: CountGlobalReferencesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.counts) {
+      SpanReferences.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CountGlobalReferencesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCountGlobalReferencesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.counts.push(SpanReferences.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpanReferences(): SpanReferences {
+  return { span: 0, table: "", rows: 0 };
+}
+
+export const SpanReferences: MessageFns<SpanReferences> = {
+  encode(message: SpanReferences, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.span !== 0) {
+      writer.uint32(8).uint32(message.span);
+    }
+    if (message.table !== "") {
+      writer.uint32(18).string(message.table);
+    }
+    if (message.rows !== 0) {
+      writer.uint32(25).double(message.rows);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpanReferences {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpanReferences();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.span = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.table = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.rows = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseFindLocalDataRequest(): FindLocalDataRequest {
   return {};
 }
@@ -3707,6 +3911,15 @@ export const TenantRowsServiceDefinition = {
       requestType: FindLocalDataRequest as typeof FindLocalDataRequest,
       requestStream: false,
       responseType: FindLocalDataResponse as typeof FindLocalDataResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Fails if a foreign key leads from global rows to tenants, and the database lacks some of these tenants. */
+    countGlobalReferences: {
+      name: "CountGlobalReferences",
+      requestType: CountGlobalReferencesRequest as typeof CountGlobalReferencesRequest,
+      requestStream: false,
+      responseType: CountGlobalReferencesResponse as typeof CountGlobalReferencesResponse,
       responseStream: false,
       options: {},
     },
