@@ -1,5 +1,6 @@
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { readFileUpTo } from '@meridian/loop'
 import { parse, stringify } from 'yaml'
 import { OutageWorld } from '../outage/outage-world.ts'
 import { cpuShare } from './cpu-share.ts'
@@ -34,7 +35,7 @@ export async function runOperations(options: OperationsOptions): Promise<readonl
 
 async function inWorld<T>(options: OperationsOptions, rttMs: number, measure: (world: OutageWorld) => Promise<T>) {
   options.progress(`a cluster whose regions are ${rttMs} ms apart`)
-  const topology = parse(await readFile(options.topologyFile, 'utf8')) as { regions: readonly { id: string }[] }
+  const topology = parse(String(await readFileUpTo(options.topologyFile))) as { regions: readonly { id: string }[] }
   const ids = topology.regions.map(({ id }) => id)
   const rows = ids
     .slice(0, -1)

@@ -1,11 +1,11 @@
-import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { MeridianClient } from '@meridian/client'
 import { waitUntil } from '@meridian/drill/wait-until'
 import { openNatsBus } from '@meridian/feed/nats'
 import { globalLeader, startWorld } from '@meridian/lab'
 import type { World, WorldBinaries, WorldPostgres, WorldProgress, WorldRegion } from '@meridian/lab'
-import { silentLogger } from '@meridian/loop'
+import { readFileUpTo, silentLogger } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { EMPTY_KEY, keyOfText, keyspaceName, MeridianError, operationId, regionId } from '@meridian/topology'
 import type { Key, OperationId, RegionId } from '@meridian/topology'
@@ -71,7 +71,7 @@ export class OutageWorld implements AsyncDisposable {
   ): Promise<OutageWorld> {
     await using open = new AsyncDisposableStack()
     const topologyFile = join(options.dataDir, 'topology.yaml')
-    const topology = parse(await readFile(options.topologyFile, 'utf8')) as Record<string, unknown>
+    const topology = parse(String(await readFileUpTo(options.topologyFile))) as Record<string, unknown>
     const wan = String(topology['wan'])
     await mkdir(join(options.dataDir, dirname(wan)), { recursive: true })
     await copyFile(join(dirname(options.topologyFile), wan), join(options.dataDir, wan))

@@ -2,6 +2,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { eventsOf, mergeHistories } from '@meridian/history'
 import type { HistoryEvent } from '@meridian/history'
+import { readFileUpTo } from '@meridian/loop'
 import { parseDocument } from 'yaml'
 import { hostPort, loadTopology, regionPorts } from '@meridian/deploy'
 import { accessNames, initCerts, issueCerts, issueClient } from '@meridian/deploy/certs'
@@ -144,7 +145,7 @@ export class DrillWorld implements AsyncDisposable {
     const at = region.machines.indexOf(lost)
     const { options, program } = lost
     const part = `${options.part}-new`
-    const topology = parseDocument(await readFile(this.topology, 'utf8'))
+    const topology = parseDocument(String(await readFileUpTo(this.topology)))
     topology.setIn(['regions', this.regions.indexOf(region), 'hosts', at, 'name'], part)
     await writeFile(this.topology, String(topology))
     await this.#issueCertificates()

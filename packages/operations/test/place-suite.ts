@@ -19,6 +19,15 @@ export function placeSuite(open: () => Promise<BackupPlace>): void {
     }
   })
 
+  it('refuses a file above the limit of its reader', async () => {
+    await place.put('a/1', Buffer.alloc(1000))
+    expect(await place.get('a/1', 1000)).toHaveLength(1000)
+    await expect(place.get('a/1', 999)).rejects.toMatchObject({
+      code: 'CONFIG_INVALID',
+      message: expect.stringContaining('larger than the limit of 999 bytes') as string,
+    })
+  })
+
   it('replaces a file', async () => {
     await place.put('last', Buffer.from('old and longer'))
     await place.put('last', Buffer.from('new'))

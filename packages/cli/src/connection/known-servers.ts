@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { readFileUpTo } from '@meridian/loop'
 import { isAddress } from '@meridian/topology'
 import type { RegionRecord } from '@meridian/topology'
 import type { GlobalOptions } from '../program/global-options.ts'
@@ -10,7 +10,7 @@ type Options = Pick<GlobalOptions, 'servers' | 'knownServers'>
 export async function knownServers({ servers, knownServers: path }: Options): Promise<Map<string, string[]>> {
   if (path === undefined) return new Map()
   try {
-    const { named, regions } = JSON.parse(await readFile(path, 'utf8')) as {
+    const { named, regions } = JSON.parse(String(await readFileUpTo(path))) as {
       named: string[]
       regions: Record<string, string[]>
     }

@@ -1,5 +1,6 @@
-import { readFile, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { readFileUpTo } from '@meridian/loop'
 import { MeridianError, messageOf, nodeId, regionId } from '@meridian/topology'
 import type { NodeId, RegionId } from '@meridian/topology'
 import { Field } from '../input/json-field.ts'
@@ -52,7 +53,7 @@ export async function readWorldFile(data: string): Promise<World> {
   try {
     const { size } = await stat(path)
     if (size > WORLD_BYTES_MAX) throw invalid(path, `it has ${size} bytes; the maximum is ${WORLD_BYTES_MAX}`)
-    text = await readFile(path, 'utf8')
+    text = String(await readFileUpTo(path, WORLD_BYTES_MAX))
   } catch (error) {
     if (error instanceof MeridianError) throw error
     const { code } = error as NodeJS.ErrnoException

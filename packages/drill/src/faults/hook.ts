@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { PRIVATE_FILE, replaceFile } from '@meridian/deploy'
-import { unlessAborted } from '@meridian/loop'
+import { readFileUpTo, unlessAborted } from '@meridian/loop'
 import { codeOf, MeridianError, messageOf } from '@meridian/topology'
 import type { StartedFault } from './fault.ts'
 
@@ -91,7 +91,7 @@ async function owedIn(file: string): Promise<Owed> {
     run: () => Promise.reject(new MeridianError('UNAVAILABLE', why)),
   })
   try {
-    const { undo, guard } = JSON.parse(await readFile(file, 'utf8')) as OwedUndo
+    const { undo, guard } = JSON.parse(String(await readFileUpTo(file))) as OwedUndo
     const what = `undo ${undo.join(' ')}`
     // The id alone may be that of another process by now.
     const running = await readFile(`/proc/${guard}/cmdline`, 'utf8').catch(() => '')

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { shellWord } from '@meridian/cli'
 import type { CommandContext } from '@meridian/cli'
 import { explained } from '@meridian/cli/postgres'
 import { parseYaml, PRIVATE_FILE, readConfig, replaceFile } from '@meridian/deploy'
+import { readFileUpTo } from '@meridian/loop'
 import { findPostgres, formatAddress, tablesFile, withDatabase } from '@meridian/postgres'
 import type { Database, DatabaseAddress, PostgresPrograms } from '@meridian/postgres'
 import { inspect, majorOf, proposeTenants, resolveAddress, tablesFileText } from '@meridian/postgres/adopt'
@@ -29,7 +29,7 @@ export async function ownDatabase(
   const source = from === undefined ? undefined : resolveAddress(from, (line) => context.terminal.note(line))
   const isKept = !fresh && existsSync(files.source)
   if (source === undefined && !isKept) return undefined
-  const holds = isKept ? await readFile(files.source, 'utf8') : 'the sample shop'
+  const holds = isKept ? String(await readFileUpTo(files.source)) : 'the sample shop'
   if (source !== undefined && !fresh && holds !== formatAddress(source) && existsSync(secretFiles(dataDir).password))
     throw new MeridianError(
       'CONFIG_INVALID',

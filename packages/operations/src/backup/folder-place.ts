@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto'
-import { open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises'
+import { open, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileRefusal, makeFolder, PRIVATE_FILE } from '@meridian/deploy'
+import { readFileUpTo } from '@meridian/loop'
 import { codeOf } from '@meridian/topology'
+import { FILE_BYTES_MAX } from './storage.ts'
 import type { BackupPlace } from './storage.ts'
 
 /** Backups in a folder. Its errors are CONFIG_INVALID with the path. */
@@ -30,9 +32,9 @@ export class FolderPlace implements BackupPlace {
     }
   }
 
-  async get(file: string): Promise<Buffer | undefined> {
+  async get(file: string, bytesMax: number = FILE_BYTES_MAX): Promise<Buffer | undefined> {
     const path = join(this.name, file)
-    return readFile(path).catch((error: unknown) => {
+    return readFileUpTo(path, bytesMax).catch((error: unknown) => {
       if (codeOf(error) === 'ENOENT') return undefined
       throw fileRefusal(path, 'read', error)
     })

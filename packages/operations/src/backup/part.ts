@@ -141,7 +141,7 @@ export async function damageOf(place: BackupPlace, piece: Piece): Promise<string
 }
 
 async function contentOf(place: BackupPlace, { file, bytes, sha256 }: Piece): Promise<Buffer> {
-  const content = await place.get(file).catch((cause: unknown) => {
+  const content = await place.get(file, Math.max(bytes, 2 * PIECE_BYTES)).catch((cause: unknown) => {
     if (!isMeridianError(cause, 'CONFIG_INVALID')) throw cause
     throw new MeridianError('CONFIG_INVALID', cause.message, { details: { ...cause.details, damaged: file }, cause })
   })

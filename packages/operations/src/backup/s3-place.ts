@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import type { S3 } from '@aws-sdk/client-s3'
-import { backoffMs } from '@meridian/loop'
+import { backoffMs, FileTooLargeError } from '@meridian/loop'
 import type { Clock } from '@meridian/loop'
 import { MeridianError } from '@meridian/topology'
+import { FILE_BYTES_MAX } from './storage.ts'
 import type { BackupPlace } from './storage.ts'
 import type { S3Account } from './s3-account.ts'
 import { isNoSuchKey, s3Failure } from './s3-failure.ts'
@@ -50,11 +51,22 @@ export class S3Place implements BackupPlace {
     })
   }
 
-  get(file: string): Promise<Buffer | undefined> {
-    return this.#call(async (s3, how) => {
+  async get(file: string, bytesMax: number = FILE_BYTES_MAX): Promise<Buffer | undefined> {
+    const content = await this.#call(async (s3, how) => {
       const found = await s3.getObject(this.#object(file), how).catch(unlessAbsent)
-      return found?.Body && Buffer.from(await found.Body.transformToByteArray())
+      if (found?.Body === undefined) return undefined
+      const chunks: Buffer[] = []
+      let bytes = 0
+      for await (const chunk of found.Body as AsyncIterable<Buffer>) {
+        bytes += chunk.length
+        if (Math.max(bytes, found.ContentLength ?? 0) > bytesMax)
+          return new FileTooLargeError(`${this.name}/${file}`, bytesMax)
+        chunks.push(chunk)
+      }
+      return Buffer.concat(chunks)
     })
+    if (content instanceof FileTooLargeError) throw new MeridianError('CONFIG_INVALID', content.message)
+    return content
   }
 
   async list(): Promise<readonly string[]> {

@@ -1,3 +1,6 @@
+/** The limit for a file whose size is not known in advance, such as a manifest. */
+export const FILE_BYTES_MAX = 128 * 1024 * 1024
+
 /**
  * Where backups are kept: a folder, or a bucket of S3-compatible storage. Files have names such as `folder/file`. Nobody changes
  * the file of a backup.
@@ -10,8 +13,12 @@ export interface BackupPlace {
    * in the same folder.
    */
   put(file: string, content: Uint8Array): Promise<void>
-  /** @returns undefined if there is no such file */
-  get(file: string): Promise<Buffer | undefined>
+  /**
+   * @param bytesMax default: {@link FILE_BYTES_MAX}
+   * @returns undefined if there is no such file
+   * @throws MeridianError CONFIG_INVALID if the file is larger
+   */
+  get(file: string, bytesMax?: number): Promise<Buffer | undefined>
   /**
    * The names of all files, in any order. A folder that cannot be read is `folder/`.
    *

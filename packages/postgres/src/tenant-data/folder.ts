@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { readFileUpTo } from '@meridian/loop'
 import { MeridianError, messageOf } from '@meridian/topology'
 import { z } from 'zod'
 
@@ -9,6 +10,8 @@ import { z } from 'zod'
 // interrupted export has none. It has the SHA-256 checksum of each file, and of its own contents.
 
 const MANIFEST = 'manifest.json'
+/** That is enough for about 150,000 columns in all tables. */
+const MANIFEST_BYTES_MAX = 16 * 1024 * 1024
 export const CSV = '(format csv, header)'
 
 const manifestContents = z.object({
@@ -57,7 +60,13 @@ export const PRIVATE_FILE = { mode: 0o600, flush: true } as const
 
 export async function writeManifest(folder: string, contents: Contents): Promise<Manifest> {
   const manifest = { ...contents, checksum: checksumOf(contents) }
-  await writeFile(join(folder, MANIFEST), `${JSON.stringify(manifest, undefined, 2)}\n`, PRIVATE_FILE)
+  const indented = `${JSON.stringify(manifest, undefined, 2)}\n`
+  if (Buffer.byteLength(indented) > MANIFEST_BYTES_MAX)
+    throw new MeridianError(
+      'INVALID_ARGUMENT',
+      `the tenant tables have too many columns for an export: ${MANIFEST} would be larger than 16 MiB. Delete ${folder}, and use pg_dump`,
+    )
+  await writeFile(join(folder, MANIFEST), indented, PRIVATE_FILE)
   return manifest
 }
 
@@ -67,11 +76,13 @@ export async function readExport(folder: string, onProgress: OnProgress): Promis
     throw new MeridianError('INVALID_ARGUMENT', `${messageOf(error)}. Name the folder that tenant export has written`)
   })
   try {
-    const json: unknown = JSON.parse(await readFile(join(folder, MANIFEST), 'utf8'))
+    const json: unknown = JSON.parse(String(await readFileUpTo(join(folder, MANIFEST), MANIFEST_BYTES_MAX)))
     const { data: manifest } = manifestContents.extend({ checksum: z.string() }).safeParse(json)
     if (manifest === undefined) throw new Error(`${MANIFEST} has an unknown format`)
     if (checksumOf(manifest) !== manifest.checksum) throw new Error(`${MANIFEST} does not match its checksum`)
     for (const { file, sha256 } of manifest.tables) {
+      // A device or a pipe might never end.
+      if (!(await stat(join(folder, file))).isFile()) throw new Error(`${file} is not a regular file`)
       const meter = new Meter(`checking ${file}`, onProgress)
       for await (const chunk of createReadStream(join(folder, file))) meter.add(chunk as Buffer)
       if (meter.sha256() !== sha256) throw new Error(`${file} does not match its checksum`)

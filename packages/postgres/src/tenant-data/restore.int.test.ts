@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
@@ -96,4 +96,7 @@ it.each([
     tables: [{ ...first, sha256: createHash('sha256').update(foreign).digest('hex') }, ...rest],
   })
   await expect(restore()).rejects.toThrow('rows of another tenant')
+
+  await truncate(join(folder, 'manifest.json'), 2 ** 31)
+  await expect(restore()).rejects.toThrow('larger than the limit of 16 MiB')
 })

@@ -1,5 +1,6 @@
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { readFileUpTo } from '@meridian/loop'
 import { codeOf } from '@meridian/topology'
 import type { CommandContext } from '../../program/program.ts'
 
@@ -7,7 +8,7 @@ import type { CommandContext } from '../../program/program.ts'
 export interface ExportPlace {
   readonly name: string
   put(file: string, content: Uint8Array): Promise<void>
-  get(file: string): Promise<Buffer | undefined>
+  get(file: string, bytesMax: number): Promise<Buffer | undefined>
   list(): Promise<readonly string[]>
 }
 
@@ -29,7 +30,7 @@ export const exportFolder = (name: string): ExportPlace => ({
       throw error
     }
   },
-  get: (file) => readFile(join(name, file)),
+  get: (file, bytesMax) => readFileUpTo(join(name, file), bytesMax),
   list: () =>
     readdir(name).catch((error: unknown) => {
       if (codeOf(error) === 'ENOENT') return []

@@ -17,6 +17,9 @@ interface Manifest extends LogsRead {
 
 type Log = Pick<LogRead, 'server' | 'store'>
 
+/** The limits for the files of an export that is checked. Each is read whole. */
+const BYTES_MAX = { log: 2048 * 1024 * 1024, other: 16 * 1024 * 1024 }
+
 /** A server tells its name itself, so that must not lead to another folder. */
 const fileOf = ({ server, store }: Log): string => `${server.replaceAll(/[/\\]/g, '_')}.${store}${SUFFIX}`
 
@@ -75,7 +78,7 @@ export async function checkExport(place: ExportPlace, roots: readonly Uint8Array
   const read = async <T>(file: string, about: Log, parse: (content: Buffer) => T): Promise<T | undefined> => {
     if (!names.includes(file)) return undefined
     try {
-      const content = await place.get(file)
+      const content = await place.get(file, file.endsWith(SUFFIX) ? BYTES_MAX.log : BYTES_MAX.other)
       if (content === undefined) throw new Error('it is gone')
       return parse(content)
     } catch (error) {

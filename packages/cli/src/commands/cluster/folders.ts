@@ -1,16 +1,17 @@
 /** A cluster of `init` has its certificates and secrets among the data. One that has changed over from files keeps its folders. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { mkdtemp, rmdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { parseTopology, secretsOf } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
+import { readFileUpToSync } from '@meridian/loop'
 import { codeOf, MeridianError } from '@meridian/topology'
 import { STATE } from '../../paths.ts'
 import { asStateOwner, TOPOLOGY_FILE } from './this-machine.ts'
 
 /** Undefined until `init` or `join` has stored one. */
 export const storedTopology = (): Topology | undefined =>
-  existsSync(TOPOLOGY_FILE) ? parseTopology(readFileSync(TOPOLOGY_FILE, 'utf8'), TOPOLOGY_FILE) : undefined
+  existsSync(TOPOLOGY_FILE) ? parseTopology(String(readFileUpToSync(TOPOLOGY_FILE)), TOPOLOGY_FILE) : undefined
 
 /** Above the folders of the processes, and of the node pools. */
 export function foldersOf(topology: Topology | undefined): Readonly<Record<'tls' | 'secrets', string>> {

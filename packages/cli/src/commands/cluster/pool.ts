@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { PRIVATE_FILE, readConfig, replaceFile } from '@meridian/deploy'
 import type { Topology } from '@meridian/deploy'
+import { readFileUpTo } from '@meridian/loop'
 import { parseAddress, rows, withDatabase } from '@meridian/postgres'
 import type { DatabaseAddress } from '@meridian/postgres'
 import { readRoles } from '@meridian/postgres/adopt'
@@ -43,7 +43,7 @@ export async function checkShareable(admin: DatabaseAddress, machine: string): P
   for (const file of [admin.sslrootcert, admin.sslcert, admin.sslkey]) {
     if (file === undefined || file === 'system') continue
     if (!isAbsolute(file)) refuse(`write ${file} as an absolute path: the processes run in another folder`)
-    await asStateOwner(() => readFile(file)).catch((error: unknown) =>
+    await asStateOwner(() => readFileUpTo(file)).catch((error: unknown) =>
       refuse(`the user that owns ${STATE} runs the processes, and cannot read ${file}: ${String(codeOf(error))}`),
     )
   }

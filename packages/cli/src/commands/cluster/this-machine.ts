@@ -1,5 +1,6 @@
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
+import { readFileUpToSync } from '@meridian/loop'
 import { codeOf, MeridianError, messageOf, regionId } from '@meridian/topology'
 import type { RegionId } from '@meridian/topology'
 import { Field } from '../../input/json-field.ts'
@@ -28,7 +29,7 @@ export function readMachine(): ThisMachine | undefined {
     new MeridianError('CONFIG_INVALID', `${MACHINE_FILE} cannot be used: ${what}`)
   let value: unknown
   try {
-    value = JSON.parse(readFileSync(MACHINE_FILE, 'utf8'))
+    value = JSON.parse(String(readFileUpToSync(MACHINE_FILE)))
   } catch (error) {
     if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined
     throw invalid(messageOf(error))

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, open, readdir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, open, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { request as secureRequest } from 'node:https'
@@ -20,7 +20,7 @@ import {
   splitHostPort,
 } from '@meridian/deploy'
 import type { RegionFolder } from '@meridian/deploy'
-import { readPems } from '@meridian/loop'
+import { readFileUpTo, readPems } from '@meridian/loop'
 import { codeOf, isMeridianError, MeridianError, messageOf, RELEASE } from '@meridian/topology'
 
 /** The end of each log that is taken, bytes. */
@@ -107,7 +107,9 @@ export async function writeSupportBundle(options: SupportBundleOptions): Promise
       ...(fault === undefined ? [] : [put('configuration.txt', () => Promise.reject(new Error(fault)))]),
       put('machine.json', () => machine(dataDir)),
       ...(await readdir(region.path)).map((file) =>
-        put(join('configuration', file), async () => withoutSecrets(await readFile(join(region.path, file), 'utf8'))),
+        put(join('configuration', file), async () =>
+          withoutSecrets(String(await readFileUpTo(join(region.path, file)))),
+        ),
       ),
       ...(await logsOf(dataDir)).map((path) => put(join('logs', basename(path)), () => endOf(path))),
       put('logs/journal.txt', () => output('journalctl', journalArgs, signal)),

@@ -1,5 +1,5 @@
-import { readFileSync, statSync } from 'node:fs'
-import { codeOf, MeridianError, messageOf, typedText } from '@meridian/topology'
+import { FileTooLargeError, readFileUpToSync } from '@meridian/loop'
+import { codeOf, MeridianError, typedText } from '@meridian/topology'
 
 const FILE_BYTES_MAX = 2 ** 22
 
@@ -7,10 +7,9 @@ const FILE_BYTES_MAX = 2 ** 22
 export function fileLines(what: string, file: string): string[] {
   let bytes: Buffer
   try {
-    if (statSync(file).size > FILE_BYTES_MAX) throw new Error('it is larger than 4 MiB')
-    bytes = readFileSync(file)
+    bytes = readFileUpToSync(file, FILE_BYTES_MAX)
   } catch (error) {
-    const why = codeOf(error) === undefined ? messageOf(error) : String(codeOf(error))
+    const why = error instanceof FileTooLargeError ? 'it is larger than 4 MiB' : String(codeOf(error))
     throw new MeridianError('CONFIG_INVALID', `cannot read the ${what} ${file}: ${why}`)
   }
   try {
