@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { BackupPlace, GetStatusResponse, Operation, Problem } from '@meridian/protocol'
+import type { BackupPlace, GetStatusResponse, Member, Operation, Problem } from '@meridian/protocol'
 import {
   ERROR_TABLE,
   EXIT_CODES,
@@ -14,6 +14,8 @@ import { withExamples } from '../../program/command-help.ts'
 import { contextOf } from '../../program/program.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { DATABASE_PROBLEMS, summaryLine } from './print-summary.ts'
+import { membersFrom } from './print-voters.ts'
+import type { Members } from './print-voters.ts'
 import { statusJson, statusLines } from './print.ts'
 import type { RegionStatus, WorldStatus } from './print.ts'
 import { showing, WATCH_HELP } from '../../ask/watching.ts'
@@ -25,7 +27,7 @@ export function addStatus(program: Command): void {
     .description(
       'Says whether all is well, and shows each region as it reports itself: what works and what is impaired, its ranges, ' +
         'lease, etcd leaders and nodes. A node is a PostgreSQL database with its agent, or a reference node; "leads" and ' +
-        '"stores" count its shards. Then shows what has no redundancy, the tenants that are away after a takeover, ' +
+        '"stores" count its shards. Then shows the witnesses, what has no redundancy, the tenants that are away after a takeover, ' +
         'and the running operations. Covers all regions, or the one of --region. --json ' +
         'also has terms, epochs and revisions. Exits with 6 when a region gives no answer, or a database is forced open.',
     )
@@ -124,7 +126,8 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
       ]),
     )
     const health = regions.find((each) => each.region === status.region)
-    return { region, displayName, answer: { ok: true, status, health, ...(await membersOf(asked, status)) } }
+    const names = regions.map((each) => each.region)
+    return { region, displayName, answer: { ok: true, status, health, ...(await membersOf(asked, status, names)) } }
   } catch (error) {
     context.signal.throwIfAborted()
     if (!isMeridianError(error)) throw error
@@ -133,24 +136,16 @@ async function answerOf(context: CommandContext, asked: AskedRegion): Promise<Re
 }
 
 /** A tier that has given no status is not asked again. Empty if a server does not answer. */
-function membersOf(
-  asked: AskedRegion,
-  status: GetStatusResponse,
-): Promise<{ membersDown?: string[]; voters?: string[] }> {
-  const lists = [false, true]
-    .filter((regional) => (regional ? status.regional : status.global)?.error === '')
-    .map((regional) =>
-      asked.ask(({ calls }, from, call) => calls.of(RegionServiceDefinition, call, from).listMembers({ regional })),
+function membersOf(asked: AskedRegion, status: GetStatusResponse, regions: readonly string[]): Promise<Members> {
+  const list = async (regional: boolean): Promise<Member[] | undefined> => {
+    if ((regional ? status.regional : status.global)?.error !== '') return undefined
+    const { members } = await asked.ask(({ calls }, from, call) =>
+      calls.of(RegionServiceDefinition, call, from).listMembers({ regional }),
     )
-  return Promise.all(lists).then(
-    (told) => ({
-      membersDown: told.flatMap(({ members }) =>
-        members.flatMap(({ name, peerUrl, works }) => (works ? [] : name || peerUrl)),
-      ),
-      ...(status.global?.error === '' && {
-        voters: told[0]?.members.flatMap(({ name, hasVote }) => (hasVote ? name : [])) ?? [],
-      }),
-    }),
+    return members
+  }
+  return Promise.all([list(false), list(true)]).then(
+    ([global, regional]) => membersFrom({ global, regional }, regions),
     () => ({}),
   )
 }

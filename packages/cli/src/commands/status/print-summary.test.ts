@@ -26,6 +26,10 @@ it.each([
     'Needs attention: "meridian region up" does not run in eu.',
   ],
   [told({ membersDown: ['eu-2'] }), 'Needs attention: etcd is down at eu-2.'],
+  [
+    told({ membersJoining: ['https://w:1'] }),
+    'A machine is joining: the etcd member at https://w:1 has not started yet. If this lasts, run "meridian join" there again.',
+  ],
   [told({ membersDown: undefined }), 'Not known: a server has answered only in part.'],
   [{ halts: ['shop'] }, 'Needs attention: a rollout has halted.'],
   [{ lockedOut: ['shop in us'] }, 'Needs attention: a database has no connection left for its agent.'],

@@ -56,6 +56,11 @@ export function summaryLine(world: WorldStatus, wallMs: number, layout: Layout):
   const isPartial = answers.some(({ health, membersDown }) => !health || !membersDown)
   if (answers.length === 0 || isPartial || !operations || !backups || !halts)
     return layout.paint('bad', 'Not known: a server has answered only in part.')
+  const joining = [...new Set(answers.flatMap(({ membersJoining = [] }) => membersJoining))].join(', ')
+  if (joining !== '')
+    return printable(
+      `A machine is joining: the etcd member at ${joining} has not started yet. If this lasts, run "meridian join" there again.`,
+    )
   return layout.paint(
     'good',
     `All is well in ${counted(regions.length, 'region')}. For past losses, see: meridian quarantine list`,

@@ -11,7 +11,8 @@ import { pauseJson, pauseLines } from '../outage/print-pause.ts'
 import { refusedTexts } from './print-refused.ts'
 import type { RefusedInRegion } from './print-refused.ts'
 import { awayTexts, resilienceJson, singlePointTexts } from './print-resilience.ts'
-import { fewVotersText } from './print-voters.ts'
+import { fewVotersText, witnessText } from './print-voters.ts'
+import type { Members, Witness } from './print-voters.ts'
 
 const TRANSFERS_MAX = 10
 
@@ -20,16 +21,12 @@ export interface RegionStatus {
   readonly region: string
   readonly displayName: string
   readonly answer:
-    | {
+    | (Members & {
         readonly ok: true
         readonly status: GetStatusResponse
         /** What works in the region, as it reports it; undefined when its server did not answer this. */
         readonly health: RegionHealth | undefined
-        /** Members of either etcd that do not answer this region, or know no leader; undefined as `health`. */
-        readonly membersDown?: readonly string[] | undefined
-        /** The regions that vote in the global tier. */
-        readonly voters?: readonly string[] | undefined
-      }
+      })
     | { readonly ok: false; readonly code: string; readonly message: string }
 }
 
@@ -79,6 +76,7 @@ export function statusJson(world: WorldStatus) {
     operations: operations?.map(operationJson) ?? null,
     takeoverPause: pauseJson(pauseIn(regions)),
     ...(votersIn(regions) && { voters: votersIn(regions) }),
+    ...(witnessesIn(regions).length > 0 && { witnesses: witnessesIn(regions) }),
     ...(halts && { haltedRollouts: halts }),
     ...(tables && { tableFindings: tables }),
     ...(lockedOut.length > 0 && { connectionFindings: lockedOut }),
@@ -101,6 +99,9 @@ const refusedIn = (regions: readonly RegionStatus[]): RefusedInRegion[] =>
 
 const votersIn = (regions: readonly RegionStatus[]): readonly string[] | undefined =>
   regions.flatMap(({ answer }) => (answer.ok && answer.voters ? [answer.voters] : []))[0]
+
+const witnessesIn = (regions: readonly RegionStatus[]): readonly Witness[] =>
+  regions.flatMap(({ answer }) => (answer.ok && answer.witnesses ? [answer.witnesses] : []))[0] ?? []
 
 /** A region that is cut off knows only an earlier state, so the one with the latest revision of G counts. */
 function pauseIn(regions: readonly RegionStatus[]): GetStatusResponse['takeoverPause'] {
@@ -132,6 +133,7 @@ function regionJson({ region, displayName, answer }: RegionStatus) {
       unreadable: status.unreadable,
       failingDuties: status.failingDuties,
       membersDown: answer.membersDown ?? null,
+      membersJoining: answer.membersJoining ?? null,
       ...resilienceJson(status),
       processes: status.processes,
       rangesOwned: status.rangesOwned,
@@ -177,6 +179,8 @@ export function statusLines(
     ...regionLines(region, layout),
     ...stopLines(region),
   ])
+  const witnesses = witnessesIn(regions).flatMap((witness) => complaintLines(witnessText(witness), layout.width))
+  if (witnesses.length > 0) lines.push('', layout.paint('title', 'witnesses'), ...witnesses)
   const releases = releaseLines(
     regions.flatMap(({ answer }) => (answer.ok ? answer.status.processes : [])),
     layout,
@@ -262,7 +266,7 @@ function unreadableLines({ unreadable }: GetStatusResponse, { width, paint }: La
 
 /** What a person acts on. Terms, epochs and revisions are only in the JSON. */
 function factLines(
-  { status, health, membersDown = [] }: Extract<RegionStatus['answer'], { ok: true }>,
+  { status, health, membersDown = [], membersJoining = [] }: Extract<RegionStatus['answer'], { ok: true }>,
   { paint, width }: Layout,
 ): string[] {
   const fact = (name: string, text: string, isBad = false): string[] =>
@@ -280,6 +284,7 @@ function factLines(
         : `the controller is ${controller}`
   const tiers = [tierText('global', status.global), tierText('regional', status.regional)]
   if (membersDown.length > 0) tiers.push(`down: ${membersDown.join(', ')}`)
+  if (membersJoining.length > 0) tiers.push(`joining: ${membersJoining.join(', ')}`)
   return [
     ...fact(
       'owns',
