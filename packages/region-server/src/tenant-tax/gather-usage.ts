@@ -46,7 +46,11 @@ export async function gatherUsage(
   }
   const results = new Map(await Promise.all(regions.map(ask)))
   signal.throwIfAborted()
-  return withGaps(results, askedWindow)
+  // A later incarnation of a region's store says nothing about when the region joined.
+  const firsts = [...server.globalView.regionStores].filter(
+    ([, { incarnation }]) => incarnation <= server.globalIncarnation,
+  )
+  return withGaps(results, askedWindow, new Map(firsts.map(([region, { sinceWallMs }]) => [region, sinceWallMs])))
 }
 
 const missingMs = ({ unknown, startedWallMs }: ReadUsageResponse, { fromWallMs }: TaxWindow): number =>
@@ -59,8 +63,13 @@ const missingMs = ({ unknown, startedWallMs }: ReadUsageResponse, { fromWallMs }
  * The window begins with the first counted transaction. So a young cluster has no gap.
  *
  * @param results a string says why the region has no answer
+ * @param joinedWallMs when the first server of each region registered it. A region had no clients before that
  */
-export function withGaps(results: ReadonlyMap<string, ReadUsageResponse | string>, asked: TaxWindow): GatheredUsage {
+export function withGaps(
+  results: ReadonlyMap<string, ReadUsageResponse | string>,
+  asked: TaxWindow,
+  joinedWallMs: ReadonlyMap<string, number> = new Map(),
+): GatheredUsage {
   const answers = new Map([...results].flatMap(([region, each]) => (typeof each === 'string' ? [] : [[region, each]])))
   const firsts = [...answers.values()].flatMap(({ firstWallMs }) => firstWallMs ?? [])
   const starts = [...answers.values()].map(({ startedWallMs }) => startedWallMs)
@@ -69,10 +78,17 @@ export function withGaps(results: ReadonlyMap<string, ReadUsageResponse | string
   const unknown = [...results].flatMap(([region, result]): TaxGap[] => {
     const whole = { region, proxy: '', ...window }
     if (typeof result === 'string') return [{ ...whole, reason: result, ongoing: true }]
-    const lost = { ...whole, reason: 'its servers have restarted', toWallMs: result.startedWallMs, ongoing: false }
+    const fromWallMs = Math.max(beginMs, joinedWallMs.get(region) ?? 0)
+    const lost = {
+      ...whole,
+      fromWallMs,
+      reason: 'its servers have restarted',
+      toWallMs: result.startedWallMs,
+      ongoing: false,
+    }
     // After the start of the time asked for: a gap before the first transaction may hide earlier ones.
     const gaps = result.unknown.filter((gap) => gap.ongoing || gap.toWallMs > asked.fromWallMs)
-    return result.startedWallMs > beginMs ? [lost, ...gaps] : gaps
+    return result.startedWallMs > fromWallMs ? [lost, ...gaps] : gaps
   })
   return { window, answers, unknown }
 }

@@ -124,6 +124,15 @@ it.each<[string, ReadUsageResponse | string, ReadUsageResponse, number, string[]
   expect([window.fromWallMs, unknown.map(({ reason }) => reason)]).toEqual([fromWallMs, reasons])
 })
 
+it.each([
+  ['has no gap before it joined', 400, []],
+  ['has a gap from its join to a later restart', 700, [[410, 700]]],
+])('a region that joined after the first transaction %s', (_, startedWallMs, gaps) => {
+  const results = new Map(Object.entries({ eu: answer(startedWallMs), us: answer(0, 300) }))
+  const { unknown } = withGaps(results, { fromWallMs: 100, toWallMs: 1000 }, new Map([['eu', 410]]))
+  expect(unknown.map(({ fromWallMs, toWallMs }) => [fromWallMs, toWallMs])).toEqual(gaps)
+})
+
 it('ranks tenants, and finds the least that residency and the home allow', () => {
   const far = (roundTrips: number) => ({ roundTrips, distanceMs: 70 * roundTrips, waitedMs: 100 * roundTrips })
   const rows = [
