@@ -15,6 +15,8 @@ it('reads several hosts, escapes and files, and wants a checked certificate of o
 it.each([
   ['postgres://a:s3cret@h/d', 'has a password'],
   ['postgres://a:s3/cret@h/d', 'has a password'],
+  ['postgres://a:s3?cret@h/d', 'has a password'],
+  ['postgres://a:s3/c?ret@h/d', 'must have the form'],
   ['postgres://a@h/d?password=s3cret', 'has a password'],
   ['host=h password=s3cret', 'has a password'],
   ['postgres://a@h/d?s3cret', 'unknown parameter'],

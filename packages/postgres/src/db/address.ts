@@ -85,7 +85,8 @@ export function parseAddress(url: string): DatabaseAddress {
 /** Refuses a URL that is too long, or has a password. */
 export function checkUrlText(url: string): void {
   if (url.length > URL_CHARS_MAX) refuseUrl(`is longer than ${URL_CHARS_MAX} characters`)
-  if (/^[a-z]+:\/\/[^/@]*:.*@|[?& ]password=/is.test(url)) {
+  // A password may have an unescaped / or ?. After both of them, an @ belongs to a parameter, as in /shop?user=me@corp.example.
+  if (/^[a-z]+:\/\/[^/@]*:(?:[^/]*|[^?]*)@|[?& ]password=/i.test(url)) {
     refuseUrl(
       'has a password, which others can read in the process list. Name a file with ?password_file=, or set PGPASSWORD',
     )

@@ -10,6 +10,8 @@ import type { CommandContext } from '../../program/program.ts'
 
 export interface DatabaseOptions {
   readonly config?: string
+  /** A bare word that is no node pool of this machine is the name of a database, as in psql. */
+  readonly takesDatabaseName?: boolean
   readonly statementTimeout: number
 }
 
@@ -76,18 +78,17 @@ export async function findDatabases(
   options: DatabaseOptions,
 ): Promise<{ agent: string | undefined; address: DatabaseAddress }[]> {
   const [first = ''] = named
-  const isPool = named.length === 1 && POOL.test(first)
-  if (!isPool) return named.map((url) => ({ agent: undefined, address: typedAddress(context, url) }))
-  const urls = await urlsOfPool(context, first, options.config)
+  const urls = named.length === 1 && POOL.test(first) ? await urlsOfPool(context, first, options) : undefined
+  if (urls === undefined) return named.map((url) => ({ agent: undefined, address: typedAddress(context, url) }))
   return urls.map(([agent, url]) => ({ agent, address: parseAddress(url) }))
 }
 
-/** As an agent on this machine reaches them. */
+/** As an agent on this machine reaches them. Undefined if the name is that of a database instead. */
 async function urlsOfPool(
   context: CommandContext,
   pool: string,
-  file?: string,
-): Promise<(readonly [string, string])[]> {
+  { config: file, takesDatabaseName = false }: DatabaseOptions,
+): Promise<(readonly [string, string])[] | undefined> {
   const { data, region } = context.options
   const folders = [...new Set([join(data, 'regions'), REGIONS, '/etc/meridian'])]
   const found = folders.flatMap((cwd) =>
@@ -101,9 +102,10 @@ async function urlsOfPool(
     if (agent !== undefined && (region === undefined || region === config.region))
       return [[agent.id, agent.url], ...Object.entries(agent.peers)]
   }
+  if (takesDatabaseName) return undefined
   throw new MeridianError(
     'CONFIG_INVALID',
-    `no agent of node pool ${pool} is in ${file ?? folders.join(', ')}. Name the meridian.yaml of one with --config, or the URLs of the databases`,
+    `no agent of node pool ${pool} is in ${file ?? folders.join(', ')}. Name the meridian.yaml of one with --config, or the URLs of the databases. For a database of that name, write dbname=${pool}`,
   )
 }
 

@@ -24,7 +24,7 @@ export interface InspectOptions extends DatabaseOptions {
 export async function runInspect(context: CommandContext, url: string, options: InspectOptions): Promise<void> {
   const { terminal } = context
   const { tenant, keyspace, out } = options
-  await withDatabases(context, [url], options, async (databases) => {
+  await withDatabases(context, [url], { ...options, takesDatabaseName: true }, async (databases) => {
     const [db] = databases.values()
     if (db === undefined) throw new Error('assertion: no database')
     if (tenant === undefined) return showCandidates(context, db, out)

@@ -4,15 +4,18 @@ import { checkUrlText, decoded, refuseUrl } from '../address.ts'
 // the keyword/value form.
 
 const URI = /^postgres(?:ql)?:\/\/(?:([^@/?]*)@)?([^@/?]*)(?:\/([^?]*))?(?:\?(.*))?$/
+/** libpq takes any other text without `=` for a name too. But one with these characters is more likely a mistyped URL. */
+const DATABASE_NAME = /^[^=:/@]+$/
 const KEYWORD = /\s*(\w+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|(?!')((?:\\.|[^\s\\])*))\s*/gy
 
 /**
- * Reads `postgres://app@db/shop?sslmode=require`, or `host=db dbname=shop`. Every part is optional.
+ * Reads `postgres://app@db/shop?sslmode=require`, `host=db dbname=shop`, or only `shop`. Every part is optional.
  *
  * @throws MeridianError INVALID_ARGUMENT. No message repeats a value, which may be a password.
  */
 export function parseConnectionString(text: string): Map<string, string> {
   checkUrlText(text)
+  if (DATABASE_NAME.test(text)) return new Map([['dbname', text]])
   const uri = URI.exec(text)
   const parameters = new Map(uri === null ? keywordPairs(text) : uriPairs(uri))
   if (parameters.has('password')) refuseUrl('has a password. Put it into ~/.pgpass, or set PGPASSWORD')

@@ -31,7 +31,7 @@ beforeAll(async () => {
   const { path } = stack.use(await tempDir('libpq-'))
   const shop = await server.createDatabase('shop', 'create table orders as select 1 as id')
   const db = await shop.connect('postgres')
-  for (const role of ['trusted', 'clear', 'plain', 'secure', 'reader'])
+  for (const role of ['trusted', 'clear', 'plain', 'secure', 'reader', '"me@corp.example"'])
     await db.query(`create role ${role} login password '${TEST_PASSWORD}'`)
   await db.query(
     String.raw`create role odd login password 'a:b\ #;c'; alter role reader set default_transaction_read_only = on`,
@@ -102,6 +102,10 @@ it.for<[url: string, variables: string, refusal?: string]>([
   ['$URL?service=nested', SERVICES, 'another service'],
   ['postgres:///shop', 'PGPORT=$PORT PGUSER=app'],
   ['postgres://app@127.0.0.1', 'PGPORT=$PORT PGDATABASE=shop PGAPPNAME=mine'],
+  ['shop', 'PGPORT=$PORT PGUSER=app PGDATABASE=postgres'],
+  ['no shop', 'PGPORT=$PORT PGUSER=app', 'does not exist'],
+  ['postgres://127.0.0.1:$PORT/shop?user=me@corp.example', ''],
+  ['postgres://127.0.0.1:$PORT/shop?user=app&application_name=me@host/1', ''],
   ['postgresql://postgres@', 'PGPORT=$PORT'],
   ["port = $PORT user=app dbname='shop' application_name='it\\'s mine'", ''],
   ['$URL?target_session_attrs=read-write', ''],
