@@ -10,6 +10,7 @@ import type { DatabaseAddress } from './address.ts'
 import { distrustText } from './distrust.ts'
 import { connectWithChannelBinding } from './libpq/channel-binding.ts'
 import { passwordIn } from './libpq/password-file.ts'
+import { markStatements } from './own-statements.ts'
 import { quoteText } from './quoting.ts'
 import { RESULT_SETTINGS } from './result-settings.ts'
 import { SESSION_SETTINGS, startupOptions } from './session-settings.ts'
@@ -154,6 +155,9 @@ async function openSession(
     ...(options.statementTimeoutMs ? { query_timeout: options.statementTimeoutMs + ANSWER_GRACE_MS } : {}),
     ...(options.replication ? { replication: 'database' } : {}),
   })
+  // Sessions with other names, such as those of `schema run`, pass on a user's statements, which must stay as they are.
+  const isOfSetup = [undefined, 'meridian check'].includes(options.applicationName)
+  if (typed !== undefined && isOfSetup && !options.replication) markStatements(client)
   // Without a listener, a server that goes away ends the process. The next query reports it.
   client.on('error', () => {})
   let major = 0

@@ -1,7 +1,9 @@
 import { codeOf, counted, messageOf } from '@meridian/topology'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { isMarked } from '../db/own-statements.ts'
 import { quoteName, quoteTable } from '../db/quoting.ts'
+import { findOriginalState } from '../setup/leave/original-state.ts'
 import { Analyzer } from './analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
@@ -70,6 +72,10 @@ const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|m
 /** The extension counts an EXECUTE under the text of its PREPARE. */
 const PREPARED = /^\s*prepare\s+((?:"[^"]*")+|[^\s(]+)/i
 
+/** Meridian's schema, or one of the objects that it creates elsewhere, such as the publication of a trial. */
+const OWN_OBJECT = /\bmeridian"?\.|\bschema meridian\b|\bmeridian_check_/
+const DDL = /^\s*(?:create|alter|drop|grant|revoke|comment|do)\b/i
+
 const UNPARSED_SHOWN_MAX = 5
 
 /** Describes the settings of this session, and of any role in this database, with which statements go unrecorded. */
@@ -106,6 +112,15 @@ function unparsedNotes(texts: ReadonlySet<string>): string[] {
   ]
 }
 
+/**
+ * The OID of the agent's role, if Meridian has created it or its name says so. Any other owner of the schema `meridian` may be
+ * a role that the application uses too.
+ */
+async function agentRoleOf(db: Database): Promise<number | undefined> {
+  const sql = `select nspowner from pg_namespace where nspname = 'meridian' and ($1 or pg_get_userbyid(nspowner) ~ '^meridian(_|$)')`
+  return value<number>(db, sql, [(await findOriginalState(db))?.isRoleNew === true])
+}
+
 async function readHistory(db: Database): Promise<History> {
   const nothing = (why: string): History => ({ statements: [], since: null, unknown: [why] })
   const schema = await value<string>(
@@ -124,7 +139,9 @@ async function readHistory(db: Database): Promise<History> {
     const all = await rows<{ query: string | null; calls: number; isHidden: boolean }>(
       db,
       `select query, calls::float8, queryid is null as "isHidden" from ${quoteName(schema)}.pg_stat_statements
-       where toplevel and dbid = (select oid from pg_database where datname = current_database()) order by calls desc`,
+       where toplevel and dbid = (select oid from pg_database where datname = current_database())
+         and userid is distinct from $1 order by calls desc`,
+      [await agentRoleOf(db)],
     )
     const [info] = await rows<{ evictions: number; since: Date | null }>(
       db,
@@ -139,7 +156,9 @@ async function readHistory(db: Database): Promise<History> {
         'PostgreSQL has dropped rare statements. Raise pg_stat_statements.max',
     ]
     return {
-      statements: all.flatMap(({ query, calls, isHidden }) => (query === null || isHidden ? [] : { query, calls })),
+      statements: all.flatMap(({ query, calls, isHidden }) =>
+        query === null || isHidden || isMarked(query) ? [] : { query, calls },
+      ),
       since: info?.since?.toISOString() ?? null,
       unknown: unknown.filter((text) => text !== false),
     }
@@ -189,6 +208,8 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     for (const { query, calls } of statements) {
       const { verdict: analysis } = analyzer.analyze(query)
       if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query) || isPlainLock(analysis)) continue
+      // The proxy sends statements of its own in the application's sessions, and a script of a command may lack the mark.
+      if (OWN_OBJECT.test(query) && (analysis.touches.size === 0 || DDL.test(analysis.shape))) continue
       if (analysis.isUnparsed === true && /\$\d/.test(analysis.shape)) {
         unparsed.add(shownText(analysis.shape))
         continue

@@ -10,7 +10,7 @@ import type { PostgresServer, TestDatabase } from '@meridian/postgres/testing'
 import { tempDir, waitFor } from '@meridian/testkit'
 import type { TempDir } from '@meridian/testkit'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createProgram } from '../../program/program.ts'
 import { runProgram } from '../../program/run-program.ts'
 import { addPostgresCommands } from './commands.ts'
@@ -154,6 +154,50 @@ it('shows no password, and says where one belongs', async () => {
     expect(stderr).toContain('?password_file=')
     expect(stdout + stderr).not.toContain('s3cret')
   }
+})
+
+it.each(['postgres', 'meridian'] as const)(
+  "inspect lists none of Meridian's own statements, after commands as %s",
+  async (role) => {
+    const database = await server.createDatabase(
+      `idle_${role}`,
+      `create table teams (id serial primary key);
+     create table checks (id serial primary key, team_id int not null references teams, name text unique);
+     create table flips (id serial primary key, check_id int not null references checks);
+     insert into teams default values`,
+    )
+    const admin = await database.session('postgres')
+    await admin.query('create extension pg_stat_statements; select pg_stat_statements_reset()')
+    const file = join(folder.path, `${role}.yaml`)
+    const inspect = async (as: 'postgres' | 'meridian') =>
+      JSON.parse(
+        (await postgres('inspect', database.url(as), '--tenant', 'teams', '--out', file, '--force', '--json')).stdout,
+      )
+    const listed = async () =>
+      Object.values((await inspect('postgres')).statements)
+        .flat()
+        .filter((each) => each?.text)
+    await inspect(role)
+    for (const command of [['check'], ['adopt', '--dry-run'], ['adopt', '--yes'], ['check']]) {
+      const { stdout } = await postgres(...command, database.url(role), '--tables', file)
+      expect(stdout).toMatch(/refused|fence/)
+      expect(await listed(), command.join(' ')).toEqual([])
+    }
+    expect(await value(admin, 'select complete from meridian.installation')).toBe(true)
+    await admin.query('select from checks for update')
+    expect(await listed()).toMatchObject([{ text: 'select from checks for update' }])
+  },
+  120_000,
+)
+
+it('inspect takes the bare name of a database, and other commands say how to write it', async () => {
+  await server.createDatabase('bare', 'create table teams (id serial primary key)')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const env = { PGHOST: '127.0.0.1', PGPORT: `${server.port}`, PGUSER: 'meridian', PGPASSWORD: TEST_PASSWORD }
+  for (const [name, text] of Object.entries(env)) vi.stubEnv(name, text)
+  expect((await postgres('inspect', 'bare', '--tenant', 'teams')).stdout).toContain('keyspace: bare')
+  const [, advised = ''] = /write (\S+)/.exec((await postgres('uninstall', 'bare')).stderr) ?? []
+  expect((await postgres('uninstall', advised)).stdout).toContain('/bare has no fence')
 })
 
 it('inspect ranks the statements that would break, and says what it cannot see', async () => {
