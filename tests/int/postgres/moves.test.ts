@@ -142,4 +142,19 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
     await regions.until('the owner may leave', async () => (await uninstallObjections(owner)).length === 0)
     expect(await counts()).toEqual([0, 2, 2])
   })
+
+  it('come together by the commands that uninstall prints, although a tenant is restricted', async () => {
+    await using regions = await startPostgresRegions({ servers: servers.slice(0, 2) })
+    const run = (line: string) => regions.until(line, () => regions.command(line), MOVE_ABORTED)
+    await regions.open()
+    await regions.settled()
+    await run('tenant restrict shop/57 --to eu --force')
+    const home = await regions.us.database.connect()
+    const [objection = ''] = await uninstallObjections(home)
+    const [show = '', lift = '', remove = ''] = objection.match(/(?<=`meridian ).*?(?=`)/g) ?? []
+    expect(await regions.command(show)).toContain('57')
+    await expect(regions.command('tenant move shop/57 --to us')).rejects.toThrow(/residency/i)
+    for (const line of [lift.replace('TENANT', '57'), 'tenant move shop/57 --to us', remove]) await run(line)
+    await regions.until('the home may leave', async () => (await uninstallObjections(home)).length === 0)
+  })
 })

@@ -44,19 +44,21 @@ export async function uninstallObjections(db: Database, leaving: readonly Databa
   const installation = await findInstallation(db)
   // An interrupted uninstall has passed these checks, and an interrupted install has served nothing.
   if (installation?.complete !== true) return []
+  const { keyspace } = installation
   const objections: string[] = []
   const streams = await countStreams(db)
   if (streams > 0) {
     objections.push(
       `it has ${counted(streams, 'stream')} to or from other regions, and a standby could take over. ` +
-        'Move all ranges to one region, and remove their standbys with `meridian range standbys`. ' +
+        `If \`meridian residency show ${keyspace}\` lists a restricted tenant that has to move, first run \`meridian tenant restrict ${keyspace}/TENANT --lift\`. ` +
+        `Move all ranges to one region, and remove their standbys with \`meridian replication set ${keyspace} --standbys none\`. ` +
         'A removed standby ends its streams within a minute, if its agent runs',
     )
   }
   const own = await ownedRanges(db)
   if (own.length === 0) {
     for (const other of leaving)
-      if ((await findInstallation(other))?.keyspace === installation.keyspace) own.push(...(await ownedRanges(other)))
+      if ((await findInstallation(other))?.keyspace === keyspace) own.push(...(await ownedRanges(other)))
   }
   for (const table of copiedTables(installation)) {
     const within = (ranges: typeof own): string => rangesCondition(installation.keyType, table.column, ranges)
