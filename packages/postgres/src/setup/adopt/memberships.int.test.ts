@@ -2,17 +2,19 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { value, withDatabase } from '../../db/connection.ts'
+import { transaction, value, withDatabase } from '../../db/connection.ts'
 import { findPostgres } from '../../db/local/programs.ts'
 import { tablesFile } from '../../db/tables-file.ts'
 import { startPostgres, TEST_PASSWORD } from '../../testing/index.ts'
 import type { PostgresServer } from '../../testing/index.ts'
 import { check } from '../check/check.ts'
+import { addLoginFindings } from '../check/login-findings.ts'
 import { uninstall } from '../install/uninstall.ts'
 import { findLeftovers, readTraces } from '../leave/leftovers.ts'
 import { adoptDatabases } from './adopt.ts'
 import type { Adoption } from './members.ts'
 import { planAdoption } from './plan.ts'
+import { createRoles, readRoles } from './roles.ts'
 
 // Tests that the plan finds what would stop an adoption halfway, and that its advice works. The server imitates the roles of Amazon
 // RDS, and its pg_hba.conf imitates that a member of rds_iam has no password login.
@@ -120,6 +122,59 @@ describe.skipIf(findPostgres()[0].major < 16)('the plan on a managed service', (
     await adopt(adoption)
     await run('postgres', 'iam', 'set role web; insert into public.recent values (2)')
     for (const user of ['master', 'iam_agent']) await run(user, 'iam', 'select')
+  })
+
+  it.each(['new', 'existing'])(
+    'tries the rights of the service with the replication right, for a role that is %s',
+    async (age) => {
+      const adoption = await adoptionOf(`tied_${age}`, 'leaver')
+      const grants = (from: string, to: string, inherits: boolean) =>
+        run(
+          'postgres',
+          'postgres',
+          `revoke set on parameter session_replication_role from ${from}; grant set on parameter session_replication_role to ${to};
+         grant rds_replication to rds_superuser with inherit ${inherits}`,
+        )
+      await grants('rds_superuser', 'rds_replication', false)
+      onTestFinished(() => grants('rds_replication', 'rds_superuser', true))
+      await run(
+        'postgres',
+        `tied_${age}`,
+        'grant execute on function pg_replication_origin_progress to rds_replication',
+      )
+      if (age === 'existing')
+        await run(
+          'master',
+          'postgres',
+          `set createrole_self_grant = 'set, inherit'`,
+          `create role tied_existing_agent ${LOGIN}`,
+        )
+      const plan = await planAdoption(adoption)
+      expect(plan.obstacles).toEqual([])
+      expect(JSON.stringify(plan.databases)).not.toContain('a member of rds_superuser')
+      expect(await adoptDatabases(adoption, plan, () => {})).toEqual({ obstacles: [], restarts: [] })
+    },
+  )
+
+  it('advises no --password for the copy of a login that is an administrator, as those of the console of Cloud SQL are', async () => {
+    await run('master', 'postgres', `create role console createrole ${LOGIN}`)
+    await run('postgres', 'postgres', 'create database console_shop')
+    await run('postgres', 'console_shop', 'grant usage on schema public to console')
+    await using other = await startPostgres()
+    const copy = await (await other.createDatabase('console_shop')).connect('postgres')
+    const home = await server.database('console_shop').connect('master')
+    const roles = (await readRoles(home)).filter(({ name }) => name === 'console')
+    await transaction(copy, () =>
+      createRoles(copy, roles, other.programs.major, { user: 'agent', database: 'console_shop' }),
+    )
+    for (const attribute of ['nocreaterole', 'createrole']) {
+      await copy.query(`alter role console ${attribute}`)
+      const databases = [home, copy].map((db) => ({ db, findings: [] }))
+      await addLoginFindings(databases)
+      expect(
+        databases.map(({ findings }) => findings.filter(({ subject }) => subject === 'role console')),
+      ).toMatchObject([[], [{ message: expect.stringMatching(/^(?!.*--password).*is an administrator.*users file/) }]])
+    }
   })
 
   it('refuses a pg_dump that is older than the source', async () => {

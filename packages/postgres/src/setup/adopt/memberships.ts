@@ -22,6 +22,8 @@ export interface Memberships {
   readonly obstacles: readonly Finding[]
   /** The service's administrator role, if the agent needs it and can get it. */
   readonly serviceRole?: string
+  /** The trial has shown that the finished role will have the rights that only the service gives. */
+  readonly hasServiceRights?: boolean
 }
 
 /** Tries the memberships of the agent's role, which need not exist yet. It changes nothing. */
@@ -91,21 +93,30 @@ async function tryOwner(member: Member, owner: string): Promise<Finding[]> {
   return [needing(refused('rights', `role ${owner}`, message, ...(await newOwnerSql(db, owner))), 'review')]
 }
 
-async function tryServiceRole(member: Member, { administrator, name }: Provider): Promise<Memberships> {
+async function tryServiceRole(member: Member, provider: Provider): Promise<Memberships> {
+  const { db, agent } = member
+  const { administrator, name } = provider
+  // A service may tie a right to another one. Cloud SQL is reported to let roles with REPLICATION set session_replication_role.
+  for (const { grant, reserved } of agentRights(await majorOf(db), agent.user, agent.database, provider))
+    if (reserved === undefined) await attempt(db, grant)
   const lacking = await lackingRights(member)
-  if (lacking.length === 0) return { obstacles: [] }
+  if (lacking === undefined) return { obstacles: [] }
+  if (lacking.length === 0) return { obstacles: [], hasServiceRights: true }
   const failure = await attempt(member.db, membershipSql(administrator, member))
   if (failure !== undefined && !(await isInAgent(member, administrator)))
     return { obstacles: [ungrantable(member, administrator, `is needed to ${lacking.join(' and ')}`, failure)] }
-  const left = await lackingRights(member)
-  if (left.length === 0) return { obstacles: [], serviceRole: administrator }
+  const left = (await lackingRights(member)) ?? []
+  if (left.length === 0) return { obstacles: [], serviceRole: administrator, hasServiceRights: true }
   const message = `may not ${left.join(' or ')}, and cannot get that from ${administrator}. Ask ${name} for this right.`
   return { obstacles: [refused('rights', `role ${member.agent.user}`, message)] }
 }
 
-/** What the agent's role may not do, and only the service can allow. If the administrator may not become that role, `check` tells. */
-async function lackingRights({ db, agent, state }: Member): Promise<string[]> {
-  if ((await attempt(db, `set local role ${quoteName(agent.user)}`)) !== undefined) return []
+/**
+ * What the agent's role may not do, and only the service can allow. Undefined if the administrator may not become that role, in
+ * which case `check` tells.
+ */
+async function lackingRights({ db, agent, state }: Member): Promise<string[] | undefined> {
+  if ((await attempt(db, `set local role ${quoteName(agent.user)}`)) !== undefined) return undefined
   const lacking: string[] = []
   for (const { held, trial, reserved } of agentRights(await majorOf(db), agent.user, agent.database)) {
     // A privilege on a function is granted in each database, so it is unknown until the database exists.
