@@ -55,6 +55,34 @@ it('the agent reports the old catalog_xmin of a former primary that its URL does
   expect(await watch.poll(primary)).toEqual([expect.stringMatching(/slot former .* catalog_xmin/)])
 })
 
+it('the agent reports a standby that has stopped replaying, or whose position it may not see', async () => {
+  const watch = watchOf(alone)
+  const notesLater = async () => {
+    await watch.poll(primary)
+    nowMs += 35_000
+    return watch.poll(primary)
+  }
+  await former.query('select pg_wal_replay_pause()')
+  const isBehind = async () => {
+    await admin.query('select pg_current_xact_id()')
+    const isPaused = (await value(former, 'select pg_get_wal_replay_pause_state()')) === 'paused'
+    const lsn = await value(former, 'select pg_last_wal_replay_lsn()')
+    return isPaused && value(admin, 'select replay_lsn = $1 and replay_lsn < flush_lsn from pg_stat_replication', [lsn])
+  }
+  await waitFor('the standby is behind', isBehind, PATIENCE)
+  expect(await watch.poll(primary)).toEqual([])
+  const stalled = [expect.stringContaining('standby former receives WAL, but does not replay it')]
+  expect(await notesLater()).toEqual(stalled)
+  if (findPostgres()[0].major >= 16) {
+    await admin.query('revoke pg_read_all_stats from meridian')
+    const [hidden] = await notesLater()
+    await admin.query(hidden.split('Run as an administrator: ')[1])
+    expect(await notesLater()).toEqual(stalled)
+  }
+  await former.query('select pg_wal_replay_resume()')
+  await waitFor('the note ends', async () => (await watch.poll(primary)).length === 0, PATIENCE)
+})
+
 it('no slot is dropped unless a primary answers', async () => {
   await watchOf(both).poll(former)
   expect(await slotsOf(former)).toEqual([...OURS, 'users_own'])
@@ -84,7 +112,11 @@ it.skipIf(isOld)('check and the agent name each slot that failover slots wait fo
   await admin.query(`select pg_create_physical_replication_slot(name) from unnest('{gone,pending}'::name[]) name`)
   await admin.query(`alter system set synchronized_standby_slots = 'Former, "pending",gone'`)
   await admin.query('select pg_reload_conf()')
-  await waitFor('the reload', async () => (await standbyFindings(primary)).length > 0, PATIENCE)
+  await waitFor(
+    'the reload',
+    async () => (await standbyFindings(primary)).some(({ code }) => code === 'absent-standby'),
+    PATIENCE,
+  )
   await admin.query(`select pg_drop_replication_slot('gone')`)
   const found = (await serverFindings(primary)).filter(({ code }) => code === 'absent-standby')
   expect(found.map(({ subject }) => subject)).toEqual(['slot gone', 'slot pending'])

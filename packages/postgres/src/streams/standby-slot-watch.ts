@@ -6,12 +6,21 @@ import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import type { Watch } from '../pulse/watch.ts'
 import type { Session } from './session.ts'
+import {
+  grantStatisticsSql,
+  HIDDEN_REPLAY,
+  replayKey,
+  STALLED_REPLAY,
+  unfinishedReplays,
+} from '../setup/check/physical-standbys.ts'
 import { ABSENT_STANDBY, ABSENT_STANDBYS, leftoverSlots } from '../setup/check/standby-slots.ts'
 
 const POLL_EVERY_MS = 5_000
 const DROP_EVERY_MS = 30_000
 /** Slots that PostgreSQL synchronizes follow those of the primary well within this time. */
 const HELD_MS_MAX = 300_000
+/** By default, a query on a standby holds up the replay for at most 30 s (`max_standby_streaming_delay`). */
+const STALLED_MS_MAX = 35_000
 
 /** `held` has the `catalog_xmin` of each physical standby that has an older logical slot than any of the primary. */
 const POLL = `select ${ABSENT_STANDBYS} as absent,
@@ -31,13 +40,16 @@ interface Options {
 }
 
 /**
- * Watches the physical standbys of the agent's database. It reports one that logical replication waits for, and drops the
- * slots that Meridian has left on a former primary. If the URL does not name that server, only its `catalog_xmin` shows them.
+ * Watches the physical standbys of the agent's database. It reports one that has stopped replaying or that logical replication
+ * waits for, and drops the slots that Meridian has left on a former primary. If the URL does not name that server, only its
+ * `catalog_xmin` shows them.
  */
 export class StandbySlotWatch {
   notes: readonly string[] = []
   readonly #options: Options
   #held = new Map<string, { readonly xmin: string; readonly sinceMs: number }>()
+  /** When each standby that is behind was first seen at its present position, by `replayKey`. */
+  #replaysSinceMs = new Map<string, number>()
   #dropFailures: readonly string[] = []
   #droppedAtMs = -Infinity
 
@@ -78,6 +90,7 @@ export class StandbySlotWatch {
     )
     const stuck = [...this.#held].filter(([, { sinceMs }]) => nowMs >= sinceMs + HELD_MS_MAX)
     return [
+      ...(await this.#stalledReplays(db, nowMs)),
       ...(polled?.absent ?? []).map((slot) => `the slot ${slot} ${ABSENT_STANDBY}`),
       ...stuck.map(
         ([slot]) =>
@@ -86,6 +99,19 @@ export class StandbySlotWatch {
       ),
       ...this.#dropFailures,
     ]
+  }
+
+  async #stalledReplays(db: Database, nowMs: number): Promise<string[]> {
+    const replays = await unfinishedReplays(db)
+    const sinceMs = (key: string): number => this.#replaysSinceMs.get(key) ?? nowMs
+    this.#replaysSinceMs = new Map(replays.map(replayKey).map((key) => [key, sinceMs(key)]))
+    return replays
+      .filter((replay) => nowMs >= sinceMs(replayKey(replay)) + STALLED_MS_MAX)
+      .map(({ name, position, role }) =>
+        position === null
+          ? `the physical standby ${name} ${HIDDEN_REPLAY}. Run as an administrator: ${grantStatisticsSql(role)}`
+          : `the physical standby ${name} ${STALLED_REPLAY}`,
+      )
   }
 
   async #dropLeftovers(db: Database): Promise<string[]> {

@@ -20,6 +20,7 @@ import {
 import { findPostgres } from '../db/local/programs.ts'
 import type { PostgresPrograms } from '../db/local/programs.ts'
 import { quoteName } from '../db/quoting.ts'
+import { grantStatisticsSql } from '../setup/check/physical-standbys.ts'
 import { agentGrants } from '../setup/install/agent-role.ts'
 import { selfSigned } from './self-signed.ts'
 
@@ -169,6 +170,9 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
     if (standbyOf === undefined) {
       await runServerCommand({ command: 'cp', args: ['-a', await template(programs), dataFolder], cwd, account })
     } else {
+      // As `adopt` does on a server with a physical standby.
+      const primary = await standbyOf.database('postgres').session('postgres')
+      await primary.query(grantStatisticsSql('meridian')).finally(() => primary.end())
       const from = ['--host=127.0.0.1', `--port=${standbyOf.port}`, '--username=postgres', '--dbname=dbname=postgres']
       const how = ['--write-recovery-conf', '--checkpoint=fast', '--no-sync']
       const backup = serverCommand(join(programs.bin, 'pg_basebackup'), temporary.path, 'data', [...from, ...how])

@@ -99,6 +99,10 @@ const settingUp = (command: Command): Command =>
   command
     .option('--address <host>', 'how other machines reach this one; default: found from its routes')
     .option('--yes', 'do not ask')
+    .option(
+      '--standbys-ready',
+      "confirm that the server's physical standbys have restarted with the settings that the plan prints",
+    )
     .option('--dry-run', 'only show the plan')
     .option('--all', 'print every step and finding, even if that takes more than a screen')
     .addOption(statementTimeout())

@@ -102,7 +102,7 @@ export async function planFirstDatabase(
       await replaceFile(kept(keyspace), text)
       if (!existsSync(passwordFile(pool))) await replaceFile(passwordFile(pool), newPassword(), PRIVATE_FILE)
     })
-    return (await fence(context, adoption, plan, options.all === true)) ?? logins()
+    return (await fence(context, adoption, plan, options)) ?? logins()
   }
   return { keyspace, pool, url, agent, plan, adopt }
 }

@@ -143,7 +143,7 @@ export async function fenceLikePeers(
   const own = ` of ${formatAddress(agent)}`
   for (const { subject, message } of plan.findings.filter((each) => each.subject.endsWith(own)))
     context.terminal.note(`warning: ${subject}: ${message}`)
-  return fence(context, adoption, plan, isWhole)
+  return fence(context, adoption, plan, options)
 }
 
 /** Makes its region the standby of those ranges of its pool that have none outside their owner's site, and whose residency allows it. */

@@ -30,6 +30,7 @@ export interface SetupOptions {
   readonly address?: string
   readonly pool?: PoolName
   readonly yes?: boolean
+  readonly standbysReady?: boolean
   readonly dryRun?: boolean
   readonly all?: boolean
   readonly statementTimeout: number
@@ -75,10 +76,11 @@ export const stepLines = (heading: string, steps: readonly string[]): string[] =
 
 export const adoptionLimits = (
   { options, signal }: CommandContext,
-  { statementTimeout, lockTimeout }: SetupOptions,
-): Pick<Adoption, 'connecting' | 'lockTimeoutMs' | 'signal' | 'triesStreams'> => ({
+  { statementTimeout, lockTimeout, standbysReady = false }: SetupOptions,
+): Pick<Adoption, 'areStandbysReady' | 'connecting' | 'lockTimeoutMs' | 'signal' | 'triesStreams'> => ({
   connecting: { connectTimeoutMs: options.timeoutMs, statementTimeoutMs: statementTimeout },
   lockTimeoutMs: lockTimeout,
+  areStandbysReady: standbysReady,
   triesStreams: true,
   signal,
 })

@@ -2,12 +2,14 @@ import { adoptDatabases } from '@meridian/postgres/adopt'
 import type { Adoption, AdoptionPlan, Obstacle } from '@meridian/postgres/adopt'
 import { counted, isMeridianError, MeridianError } from '@meridian/topology'
 import { confirm } from '../../input/confirm.ts'
+import { readLine } from '../../input/stdin-value.ts'
 import { printable } from '../../print/printable.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { explained } from './databases.ts'
 import { findingLines } from './finding-lines.ts'
 import { screenLines } from './finding-screen.ts'
 import type { Proposal } from './plan-lines.ts'
+import { byHandLines, restartLines, standbyLines, STANDBYS_READY } from './restart-lines.ts'
 
 /** How far it has come. Every state but `done` and `planned` needs a person, and then the same command again. */
 export interface Outcome {
@@ -42,18 +44,27 @@ export async function fence(
   context: CommandContext,
   adoption: Adoption,
   plan: AdoptionPlan,
-  isWhole: boolean,
+  { all: isWhole = false, yes = false }: { readonly all?: boolean; readonly yes?: boolean },
 ): Promise<Outcome | undefined> {
+  const areStandbysReady = adoption.areStandbysReady === true || (!yes && (await askAboutStandbys(context, plan)))
   const report = reporter(context, isWhole || context.terminal.json)
-  const { obstacles, restarts } = await adoptDatabases(adoption, plan, report).catch((error: unknown) =>
-    withAdvice(adoption, error),
+  const { obstacles, restarts } = await adoptDatabases({ ...adoption, areStandbysReady }, plan, report).catch(
+    (error: unknown) => withAdvice(adoption, error),
   )
   if (obstacles.length > 0) return refusal(context, obstacles, 'The completed steps remain in effect.', isWhole)
   if (restarts.length === 0) return undefined
-  const lines = restarts.map(
-    ({ database, settings }) => `Restart the server of ${database}, for ${settings.join(', ')}.`,
-  )
+  const planned = new Map(plan.databases.map((each) => [each.database, each]))
+  const lines = restarts.flatMap(({ database, settings }) => restartLines(database, settings, planned.get(database)))
   return { state: 'needs-restart', restarts, lines: [...lines.map(printable), AGAIN] }
+}
+
+/** Whether the user confirms that the physical standbys have the new settings. `--yes` does not, because a script cannot know it. */
+async function askAboutStandbys({ terminal, stdin, signal }: CommandContext, plan: AdoptionPlan): Promise<boolean> {
+  const waiting = plan.databases.filter(({ standbys }) => standbys !== undefined && standbys.postponed.length > 0)
+  if (waiting.length === 0 || stdin.isTTY !== true || !terminal.interactive) return false
+  for (const line of waiting.flatMap(standbyLines)) terminal.note(printable(line))
+  terminal.note('Type standbys once they have restarted, or press Enter to change only what cannot stop them:')
+  return (await readLine(stdin, signal)).trim() === 'standbys'
 }
 
 /** After the first few steps, one line of progress stands for the others. */
@@ -82,14 +93,19 @@ export function refusal(
         ...findings.flatMap((finding) => findingLines(terminal.layout, finding)),
       ])
     : screenLines(terminal.layout, reports, REFUSAL_ROWS)
-  const needs = obstacles.flatMap(({ fixNeeds }) => fixNeeds)
+  const refused = obstacles.filter(({ severity }) => severity === 'refused')
+  const needs = refused.flatMap(({ fix, fixNeeds }) => (fix.length > 0 ? fixNeeds : []))
   const advice = [
+    ...reports.flatMap(({ database, findings }) => byHandLines(database, findings)).map(printable),
+    ...(needs.includes('standbys')
+      ? [`Once the standbys have restarted with these settings, ${STANDBYS_READY} sets them on the primary.`]
+      : []),
     ...(needs.includes('superuser') ? ['With --admin ROLE, it runs the fixes that need a superuser.'] : []),
     ...(needs.includes('review') ? ['Some fixes need your decision: read them, and run them yourself.'] : []),
   ]
   return {
     state: 'refused',
     obstacles,
-    lines: [...lines, '', `${obstacles.length} refused. ${changes}`, ...advice, `Fix these problems. ${AGAIN}`],
+    lines: [...lines, '', `${refused.length} refused. ${changes}`, ...advice, `Fix these problems. ${AGAIN}`],
   }
 }

@@ -24,6 +24,7 @@ export interface AdoptOptions extends SetupOptions {
   readonly admin?: string
   readonly adminPasswordFile?: string
   readonly agentTimeout: number
+  readonly standbysReady?: boolean
 }
 
 export async function runAdopt(
@@ -43,6 +44,7 @@ export async function runAdopt(
     tables,
     addresses: (await findDatabases(context, named, options)).map(({ address }) => address),
     admin: options.admin === undefined ? undefined : { user: options.admin, passwordFile: options.adminPasswordFile },
+    areStandbysReady: options.standbysReady === true,
     triesStreams: options.streams !== false,
     connecting: { connectTimeoutMs: context.options.timeoutMs, statementTimeoutMs: options.statementTimeout },
     lockTimeoutMs: options.lockTimeout,
@@ -80,7 +82,7 @@ async function carryOut(
   if (options.dryRun === true) return { state: 'planned', lines: [DRY_RUN_NOTE] }
   await confirmReviews(context, plan, options.yes === true)
   await confirm(context, options.yes === true, 'This changes the databases. They keep accepting writes.', 'adopt')
-  return (await fence(context, adoption, plan, isWhole)) ?? createKeyspace(context, adoption, options.agentTimeout)
+  return (await fence(context, adoption, plan, options)) ?? createKeyspace(context, adoption, options.agentTimeout)
 }
 
 async function createKeyspace(context: CommandContext, adoption: Adoption, timeoutMs: number): Promise<Outcome> {

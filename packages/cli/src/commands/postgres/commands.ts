@@ -97,6 +97,10 @@ function addAdoptCommands(postgres: Command): void {
     )
     .option(...NO_STREAMS)
     .option('--yes', 'do not ask, not even about the tables that are marked REVIEW')
+    .option(
+      '--standbys-ready',
+      "confirm that the server's physical standbys have restarted with the settings that the plan prints",
+    )
     .option('--dry-run', 'only show the plan')
     .option('--all', 'print every step, statement and finding, even if that takes more than a screen')
     .addOption(lockTimeout())

@@ -2,6 +2,7 @@ import type { Finding } from '@meridian/postgres'
 
 /** Warnings under which rows can be lost, differ or stop a stream, the worst first. One that no list has comes before them. */
 const HARMFUL = [
+  'standby-replay',
   'absent-standby',
   'patroni',
   'unlisted',
@@ -31,6 +32,7 @@ const HARMFUL = [
 /** Warnings that ask for care, or tell what to expect. */
 const ROUTINE = [
   'agent-exposed',
+  'role-skipped',
   'setting',
   'publication',
   'no-key',
@@ -43,11 +45,15 @@ const ROUTINE = [
 ]
 const ORDER = [...HARMFUL, ...ROUTINE]
 
+/** With `*` in this setting, a commit may no longer wait for the user's own synchronous standby. */
+const weakensStandbys = ({ subject }: Finding): boolean => subject === 'synchronous_standby_names'
+
 /** 0 is refused, 1 can harm rows, 2 is routine. */
-export const gradeOf = ({ severity, code }: Finding): number =>
-  severity === 'refused' ? 0 : ROUTINE.includes(code) ? 2 : 1
+export const gradeOf = (finding: Finding): number =>
+  finding.severity === 'refused' ? 0 : ROUTINE.includes(finding.code) && !weakensStandbys(finding) ? 2 : 1
 
 /** Refusals keep their order, in which their fixes work. */
-const rankOf = ({ severity, code }: Finding): number => (severity === 'refused' ? -2 : ORDER.indexOf(code))
+const rankOf = (finding: Finding): number =>
+  finding.severity === 'refused' ? -2 : weakensStandbys(finding) ? 0 : ORDER.indexOf(finding.code)
 
 export const byDanger = (a: Finding, b: Finding): number => rankOf(a) - rankOf(b)

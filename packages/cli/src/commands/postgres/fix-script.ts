@@ -6,7 +6,8 @@ import type { CommandContext } from '../../program/program.ts'
 import type { DatabaseFindings } from './finding-lines.ts'
 
 /**
- * Prints the fixes as a script for psql. Those of warnings, and those that need a decision, are comments.
+ * Prints the fixes as a script for psql. Those of warnings, and those that need a decision or a change of
+ * physical standbys, are comments.
  * With several databases, it connects to each in turn as the user of psql.
  */
 export function showFixScript(
@@ -30,7 +31,7 @@ export function showFixScript(
 }
 
 function linesOf({ severity, code, subject, message, fix, fixNeeds }: Finding): string[] {
-  const isRun = severity === 'refused' && !fixNeeds.includes('review')
+  const isRun = severity === 'refused' && !fixNeeds.includes('review') && !fixNeeds.includes('standbys')
   return [
     comment(`${severity} ${subject}: ${message} [${code}]`),
     ...fix.map((statement) => (isRun ? `${withEscapes(statement)};` : comment(`${statement};`))),

@@ -6,6 +6,7 @@ import type { Layout } from '../../print/table.ts'
 import { printable } from '../../print/printable.ts'
 import { reportLines, WIDTH_MAX } from './finding-lines.ts'
 import { byDanger } from './finding-order.ts'
+import { byHandLines, standbyLines } from './restart-lines.ts'
 
 /** What `adopt` asks about. */
 export interface Proposal extends AdoptionPlan {
@@ -33,14 +34,18 @@ export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): str
     steps: databases.flatMap(stepLines),
   })
   const rows = whole.reduce((sum, { length }) => sum + (Math.ceil(length / width) || 1), 0)
-  if (isWhole || rows <= ROWS_MAX) return [...whole, '']
+  // What a person must do for a restart is never cut.
+  const byHand = databases
+    .flatMap((planned) => [...standbyLines(planned), ...byHandLines(planned.database, planned.byHand ?? [])])
+    .map(printable)
+  if (isWhole || rows <= ROWS_MAX) return [...whole, ...byHand, '']
   const brief = arranged(plan, {
     reviews: briefReviews(reviews),
     warnings: briefWarnings(findings),
     steps: briefSteps(databases, width),
   })
   const cut = brief.map((line) => cutTo(printable(line), width))
-  return [...cut, 'This is a summary. --all prints every mark, warning and statement.', '']
+  return [...cut, 'This is a summary. --all prints every mark, warning and statement.', ...byHand, '']
 }
 
 function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly string[]>): string[] {

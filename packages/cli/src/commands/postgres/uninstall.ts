@@ -100,6 +100,11 @@ function outcomeLines(outcome: Outcome): string[] {
   ]
 }
 
+const SETTINGS_ORDER = [
+  '  -- The settings take effect at the next restart of the server.',
+  '  -- A physical standby does not start with lower values than its primary. Lower them there only after it has replayed that restart.',
+]
+
 /** The indented lines are a script for psql. */
 function leftoverLines({ database, leftovers, isRecorded }: Outcome): string[] {
   if (leftovers.length === 0) return []
@@ -112,7 +117,7 @@ function leftoverLines({ database, leftovers, isRecorded }: Outcome): string[] {
       `  -- The ${kind === 'replica-identity' ? 'table' : kind} ${subject} ${message}`,
       ...undo.map((sql) => `  ${sql};`),
     ]),
-    ...(hasSettings ? ['  -- The settings take effect at the next restart of the server.'] : []),
+    ...(hasSettings ? SETTINGS_ORDER : []),
     '',
   ]
 }

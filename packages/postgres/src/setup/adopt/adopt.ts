@@ -7,6 +7,8 @@ import { CLAIMS_ON, readClaimSettings } from '../../stored/claims/settings.ts'
 import { check } from '../check/check.ts'
 import type { Checked } from '../check/check.ts'
 import type { Finding } from '../check/finding.ts'
+import { physicalStandbys, STATISTICS_ROLE } from '../check/physical-standbys.ts'
+import { majorOf } from '../check/server-findings.ts'
 import { streamFindings } from '../check/stream-findings.ts'
 import { ddlGuardStep, hasDdlGuard } from '../install/ddl-guard.ts'
 import { install } from '../install/install.ts'
@@ -55,7 +57,8 @@ export async function adoptDatabases(
     const members: (Member & { own: Database })[] = []
     for (const member of await findMembers(adoption, connections)) {
       await letAgentIn(member)
-      await grantReservedConnections(member)
+      await grantIfAllowed(member, RESERVED_ROLE)
+      if ((await physicalStandbys(member.db)).length > 0) await grantIfAllowed(member, STATISTICS_ROLE)
       members.push({ ...member, own: await connections.to(member.agent) })
     }
     const { addresses, signal, tables, lockTimeoutMs, onProgress } = adoption
@@ -139,11 +142,12 @@ async function letAgentIn({ db, agent }: Member): Promise<void> {
   await db.query(`grant connect on database ${quoteName(agent.database)} to ${quoteName(agent.user)}`)
 }
 
-/** Lets the agent use reserved connection slots. Some managed services forbid that grant, and `check` then keeps its warning. */
-async function grantReservedConnections({ db, agent }: Member): Promise<void> {
+/** Grants a predefined role that the agent can do without. Some managed services forbid that, and `check` then keeps its warning. */
+async function grantIfAllowed({ db, agent }: Member, role: string): Promise<void> {
   const isDue = `select pg_has_role(oid, 'usage with admin option') and not pg_has_role($1, oid, 'usage') from pg_roles where rolname = $2`
-  if (await value(db, isDue, [agent.user, RESERVED_ROLE]))
-    await db.query(`grant ${RESERVED_ROLE} to ${quoteName(agent.user)} with inherit true`)
+  // PostgreSQL 15 lacks the option INHERIT. There, the agent is a superuser.
+  if ((await value(db, isDue, [agent.user, role])) === true && (await majorOf(db)) >= 16)
+    await db.query(`grant ${role} to ${quoteName(agent.user)} with inherit true`)
 }
 
 /** Installs the fence. The database that has the rows, or the first if all are empty, goes on taking all writes (`adopt`). */

@@ -15,22 +15,40 @@ const PAUSE_MS = 200
 
 export const needsRestart = ({ fixNeeds }: Finding): boolean => fixNeeds.includes('restart')
 
-/** The findings of one database that `adopt` fixes, and those that stop it. Other warnings stay. */
+/** The findings of one database, by what `adopt` does about them. Other warnings stay. */
+export interface SortedFindings {
+  readonly fixes: Finding[]
+  /** These stop it. If one needs a restart, they include the warnings that need one too. */
+  readonly obstacles: Finding[]
+  /** Advised settings for the restart that the fixes need, which wait for the confirmation that the physical standbys have them. */
+  readonly postponed: Finding[]
+  /** Advised settings for that restart which only a person can change. */
+  readonly byHand: Finding[]
+}
+
 export function sortFindings(
   findings: readonly Finding[],
-  { isAdministered }: Member,
-  { isScratch = false }: Adoption,
-): { fixes: Finding[]; obstacles: Finding[] } {
-  const mayRun = ({ fix, fixNeeds }: Finding): boolean =>
+  { isAdministered }: Pick<Member, 'isAdministered'>,
+  { isScratch = false, areStandbysReady = false }: Pick<Adoption, 'isScratch' | 'areStandbysReady'>,
+): SortedFindings {
+  const canRun = ({ fix, fixNeeds }: Finding): boolean =>
     fix.length > 0 && (isScratch || !fixNeeds.includes('review')) && (isAdministered || !fixNeeds.includes('superuser'))
+  const mayRun = (each: Finding): boolean => canRun(each) && (areStandbysReady || !each.fixNeeds.includes('standbys'))
+  const isForRestart = ({ restartWith }: Finding): boolean => restartWith !== undefined
   const refused = findings.filter(({ severity }) => severity === 'refused')
+  const obstacles = refused.filter((each) => !mayRun(each))
   // If the server must restart anyway, the settings that are only advised are changed too, so that one restart is enough.
-  const restarts = refused.some(needsRestart)
-  const fixes = findings.filter((each) => mayRun(each) && (refused.includes(each) || (restarts && needsRestart(each))))
+  const advised = refused.some(isForRestart)
+    ? findings.filter((each) => isForRestart(each) && !refused.includes(each))
+    : []
+  const fixes = findings.filter((each) => mayRun(each) && (refused.includes(each) || advised.includes(each)))
+  const forRestart = obstacles.some(isForRestart) ? [...refused.filter(isForRestart), ...advised] : []
   return {
     // One grant may fix many tables.
     fixes: [...Map.groupBy(fixes, ({ fix }) => fix.join()).values()].flatMap((same) => same.slice(0, 1)),
-    obstacles: refused.filter((each) => !mayRun(each)),
+    obstacles: [...new Set([...obstacles, ...forRestart])],
+    postponed: advised.filter((each) => canRun(each) && !mayRun(each)),
+    byHand: advised.filter((each) => !canRun(each)),
   }
 }
 

@@ -37,6 +37,8 @@ export interface Adoption {
   readonly foreignRoles?: readonly string[]
   /** The databases are throwaway copies, so the fixes that need a person's decision run too. */
   readonly isScratch?: boolean
+  /** The user has confirmed that all physical standbys have restarted with the settings that their primaries will get. */
+  readonly areStandbysReady?: boolean
   /** Whether to test logical replication between the databases before installing. */
   readonly triesStreams: boolean
   readonly connecting?: ConnectOptions
@@ -46,7 +48,7 @@ export interface Adoption {
   readonly signal: AbortSignal
 }
 
-/** A problem that `check` has found, and that `adopt` cannot fix. */
+/** A problem that `check` has found, and that `adopt` cannot fix, or a setting to change in the restart that such a problem needs. */
 export type Obstacle = Finding & { readonly database: string }
 
 /** The database of one region, as it is now. */

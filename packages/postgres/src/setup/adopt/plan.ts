@@ -6,9 +6,11 @@ import type { Tables } from '../../db/tables-file.ts'
 import { readRelations } from '../catalog.ts'
 import { check } from '../check/check.ts'
 import type { Finding } from '../check/finding.ts'
+import { physicalStandbys } from '../check/physical-standbys.ts'
 import { serverFindings, unusableServer } from '../check/server-findings.ts'
 import { standbyFindings } from '../check/standby-findings.ts'
 import { needsRestart, sortFindings } from './fixes.ts'
+import type { SortedFindings } from './fixes.ts'
 import { Connections, findMembers } from './members.ts'
 import type { Adoption, Member, Obstacle } from './members.ts'
 import { membershipSql, tryMemberships } from './memberships.ts'
@@ -31,6 +33,16 @@ export interface AdoptionPlan {
     readonly steps: readonly { readonly title: string; readonly sql: readonly string[]; readonly code?: string }[]
     /** Settings that will need a restart of its server. */
     readonly restart: readonly string[]
+    /** The findings about further settings for that restart, which `adopt` cannot change. */
+    readonly byHand?: readonly Finding[]
+    /** Set if the server must restart, and shows physical standbys. */
+    readonly standbys?: {
+      readonly names: readonly string[]
+      /** The statements that give a standby the new settings. */
+      readonly sql: readonly string[]
+      /** The settings that the primary gets only once the user has confirmed that the standbys have them. */
+      readonly postponed: readonly string[]
+    }
   }[]
   /** The findings that block the installation, and that `adopt` cannot fix. */
   readonly obstacles: readonly Obstacle[]
@@ -69,10 +81,10 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     // Undefined if the database has no tables yet. Then only its server's settings can be checked.
     const own = checked[filled.indexOf(member)]
     const rights = own && (await rightsOfAgent(adoption, member, own.findings, connections))
-    const { serviceRole, obstacles: ofMemberships } = await tryMemberships(adoption, member, source)
-    // These findings name the rights that only the service's administrator role gives.
+    const { serviceRole, hasServiceRights, obstacles: ofMemberships } = await tryMemberships(adoption, member, source)
+    // These findings name the rights that only the service gives.
     const isSettled = ({ subject, fix }: Finding): boolean =>
-      serviceRole !== undefined && subject === `role ${member.agent.user}` && fix.length === 0
+      hasServiceRights === true && subject === `role ${member.agent.user}` && fix.length === 0
     const findings = own
       ? [...(rights ?? []).filter((each) => !isSettled(each)), ...own.findings.filter((each) => !isOfRole(each))]
       : await settingsOf(member)
@@ -104,8 +116,7 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
         ? []
         : [{ title: `install the fence on ${counted(copied.length, 'table')}`, sql: [] }]),
     ]
-    const restart = sorted.fixes.filter(needsRestart).map(({ subject }) => subject)
-    databases.push({ database: member.name, steps, restart })
+    databases.push({ database: member.name, steps, ...(await restartOf(member, sorted)) })
     obstacles.push(...[...ofMemberships, ...sorted.obstacles].map((each) => ({ database: member.name, ...each })))
   }
   const { findings: found = [], keyType } = checked[filled.indexOf(source)] ?? {}
@@ -114,6 +125,20 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     findings.push(...(await standbyFindings(db)).map((each) => ({ ...each, subject: `${each.subject} of ${name}` })))
   const limits = limitsOf(adoption.tables, keyType)
   return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits }
+}
+
+async function restartOf(
+  { db }: Member,
+  { fixes, postponed, byHand }: SortedFindings,
+): Promise<Pick<AdoptionPlan['databases'][number], 'restart' | 'byHand' | 'standbys'>> {
+  const changed = fixes.filter(needsRestart)
+  const names = changed.length === 0 ? [] : await physicalStandbys(db)
+  const sql = [...changed, ...postponed].flatMap(({ fix }) => fix)
+  return {
+    restart: changed.map(({ subject }) => subject),
+    ...(byHand.length > 0 && { byHand }),
+    ...(names.length > 0 && { standbys: { names, sql, postponed: postponed.map(({ subject }) => subject) } }),
+  }
 }
 
 function limitsOf({ keyspace, tables }: Tables, keyType: KeyType | undefined): string[] {

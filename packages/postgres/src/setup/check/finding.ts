@@ -9,9 +9,10 @@ export type OnProgress = (text: string) => void
  *
  * - `superuser`: a superuser, or the administrator of a managed service
  * - `restart`: a restart of PostgreSQL after the statements
+ * - `standbys`: the same change on the server's physical standbys, and their restart, before the statements
  * - `review`: a person's decision, because the fix deletes rows, locks a table for long, or affects the application
  */
-type FixNeed = 'superuser' | 'restart' | 'review'
+type FixNeed = 'superuser' | 'restart' | 'standbys' | 'review'
 
 /** Something that `check` has found in one database. */
 export interface Finding {
@@ -26,6 +27,8 @@ export interface Finding {
   readonly fix: readonly string[]
   /** Empty if a program may run the fix with the agent's login, while the application runs. */
   readonly fixNeeds: readonly FixNeed[]
+  /** For a setting that takes effect at a restart: what to set, such as `max_connections = 124`. It is given also without a fix. */
+  readonly restartWith?: string
 }
 
 const finding =

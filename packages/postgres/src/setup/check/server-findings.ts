@@ -9,6 +9,7 @@ import { GID_PREFIX } from '../../stored/mixed/protocol.ts'
 import { connectionFindings, WITHOUT_CONNECTION } from './connection-findings.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
+import { physicalStandbys } from './physical-standbys.ts'
 import { ownerFinding, roleFindings } from './role-findings.ts'
 import { standbyFindings } from './standby-findings.ts'
 
@@ -34,6 +35,8 @@ const REVIEWED = ['max_slot_wal_keep_size', 'idle_replication_slot_timeout', 'se
 /** The latest version that the tests have run on. */
 const MAJOR_TESTED = 18
 const RELOAD = 'select pg_reload_conf()'
+const STANDBYS_FIRST =
+  'Change and restart every physical standby first, because one with lower settings than its primary stops replaying.'
 
 /** Finds a problem that makes all further checks of this database pointless, if there is one. */
 export async function unusableServer(db: Database): Promise<Finding | undefined> {
@@ -80,23 +83,33 @@ async function settingFindings(db: Database, major: number, provider: Provider |
   const text = (name: string): string | undefined => settings.get(name)?.setting
   const number = (name: string): number => Number(text(name))
   const manager = await otherManager(db)
+  const hasStandby = (await physicalStandbys(db)).length > 0
   const found: Finding[] = []
   const change = (finding: typeof refused, name: string, to: string | number, why: string): void => {
     const { context, source } = settings.get(name) ?? {}
     const restarts = context === 'postmaster'
-    const message = restarts ? `${why} The change needs a restart.` : why
     const elsewhere = manager ?? (source === 'command line' ? 'It is on the command line of the server' : undefined)
     const wanted = (name === 'wal_level' && provider?.logical) || `${name} = ${to}`
-    found.push(
-      elsewhere === undefined
-        ? needing(
-            finding('setting', name, message, `alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD])),
-            'superuser',
-            ...(restarts ? (['restart'] as const) : []),
-            ...(REVIEWED.includes(name) ? (['review'] as const) : []),
-          )
-        : finding('setting', name, `${message} Set ${wanted}. ${elsewhere}.`),
+    // A standby replays the WAL of any `wal_level`. It needs the other values itself: most to replay, and the rest once promoted.
+    const isStandbysFirst = restarts && hasStandby && name !== 'wal_level'
+    const message = [
+      why,
+      ...(restarts ? ['The change needs a restart.'] : []),
+      ...(elsewhere === undefined ? [] : [`Set ${wanted}. ${elsewhere}.`]),
+      ...(isStandbysFirst ? [STANDBYS_FIRST] : []),
+    ].join(' ')
+    const fix = [`alter system set ${name} = '${to}'`, ...(restarts ? [] : [RELOAD])]
+    const made = needing(
+      finding('setting', name, message, ...(elsewhere === undefined ? fix : [])),
+      'superuser',
+      ...(restarts ? (['restart'] as const) : []),
+      ...(REVIEWED.includes(name) ? (['review'] as const) : []),
     )
+    found.push({
+      ...made,
+      ...(restarts && { restartWith: wanted }),
+      ...(isStandbysFirst && { fixNeeds: [...made.fixNeeds, 'standbys'] }),
+    })
   }
   if (text('wal_level') !== 'logical') change(refused, 'wal_level', 'logical', 'must be logical.')
   for (const name of CAPACITIES.filter((each) => number(each) < CAPACITY.wanted)) {
@@ -123,7 +136,7 @@ async function settingFindings(db: Database, major: number, provider: Provider |
     change(refused, 'max_sync_workers_per_subscription', 2, 'is 0, so no first copy starts.')
   if (number('max_slot_wal_keep_size') < 0) {
     const why =
-      'has no limit. While the agent is down, a lost standby can fill the disk. Choose a size that the disk has free.'
+      'has no limit. While the agent is down, a lost standby can fill the disk. Choose a size that the disk has free. It also limits the WAL that is kept for your own slots.'
     change(warning, 'max_slot_wal_keep_size', '20GB', why)
   }
   const retryMs = number('wal_retrieve_retry_interval')
@@ -149,11 +162,6 @@ async function settingFindings(db: Database, major: number, provider: Provider |
   const role = settings.get('session_replication_role')
   if (role?.setting === 'replica' && ['configuration file', 'command line'].includes(role.source))
     change(refused, role.name, 'origin', `is replica, so ${REPLICA_ROLE_EFFECT}.`)
-  if (text('synchronous_standby_names')?.includes('*')) {
-    const message =
-      'has *, so a stream to another region can confirm commits in the place of your standbys. List them by name.'
-    found.push(warning('setting', 'synchronous_standby_names', message))
-  }
   if (number('max_prepared_transactions') === 0) {
     const why = 'is 0, so no transaction can write global rows together with a tenant of another region.'
     change(warning, 'max_prepared_transactions', PREPARED_TRANSACTIONS, why)
@@ -164,12 +172,7 @@ async function settingFindings(db: Database, major: number, provider: Provider |
       'is used by the application. Its prepared transactions block a freeze, and can commit after the lease.'
     found.push(warning('two-phase', 'max_prepared_transactions', message))
   }
-  const hasStandby = await value(
-    db,
-    `select exists (select from pg_replication_slots where slot_type = 'physical')
-         or exists (select from pg_stat_replication where pid not in (select coalesce(active_pid, 0) from pg_replication_slots))`,
-  )
-  if (hasStandby === true && !text('synchronized_standby_slots')) {
+  if (hasStandby && !text('synchronized_standby_slots')) {
     const message =
       'is not set, and the server has a physical standby. After a failover the other regions must copy everything again. ' +
       'Use PostgreSQL 17 or later, and list the slots of the standbys. Streams then wait for each of them.'

@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { value } from '../../db/connection.ts'
 import { findPostgres } from '../../db/local/programs.ts'
@@ -78,6 +79,16 @@ describe.each(findPostgres())('the guard against DDL by hand on PostgreSQL $majo
     expect(await codes()).toEqual(['agent-exposed', ...(programs.major > 15 ? ['ddl-guard'] : [])])
     for (const each of [admin, db]) await install(each, TABLES, { keyType: 'bigint' })
     expect(await codes()).toEqual(['agent-exposed'])
+
+    // The manual's steps for a major upgrade on Amazon RDS drop all event triggers, and bring them back.
+    const triggers = () =>
+      value(db, `select array(select evtname || evtenabled::text from pg_event_trigger order by 1)`)
+    const before = await triggers()
+    const manual = await readFile(new URL('../../../../../docs/postgres/restore.md', import.meta.url), 'utf8')
+    await admin.query(String(/DROP EVENT TRIGGER.*/.exec(manual)))
+    expect(await triggers()).toEqual([])
+    await install(admin, TABLES, { keyType: 'bigint' })
+    expect(await triggers()).toEqual(before)
 
     for (const sql of REFUSED) {
       await expect(hand.query(sql), sql).rejects.toMatchObject({

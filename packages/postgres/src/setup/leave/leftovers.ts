@@ -8,6 +8,7 @@ import { readParameterRecord } from '../../stored/held-parameters.ts'
 import type { ManagedParameter } from '../../stored/held-parameters.ts'
 import { blockSizeOf, directionOf, isInterleavedStep } from '../../stored/sequence-layout.ts'
 import { readRelations } from '../catalog.ts'
+import { physicalStandbys } from '../check/physical-standbys.ts'
 import { findAgentLogin } from './agent-login.ts'
 import type { AgentLogin } from './agent-login.ts'
 import { findOriginalState, maySeeAlterSystem, readAdjustableState } from './original-state.ts'
@@ -179,6 +180,13 @@ async function settingLeftovers(db: Database, now: AdjustableState, traces: Trac
     `select exists (select from pg_replication_slots where slot_type = 'logical' and (database <> current_database() or slot_name !~ '^meridian_'))
          or exists (select from pg_subscription join pg_database d on d.oid = subdbid where datname <> current_database() or subname !~ '^meridian_')`,
   )
+  const standbys = (await physicalStandbys(db)).length
+  const archives = (await value(db, 'show archive_mode')) !== 'off'
+  // The user may have added standbys or an archive since the adoption.
+  const breaksProtection = (name: string, to: string | undefined): boolean =>
+    name === 'wal_level'
+      ? to === 'minimal' && (standbys > 0 || archives)
+      : ['max_wal_senders', 'max_replication_slots'].includes(name) && Number(to) < standbys
   const restore = (name: string, to: string | null): string =>
     to === null ? `alter system reset ${quoteName(name)}` : `alter system set ${quoteName(name)} = ${quoteText(to)}`
   const found = parameters.map(({ name, before }): Leftover => ({
@@ -196,6 +204,9 @@ async function settingLeftovers(db: Database, now: AdjustableState, traces: Trac
     const obstacle =
       manager ??
       (hasOtherReplication === true ? 'Other logical replication on this server may need that' : undefined) ??
+      (breaksProtection(name, before?.value)
+        ? 'Your physical standbys or your WAL archive need more than that'
+        : undefined) ??
       (seesFile && !isAltered ? 'It is set in a configuration file or on the command line' : undefined)
     found.push({
       kind: 'setting',

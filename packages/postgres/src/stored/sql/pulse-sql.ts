@@ -101,6 +101,7 @@ export const INPUTS = {
     everyMs: 5_000,
     sql: whileAny(
       `pg_replication_slots where slot_type = 'physical'`,
+      'pg_stat_get_wal_senders() where pid not in (select coalesce(active_pid, 0) from pg_get_replication_slots())',
       `current_setting('synchronized_standby_slots', true) names where names <> ''`,
     ),
   },
