@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
+import { FileTooLargeError, readFileUpTo } from '@meridian/loop'
 import { codeOf, MeridianError, messageOf, typedText } from '@meridian/topology'
 import pg from 'pg'
 import type { ClientBase, Client, QueryResultRow } from 'pg'
@@ -269,8 +269,9 @@ export async function tlsOf(address: DatabaseAddress, host: string): Promise<Con
 }
 
 async function read(what: string, file: string): Promise<string> {
-  const bytes = await readFile(file).catch((error: unknown) => {
-    throw new MeridianError('CONFIG_INVALID', `cannot read the ${what} ${file}: ${String(codeOf(error))}`)
+  const bytes = await readFileUpTo(file).catch((error: unknown) => {
+    const why = error instanceof FileTooLargeError ? error.reason : String(codeOf(error))
+    throw new MeridianError('CONFIG_INVALID', `cannot read the ${what} ${file}: ${why}`)
   })
   return typedText(bytes, file)
 }
