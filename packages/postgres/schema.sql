@@ -3002,6 +3002,7 @@ from (select (select document from meridian.copy where start_key = '') as home) 
         and not exists (select from meridian.tenant_change) then '' end;
       when 'materializedViews' then answer := case when not exists (select from pg_class where relkind = 'm') then '' end;
       when 'physicalStandbys' then answer := case when not exists (select from pg_replication_slots where slot_type = 'physical')
+        and not exists (select from pg_stat_get_wal_senders() where pid not in (select coalesce(active_pid, 0) from pg_get_replication_slots()))
         and not exists (select from current_setting('synchronized_standby_slots', true) names where names <> '') then '' end;
       when 'uncopyableRows' then answer := case when not exists (select from pg_constraint where not convalidated and contype in ('c', 'n'))
         and not exists (select from pg_subscription where subname !~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$')

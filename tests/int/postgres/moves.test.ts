@@ -144,7 +144,11 @@ describe('ranges in PostgreSQL servers that demand TLS', () => {
   })
 
   it('come together by the commands that uninstall prints, although a tenant is restricted', async () => {
-    await using regions = await startPostgresRegions({ servers: servers.slice(0, 2) })
+    await using regions = await startPostgresRegions({
+      servers: servers.slice(0, 2),
+      unfollowGraceMs: 0,
+      agent: () => ({ limits: { idleMs: 2_000 } }),
+    })
     const run = (line: string) => regions.until(line, () => regions.command(line), MOVE_ABORTED)
     await regions.open()
     await regions.settled()

@@ -172,7 +172,7 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
     } else {
       // As `adopt` does on a server with a physical standby.
       const primary = await standbyOf.database('postgres').session('postgres')
-      await primary.query(grantStatisticsSql('meridian')).finally(() => primary.end())
+      await primary.query(grantStatisticsSql('meridian')).finally(() => void primary.end())
       const from = ['--host=127.0.0.1', `--port=${standbyOf.port}`, '--username=postgres', '--dbname=dbname=postgres']
       const how = ['--write-recovery-conf', '--checkpoint=fast', '--no-sync']
       const backup = serverCommand(join(programs.bin, 'pg_basebackup'), temporary.path, 'data', [...from, ...how])

@@ -38,7 +38,7 @@ afterAll(() => stack.disposeAsync())
 
 async function ask(server: PostgresServer, sql: string): Promise<unknown> {
   const db = await server.database('shop').session('postgres')
-  return value(db, sql).finally(() => db.end())
+  return value(db, sql).finally(() => void db.end())
 }
 
 /** The lines that a person types at a terminal. */

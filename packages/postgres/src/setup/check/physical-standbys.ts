@@ -10,9 +10,9 @@ import { quoteName } from '../../db/quoting.ts'
 export const STATISTICS_ROLE = 'pg_read_all_stats'
 
 /** A physical WAL sender has no database. The programs named here receive WAL, and replay none. */
-const SENDERS = `select r.*, slot_name::text, coalesce(slot_name::text, nullif(r.application_name, ''), r.pid::text) as name
-  from pg_stat_replication r join pg_stat_get_activity(null) a using (pid) left join pg_replication_slots on active_pid = r.pid
-  where a.datid is null and r.application_name !~ '^(pg_basebackup|pg_receivewal|barman_)'`
+const SENDERS = `select r.*, slot_name::text, coalesce(slot_name::text, nullif(a.application_name, ''), r.pid::text) as name
+  from pg_stat_get_wal_senders() r join pg_stat_get_activity(null) a using (pid) left join pg_replication_slots on active_pid = r.pid
+  where a.datid is null and a.application_name !~ '^(pg_basebackup|pg_receivewal|barman_)'`
 
 /** The names of the connected physical standbys, and of the physical slots whose standby may come back. */
 export async function physicalStandbys(db: Database): Promise<string[]> {
