@@ -177,8 +177,8 @@ begin
         nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
         nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
       from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
-    if c.was is null and c.root = 'meridian.claim'::regclass then
-      perform meridian.insert_claim(c.becomes);
+    if c.root = 'meridian.claim'::regclass then
+      if c.was is null then perform meridian.insert_claim(c.becomes); else perform meridian.replace_claim(c.was, c.becomes); end if;
       continue;
     end if;
     select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
@@ -412,21 +412,25 @@ end $$;
 CREATE FUNCTION meridian.at_commit_turn() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET jit TO 'off'
     AS $$
 declare
   scheduled_at bigint := (select cmin::text from meridian.commit_turn where ctid = new.ctid);
   command bigint;
+  place tid;
 begin
   if scheduled_at is null or tg_relid <> 'meridian.commit_turn'::regclass then return null; end if;
   if pg_trigger_depth() > new.depth then
     -- This is no commit, but SET CONSTRAINTS ALL IMMEDIATE.
     set constraints meridian.at_commit_turn deferred;
-    insert into meridian.commit_turn values (null);
+    with done as (delete from meridian.commit_turn where ctid = new.ctid) insert into meridian.commit_turn values (null);
     return null;
   end if;
-  insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text into command;
+  with done as (delete from meridian.commit_turn where ctid = new.ctid)
+    insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text, ctid into command, place;
   if new.depth is null or command > scheduled_at + 1 then return null; end if;
-  delete from meridian.commit_turn;
+  delete from meridian.commit_turn where ctid = place;
   perform meridian.commit_mixed();
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
   return null;
@@ -831,7 +835,7 @@ declare
   written integer := coalesce(nullif(current_setting('meridian.claims', true), ''), '0');
 begin
   if tenant is null then return true; end if;
-  if written >= 500 or (current_setting('meridian.relayed', true) = 'on') is not true or meridian.mixed_obstacle('meridian.claim') is not null then return false; end if;
+  if written >= 2000 or (current_setting('meridian.relayed', true) = 'on') is not true or meridian.mixed_obstacle('meridian.claim') is not null then return false; end if;
   perform set_config('meridian.claims', (written + 1)::text, true);
   return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ended_ms is null and until_ms > meridian.now_ms());
 end $$;
@@ -1217,6 +1221,7 @@ CREATE FUNCTION meridian.commit_mixed() RETURNS void
     SET quote_all_identifiers TO 'off'
     SET row_security TO 'off'
     SET jit TO 'off'
+    SET enable_seqscan TO 'on'
     AS $_$
 declare
   id uuid;
@@ -1925,7 +1930,7 @@ CREATE FUNCTION meridian.has_vote(request uuid, vote text) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
 begin
-  if current_setting('transaction_isolation') <> 'repeatable read' then
+  if current_setting('transaction_isolation') not in ('repeatable read', 'serializable') then
     return exists (select from meridian.mixed_request where ballot = request || has_vote.vote);
   end if;
   insert into meridian.mixed_request (id, ballot) values (gen_random_uuid(), request || vote);
@@ -2478,13 +2483,13 @@ CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
     AS $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
-  -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode.
+  -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode, and under SERIALIZABLE.
   is_claim boolean := (part = to_regclass('meridian.claim')) is true;
 begin
   return case
     when current_setting('max_prepared_transactions') = '0' then 'Set max_prepared_transactions above 0 in every database, and restart them.'
     when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 and not is_claim then 'Switch synchronous mode off.'
-    when current_setting('transaction_isolation') = 'serializable' then 'Use a lower isolation level than SERIALIZABLE.'
+    when current_setting('transaction_isolation') = 'serializable' and not is_claim then 'Use a lower isolation level than SERIALIZABLE.'
     when not exists (select from meridian.mixed_secret) then 'Upgrade all agents.'
     when part is null or is_claim then null
     when not exists (select from pg_trigger where tgrelid = part and tgname = 'meridian_written' and tgenabled = 'O')
@@ -3087,20 +3092,26 @@ end $$;
 
 CREATE FUNCTION meridian.record_claim(claimed_index text, hashed uuid, is_held boolean, holder bigint, writer bigint) RETURNS boolean
     LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
     AS $$
 declare
+  pending text := concat(current_setting('meridian.pending_claims', true));
+  place tid := nullif(split_part(split_part(pending, hashed::text, 2), ';', 1), '');
   present jsonb;
   wanted jsonb := case when is_held then jsonb_object('{index_name,hash,tenant,stamp}', array[claimed_index::text collate "C", hashed::text collate "C", holder::text collate "C", gen_random_uuid()::text collate "C"]) end;
 begin
   if current_setting('meridian.tentative', true) = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
   end if;
-  update meridian.pending_claim set new_image = wanted where index_name = claimed_index and hash = hashed;
-  if found then return true; end if;
-  select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]) into present from meridian.claim where index_name = claimed_index and hash = hashed;
-  if not (case when found then meridian.may_change_claim((present ->> 'tenant')::bigint, writer) else is_held end) then return false; end if;
-  insert into meridian.pending_claim values (claimed_index, hashed, present, wanted);
-  if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
+  update meridian.pending_claim set new_image = wanted where ctid = place and hash = hashed and xact = pg_current_xact_id()
+    returning ctid into place;
+  if not found then
+    select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]) into present from meridian.claim where index_name = claimed_index and hash = hashed;
+    if not (case when found then meridian.may_change_claim((present ->> 'tenant')::bigint, writer) else is_held end) then return false; end if;
+    if pending = '' then perform meridian.schedule_claims(); end if;
+    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid into place;
+  end if;
+  perform set_config('meridian.pending_claims', concat(hashed, place, ';', pending), true);
   return true;
 end $$;
 
@@ -3339,6 +3350,21 @@ begin
       where confrelid = format('%I.%I', change ->> 'schema', change ->> 'table')::regclass and change -> 'new' -> attname is distinct from change -> 'old' -> attname));
 end $$;
 
+CREATE FUNCTION meridian.replace_claim(was jsonb, becomes jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  c meridian.claim := jsonb_populate_record(null::meridian.claim, was);
+  wanted meridian.claim := jsonb_populate_record(null::meridian.claim, becomes);
+begin
+  if becomes is null then
+    delete from meridian.claim where (index_name, hash, stamp) = (c.index_name, c.hash, c.stamp);
+  else
+    update meridian.claim set tenant = wanted.tenant, stamp = wanted.stamp where (index_name, hash, stamp) = (c.index_name, c.hash, c.stamp);
+  end if;
+  if not found then perform meridian.raise_conflict('a unique value'); end if;
+end $$;
+
 CREATE FUNCTION meridian.replay(target regclass, operation text, tenants text[]) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -3489,6 +3515,19 @@ CREATE FUNCTION meridian.required_parents(document jsonb) RETURNS SETOF text
 begin
   return query select query from meridian.parent_lookups(document -> 'changes')
     where parent in (select jsonb_array_elements(document -> 'referenced')) or array(select unnest(string_to_array(query, ' ')) collate "C" order by 1) in (select array(select unnest(string_to_array(given, ' ')) collate "C" order by 1) from jsonb_array_elements_text(document -> 'parents') given);
+end $$;
+
+CREATE FUNCTION meridian.schedule_claims() RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not current_setting('transaction_isolation') = 'serializable' then
+    if exists (select from meridian.commit_turn) then return; end if;
+  elsif exists (select from pg_locks where pid = pg_backend_pid() and relation = 'meridian.commit_turn'::regclass and mode = 'RowExclusiveLock') then
+    raise exception using errcode = '0A000', hint = 'Reset the settings after the commit.',
+      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL';
+  end if;
+  insert into meridian.commit_turn values (null);
 end $$;
 
 CREATE FUNCTION meridian.seal_request(id uuid, body bytea) RETURNS bytea
@@ -3828,11 +3867,14 @@ end $$;
 
 CREATE FUNCTION meridian.take_pending_claims() RETURNS jsonb
     LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
     AS $$
 declare
+  places tid[] := array(select entry[1] from regexp_matches(current_setting('meridian.pending_claims', true), '[(][0-9,]+[)]', 'g') entry);
   changes jsonb;
 begin
-  with taken as (delete from meridian.pending_claim returning *)
+  if not current_setting('transaction_isolation') = 'serializable' or places = '{}' then places := array(select ctid from meridian.pending_claim); end if;
+  with taken as (delete from meridian.pending_claim where ctid = any(places) and xact = pg_current_xact_id() returning *)
   select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', old_image, 'new', new_image) order by index_name, hash)
     into changes from taken where coalesce(old_image, new_image) is not null;
   return coalesce(changes, '[]');
@@ -4946,7 +4988,8 @@ CREATE UNLOGGED TABLE meridian.pending_claim (
     index_name text NOT NULL COLLATE pg_catalog."C",
     hash uuid NOT NULL,
     old_image jsonb,
-    new_image jsonb
+    new_image jsonb,
+    xact xid8 DEFAULT pg_current_xact_id() NOT NULL
 )
 WITH (vacuum_truncate='false');
 

@@ -87,10 +87,41 @@ it('gives a value to the first of two regions that commits it, and frees it with
   const rename = (from: string, to: string) => `update events set slug = '${to}' where tenant = 57 and slug = '${from}'`
   await eu.query(`begin; ${rename('summit', 'a')}; ${rename('a', 'b')}; ${rename('b', 'summit')}; commit`)
   await claimed([1, 2, 57])
+})
 
-  // One request to the home could not carry the claims of a large statement.
-  await eu.query(`insert into events (tenant, slug) select 57, 'bulk' || n from generate_series(1, 600) n`)
-  await claimed([1, 2, ...Array(601).fill(57)])
+const bulk = (count: number) =>
+  `insert into events (tenant, slug) select 57, 'bulk' || n from generate_series(1, ${count}) n`
+
+it.each([
+  ['SERIALIZABLE', 'begin isolation level serializable', take(57, 'last')],
+  ['large', 'begin', `${bulk(1_999)}; ${take(57, 'last')}`],
+])('refuses the commit of a %s transaction whose value the home has given away meanwhile', async (_, begin, sql) => {
+  const [us, eu] = [await connect(), await (await startProxy('eu')).connect('shop/57')]
+  await eu.query(`${begin}; ${sql}`)
+  await us.query(take(1, 'last'))
+  await expect(eu.query('commit')).rejects.toMatchObject({ code: expect.stringMatching(/23505|40001/) })
+  await us.query(`delete from events where tenant = 1 and slug = 'last'`)
+  await claimed([1, 2, 57])
+})
+
+it('commits concurrent SERIALIZABLE transactions with different values, and leaves no scratch rows', async () => {
+  const proxy = await startProxy('eu')
+  const apps = await Promise.all([1, 2, 3].map(() => proxy.connect('shop/57')))
+  for (const [at, app] of apps.entries())
+    await app.query(`begin isolation level serializable; ${take(57, `bulk ${at}`)};
+      savepoint undone; ${take(57, `undone ${at}`)}; rollback to undone; set constraints all immediate`)
+  await Promise.all(apps.map((app) => app.query('commit')))
+  expect(await regions.us.sql(`select from meridian.claim where index_name = 'one_slug' and tenant = 57`)).toHaveLength(
+    4,
+  )
+  const scratch = 'select from meridian.pending_claim union all select from meridian.commit_turn'
+  expect(await regions.eu.sql(scratch)).toEqual([])
+})
+
+it('lets the agent claim and free the values that one request to the home cannot carry', async () => {
+  const eu = await (await startProxy('eu')).connect('shop/57')
+  await eu.query(bulk(2_100))
+  await claimed([1, 2, ...Array(2_104).fill(57)])
   await eu.query(`delete from events where tenant = 57 and slug like 'bulk%'`)
   await claimed([1, 2, 57])
 })

@@ -22,7 +22,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
   only_agent open_request outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
-  raise_conflict record_claim referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents
+  raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids timeline try_cascade

@@ -23,7 +23,7 @@ import { claimWriteSql } from './write-sql.ts'
 export const HASH_KEY = `(select hash from meridian.claim where index_name = '')`
 
 /** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
-const PENDING_MAX = 500
+const PENDING_MAX = 2_000
 
 /** The table of claims, and the trigger function that maintains it. The script is idempotent. */
 export const claimSql = (type: KeyType): string => `

@@ -9,6 +9,13 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 // withdrawn change to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the commit that
 // decides about the prepared claim would wait for that worker.
 
+/**
+ * A setting with the hash and the ctid of each pending claim of the transaction, the newest first. Under SERIALIZABLE, a scan of
+ * a table that all transactions write would make any two of them conflict. A lookup by ctid does not.
+ */
+const PENDING = 'meridian.pending_claims'
+const IS_SERIALIZABLE = `current_setting('transaction_isolation') = 'serializable'`
+
 /** The script is idempotent. Each function that writes a claim returns false if the claim is another database's, or is missing. */
 export const claimWriteSql = (type: KeyType): string => {
   const parameters = `claimed_index text, hashed uuid, is_held boolean, holder ${type}, writer ${type}`
@@ -16,8 +23,8 @@ export const claimWriteSql = (type: KeyType): string => {
     `jsonb_object('{index_name,hash,tenant,stamp}', array[${values.map((each) => `${each}::text collate "C"`).join(', ')}])`
   return `
 -- The claims that running transactions will change at the home, as images (see row-changes-sql.ts). No row is ever committed.
-create unlogged table if not exists meridian.pending_claim (index_name text collate "C" not null, hash uuid not null, old_image jsonb, new_image jsonb)
-  with (vacuum_truncate = false);
+create unlogged table if not exists meridian.pending_claim (index_name text collate "C" not null, hash uuid not null, old_image jsonb, new_image jsonb,
+  xact xid8 not null default pg_current_xact_id()) with (vacuum_truncate = false);
 
 -- Whether a transaction that writes a row of "writer" may change a claim of "claimant". Between the tenants of one database,
 -- the application's own index decides. The fence must admit the claimant, because a tenant that is frozen here, or has no
@@ -51,20 +58,37 @@ exception when lock_not_available then
   perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another transaction is committing the same unique value.');
 end $$;
 
-create or replace function meridian.record_claim(${parameters}) returns boolean language plpgsql as $$
+-- Makes the commit of this transaction send its pending claims to the home.
+create or replace function meridian.schedule_claims() returns void language plpgsql as $$
+begin
+  if not ${IS_SERIALIZABLE} then
+    if exists (select from meridian.commit_turn) then return; end if;
+  elsif exists (select from pg_locks where pid = pg_backend_pid() and relation = 'meridian.commit_turn'::regclass and mode = 'RowExclusiveLock') then
+    raise exception using errcode = '0A000', hint = 'Reset the settings after the commit.',
+      message = 'meridian: a SERIALIZABLE transaction cannot write claimed unique values outside the home both before and after RESET ALL';
+  end if;
+  insert into meridian.commit_turn values (null);
+end $$;
+
+create or replace function meridian.record_claim(${parameters}) returns boolean language plpgsql set enable_seqscan = off as $$
 declare
+  pending text := concat(current_setting('${PENDING}', true));
+  place tid := nullif(split_part(split_part(pending, hashed::text, 2), ';', 1), '');
   present jsonb;
   wanted jsonb := case when is_held then ${image('claimed_index', 'hashed', 'holder', 'gen_random_uuid()')} end;
 begin
   if current_setting('${TENTATIVE}', true) = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
   end if;
-  update meridian.pending_claim set new_image = wanted where index_name = claimed_index and hash = hashed;
-  if found then return true; end if;
-  select ${image('index_name', 'hash', 'tenant', 'stamp')} into present from meridian.claim where index_name = claimed_index and hash = hashed;
-  if not (case when found then meridian.may_change_claim((present ->> 'tenant')::${type}, writer) else is_held end) then return false; end if;
-  insert into meridian.pending_claim values (claimed_index, hashed, present, wanted);
-  if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
+  update meridian.pending_claim set new_image = wanted where ctid = place and hash = hashed and xact = pg_current_xact_id()
+    returning ctid into place;
+  if not found then
+    select ${image('index_name', 'hash', 'tenant', 'stamp')} into present from meridian.claim where index_name = claimed_index and hash = hashed;
+    if not (case when found then meridian.may_change_claim((present ->> 'tenant')::${type}, writer) else is_held end) then return false; end if;
+    if pending = '' then perform meridian.schedule_claims(); end if;
+    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid into place;
+  end if;
+  perform set_config('${PENDING}', concat(hashed, place, ';', pending), true);
   return true;
 end $$;
 
@@ -77,14 +101,30 @@ begin
 end $$;
 
 -- Removes the pending claims of this transaction, and returns them as changes. Their order prevents deadlocks at the home.
-create or replace function meridian.take_pending_claims() returns jsonb language plpgsql as $$
+create or replace function meridian.take_pending_claims() returns jsonb language plpgsql set enable_seqscan = off as $$
 declare
+  places tid[] := array(select entry[1] from regexp_matches(current_setting('${PENDING}', true), '[(][0-9,]+[)]', 'g') entry);
   changes jsonb;
 begin
-  with taken as (delete from meridian.pending_claim returning *)
+  if not ${IS_SERIALIZABLE} or places = '{}' then places := array(select ctid from meridian.pending_claim); end if;
+  with taken as (delete from meridian.pending_claim where ctid = any(places) and xact = pg_current_xact_id() returning *)
   select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', old_image, 'new', new_image) order by index_name, hash)
     into changes from taken where coalesce(old_image, new_image) is not null;
   return coalesce(changes, '[]');
+end $$;
+
+-- Runs at the home. Changes or deletes a claim for another database, whose copy of it was "was".
+create or replace function meridian.replace_claim(was jsonb, becomes jsonb) returns void language plpgsql as $$
+declare
+  c meridian.claim := jsonb_populate_record(null::meridian.claim, was);
+  wanted meridian.claim := jsonb_populate_record(null::meridian.claim, becomes);
+begin
+  if becomes is null then
+    delete from meridian.claim where (index_name, hash, stamp) = (c.index_name, c.hash, c.stamp);
+  else
+    update meridian.claim set tenant = wanted.tenant, stamp = wanted.stamp where (index_name, hash, stamp) = (c.index_name, c.hash, c.stamp);
+  end if;
+  if not found then perform meridian.raise_conflict('a unique value'); end if;
 end $$;
 `
 }

@@ -15,13 +15,13 @@ create or replace function meridian.mixed_obstacle(part regclass) returns text l
   security definer set search_path = pg_catalog, pg_temp as $$
 declare
   root regclass := coalesce(pg_partition_root(part), part);
-  -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode.
+  -- Claims are never written tentatively (see claims/write-sql.ts), so they also work in synchronous mode, and under SERIALIZABLE.
   is_claim boolean := (part = to_regclass('meridian.claim')) is true;
 begin
   return case
     when current_setting('max_prepared_transactions') = '0' then 'Set max_prepared_transactions above 0 in every database, and restart them.'
     when strpos(current_setting('synchronous_standby_names'), 'meridian_') > 0 and not is_claim then 'Switch synchronous mode off.'
-    when current_setting('transaction_isolation') = 'serializable' then 'Use a lower isolation level than SERIALIZABLE.'
+    when current_setting('transaction_isolation') = 'serializable' and not is_claim then 'Use a lower isolation level than SERIALIZABLE.'
     when not exists (select from meridian.mixed_secret) then 'Upgrade all agents.'
     when part is null or is_claim then null
     when not exists (select from pg_trigger where tgrelid = part and tgname = '${RECORD_TRIGGER}' and tgenabled = 'O')

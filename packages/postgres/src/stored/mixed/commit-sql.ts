@@ -81,10 +81,10 @@ begin
   notify ${MIXED_CHANNEL};
 end $$;
 
--- Whether a request has this vote. Under REPEATABLE READ no query could see it, but a unique index does.
+-- Whether a request has this vote. Under REPEATABLE READ and SERIALIZABLE no query could see it, but a unique index does.
 create or replace function meridian.has_vote(request uuid, vote text) returns boolean language plpgsql as $$
 begin
-  if current_setting('transaction_isolation') <> 'repeatable read' then
+  if current_setting('transaction_isolation') not in ('repeatable read', 'serializable') then
     return exists (select from meridian.mixed_request where ballot = request || has_vote.vote);
   end if;
   insert into meridian.mixed_request (id, ballot) values (gen_random_uuid(), request || vote);
@@ -125,7 +125,7 @@ begin
 end $$;
 
 -- Withdraws the tentative rows, and returns when the transaction may commit.
-create or replace function meridian.commit_mixed() returns void language plpgsql ${FIXED_SETTINGS} as $$
+create or replace function meridian.commit_mixed() returns void language plpgsql ${FIXED_SETTINGS} set enable_seqscan = on as $$
 declare
   id uuid;
   tenant text := ${firstTenantSql(type)};
@@ -176,21 +176,24 @@ end $$;
 
 -- Calls commit_mixed after all other deferred triggers, which need the tentative rows, and may write more. It schedules itself
 -- again until no command has run between two of its turns. "depth" is the trigger depth of the turn before, if there was one.
-create or replace function meridian.at_commit_turn() returns trigger ${AS_AGENT} as $$
+-- Each turn deletes its row by ctid, because a scan would make all SERIALIZABLE transactions that write here conflict.
+create or replace function meridian.at_commit_turn() returns trigger ${AS_AGENT} set enable_seqscan = off set jit = off as $$
 declare
   scheduled_at bigint := (select cmin::text from meridian.commit_turn where ctid = new.ctid);
   command bigint;
+  place tid;
 begin
   if scheduled_at is null or tg_relid <> 'meridian.commit_turn'::regclass then return null; end if;
   if pg_trigger_depth() > new.depth then
     -- This is no commit, but SET CONSTRAINTS ALL IMMEDIATE.
     set constraints meridian.at_commit_turn deferred;
-    insert into meridian.commit_turn values (null);
+    with done as (delete from meridian.commit_turn where ctid = new.ctid) insert into meridian.commit_turn values (null);
     return null;
   end if;
-  insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text into command;
+  with done as (delete from meridian.commit_turn where ctid = new.ctid)
+    insert into meridian.commit_turn values (pg_trigger_depth()) returning cmin::text, ctid into command, place;
   if new.depth is null or command > scheduled_at + 1 then return null; end if;
-  delete from meridian.commit_turn;
+  delete from meridian.commit_turn where ctid = place;
   perform meridian.commit_mixed();
   if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
   return null;

@@ -113,8 +113,8 @@ begin
         nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
         nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
       from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
-    if c.was is null and c.root = 'meridian.claim'::regclass then
-      perform meridian.insert_claim(c.becomes);
+    if c.root = 'meridian.claim'::regclass then
+      if c.was is null then perform meridian.insert_claim(c.becomes); else perform meridian.replace_claim(c.was, c.becomes); end if;
       continue;
     end if;
     select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
