@@ -1,9 +1,11 @@
 // Tests two proxies that listen on one port, as the processes of one machine do.
 
 import { once } from 'node:events'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import type { Socket } from 'node:net'
-import { freePort, waitFor } from '@meridian/testkit'
+import { join } from 'node:path'
+import { freePort, tempDir, waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { sendCancel } from '../../../packages/postgres-proxy/src/dial.ts'
 import { NEVER } from '../../../packages/postgres-proxy/src/testing/raw-client.ts'
@@ -12,15 +14,20 @@ import { OPENING, packet } from '../../../packages/postgres-proxy/src/wire/messa
 import { SharedPort } from '../../../packages/server/src/postgres-proxy/shared-port.ts'
 
 let regions: TwoRegions
+const folder = await tempDir('sockets-')
+// The path is too long for the address of a socket.
+const SOCKETS = join(folder.path, 'long'.repeat(30))
 beforeAll(async () => {
+  await mkdir(SOCKETS)
   regions = await TwoRegions.start()
   await regions.moveTo('east')
 })
 afterAll(() => regions[Symbol.asyncDispose]())
+afterAll(() => folder[Symbol.asyncDispose]())
 
 async function startProcess(port: number, ordinal: number, connections = 100) {
   await using started = new AsyncDisposableStack()
-  const shared = started.use(new SharedPort(`127.0.0.1:${port}`, ordinal))
+  const shared = started.use(new SharedPort(`127.0.0.1:${port}`, ordinal, SOCKETS))
   const running = started.use(
     await regions.startProxy({
       cancelAtSiblings: shared.cancelAtSiblings,
@@ -82,13 +89,27 @@ it('a process that hangs keeps its last count, and is not asked again', async ()
   const asked: Socket[] = []
   await using sibling = createServer((socket) => {
     if (asked.push(socket.resume()) === 1) socket.end(Buffer.of(0, 0, 0, 7))
-  }).listen(`\0meridian-proxy/${address}/2`)
+  }).listen(join(folder.path, `${address}-2.sock`))
   using _ = { [Symbol.dispose]: () => asked.forEach((socket) => socket.destroy()) }
   await once(sibling, 'listening')
-  using shared = new SharedPort(address, 1)
+  using shared = new SharedPort(address, 1, folder.path)
   await waitFor('a request without a response', () => shared.placesAtSiblings(2).then(() => asked.length === 2))
   expect(await shared.placesAtSiblings(2)).toBe(7)
   expect(asked).toHaveLength(2)
+})
+
+it('starts beside a process of 0.7.0 and after a crash, and tells an abstract socket nothing', async () => {
+  const port = await freePort()
+  const received: Buffer[] = []
+  await using former = createServer((socket) => socket.destroy()).listen({ host: '127.0.0.1', port, reusePort: true })
+  await using abstract = createServer((socket) => socket.on('data', (bytes: Buffer) => received.push(bytes)))
+  await Promise.all(
+    [former, abstract.listen(`\0meridian-proxy/127.0.0.1:${port}/2`)].map((each) => once(each, 'listening')),
+  )
+  await writeFile(join(SOCKETS, `127.0.0.1:${port}-1.sock`), '')
+  await using first = await startProcess(port, 1)
+  const client = await waitFor('a session of the new process', () => first.connect().catch(() => undefined))
+  expect([await one(client, 'select here()'), received]).toEqual(['east', []])
 })
 
 it.each([false, true])('the port of another program is refused (SO_REUSEPORT: %s)', async (reusePort) => {

@@ -1,5 +1,5 @@
 import { MeridianClient } from '@meridian/client'
-import { certificateName, hostPort, serversOfRegion, splitHostPort } from '@meridian/deploy'
+import { certificateName, hostPort, privateFolder, serversOfRegion, splitHostPort } from '@meridian/deploy'
 import type { ProxyPlace } from '@meridian/deploy'
 import { openNatsBus } from '@meridian/feed/nats'
 import { aborted, LoopScope, SideDuties, systemClock } from '@meridian/loop'
@@ -133,7 +133,11 @@ export async function startProxyProcess(start: ProcessStart<ProxyPlace>): Promis
     // After the last transaction.
     await using last = new AsyncDisposableStack()
     last.defer(() => meter?.report())
-    using sharedPort = new SharedPort(listen, place.process?.ordinal ?? 1)
+    const ordinal = place.process?.ordinal ?? 1
+    // The data folder of process 2 has the name of the first one's, with `-2`.
+    const firstDataDir = ordinal === 1 ? dataDir : dataDir.replace(new RegExp(`-${ordinal}/?$`), '')
+    await privateFolder(firstDataDir)
+    using sharedPort = new SharedPort(listen, ordinal, firstDataDir)
     const [listed, atHome] = await Promise.all([users.ready(signal), logins.ready(signal)])
     await using serving = new PostgresProxy({
       routes: routesOf(router, region),

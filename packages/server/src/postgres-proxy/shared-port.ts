@@ -1,17 +1,20 @@
 // The processes of one proxy listen on one port with SO_REUSEPORT, so the port stays open when one of them dies. The kernel
 // chooses a process for each connection, so the cancel request for a session of process 1 may arrive at process 2. Each process
 // therefore also has a Unix socket, at which the others hand it such requests, and ask how many sessions it has. These sockets
-// are in Linux's abstract namespace: like the port, they belong to the network namespace, and vanish with their process.
+// are files in a private folder. Any local user could take a name in Linux's abstract namespace, and so get cancel keys, or
+// report so many sessions that all logins are refused.
 
 import { once } from 'node:events'
+import { closeSync, openSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import type { Socket } from 'node:net'
 import { dialHost, PROXY_PROCESSES_MAX, splitHostPort, tcpOpen } from '@meridian/deploy'
 import { systemClock } from '@meridian/loop'
 import type { PostgresProxy } from '@meridian/postgres-proxy'
-import { codeOf, MeridianError, messageOf } from '@meridian/topology'
+import { MeridianError, messageOf } from '@meridian/topology'
 import { listening } from '../monitoring/serve.ts'
-import { COUNT_BYTES, COUNT_REQUEST, SiblingSessions } from './sibling-sessions.ts'
+import { COUNT_BYTES, COUNT_REQUEST, isAbsent, SiblingSessions } from './sibling-sessions.ts'
 
 const IS_SUPPORTED = process.platform === 'linux'
 const CANCEL_KEY_BYTES = 8
@@ -28,6 +31,8 @@ type Proxy = Pick<PostgresProxy, 'server' | 'cancelOwn' | 'takenPlaces'>
  */
 export class SharedPort implements Disposable {
   readonly #address: string
+  /** The descriptor of the folder. A path through it fits into the 108 bytes of a socket's address. */
+  readonly #folder: number
   readonly #ownPath: string
   readonly #siblingPaths: readonly string[]
   readonly #siblings: readonly SiblingSessions[]
@@ -38,9 +43,11 @@ export class SharedPort implements Disposable {
   /**
    * @param address `ip:port`
    * @param ordinal the number of this process, from 1
+   * @param folder for the sockets of all processes on the port. No other user may write it
    */
-  constructor(address: string, ordinal: number) {
-    const pathOf = (each: number): string => `\0meridian-proxy/${address}/${each}`
+  constructor(address: string, ordinal: number, folder: string) {
+    this.#folder = openSync(folder, 'r')
+    const pathOf = (each: number): string => `/proc/self/fd/${this.#folder}/${address}-${each}.sock`
     this.#address = address
     this.#ownPath = pathOf(ordinal)
     const all = Array.from({ length: IS_SUPPORTED ? PROXY_PROCESSES_MAX : 0 }, (_, at) => pathOf(at + 1))
@@ -53,10 +60,13 @@ export class SharedPort implements Disposable {
     if (!IS_SUPPORTED) return listening(proxy.server, this.#address, 'the proxy')
     const refusal = (why: string): MeridianError =>
       new MeridianError('PORT_IN_USE', `the proxy cannot listen on ${this.#address}: ${why}`)
+    if (await isListening(this.#ownPath)) throw refusal('another proxy has the port. Stop that proxy')
     if (await this.#isHeldByStranger()) throw refusal('another program has the port. Stop that program')
     this.#server.on('connection', (socket) => respond(socket, proxy))
+    // A process that was killed has left its file.
+    await rm(this.#ownPath, { force: true })
     await once(this.#server.listen(this.#ownPath), 'listening').catch((error: unknown) => {
-      throw refusal(codeOf(error) === 'EADDRINUSE' ? 'another proxy has the port. Stop that proxy' : messageOf(error))
+      throw refusal(messageOf(error))
     })
     // Accepting can fail, as when no file descriptor is free. The listener goes on.
     this.#server.on('error', () => {})
@@ -86,14 +96,17 @@ export class SharedPort implements Disposable {
 
   [Symbol.dispose](): void {
     this.#server.close()
+    closeSync(this.#folder)
   }
 
   /** The kernel refuses most strangers, but would share the port with a program of the same user that sets SO_REUSEPORT too. */
   async #isHeldByStranger(): Promise<boolean> {
     const { host, port } = splitHostPort(this.#address)
+    // During an upgrade, a process of 0.7.0 may have the port. Its socket is abstract, so nothing is ever sent there.
+    const former = Array.from({ length: PROXY_PROCESSES_MAX }, (_, at) => `\0meridian-proxy/${this.#address}/${at + 1}`)
     for (let looks = 1; await tcpOpen(dialHost(host), port); looks++) {
       // A process opens its Unix socket before the port, and closes it after the port.
-      if ((await Promise.all(this.#siblingPaths.map(isListening))).includes(true)) return false
+      if ((await Promise.all([...this.#siblingPaths, ...former].map(isListening))).includes(true)) return false
       if (looks === STRANGER_LOOKS.times) return true
       await systemClock.sleep(STRANGER_LOOKS.everyMs)
     }
@@ -107,7 +120,7 @@ async function isListening(path: string): Promise<boolean> {
     await once(socket, 'connect')
     return true
   } catch (error) {
-    return codeOf(error) !== 'ECONNREFUSED'
+    return !isAbsent(error)
   } finally {
     socket.destroy()
   }

@@ -6,6 +6,9 @@ export const COUNT_REQUEST: Buffer = Buffer.from('N')
 export const COUNT_BYTES = 4
 const RESPONSE_MS_MAX = 1000
 
+/** Whether a failure to connect to a Unix socket shows that its process does not run. */
+export const isAbsent = (error: unknown): boolean => ['ECONNREFUSED', 'ENOENT'].includes(String(codeOf(error)))
+
 /**
  * Counts the sessions of another process on the proxy's port, so that the limit on connections holds for the whole port. A process
  * that hangs must not stop the logins of the others. After a second, its last count is therefore used until it responds or ends.
@@ -38,7 +41,7 @@ export class SiblingSessions {
         if (response.length === COUNT_BYTES) this.#lastCount = response.readUInt32BE()
       })
       socket.on('error', (error) => {
-        if (codeOf(error) === 'ECONNREFUSED') this.#lastCount = 0
+        if (isAbsent(error)) this.#lastCount = 0
       })
       socket.once('close', () => {
         clearTimeout(timer)
