@@ -17,6 +17,7 @@ catalog:
   '@grpc/grpc-js': 1.14.7
   '@grpc/proto-loader': 0.8.1
   '@grpc/reflection': 1.0.4
+  '@mongodb-js/saslprep': 1.6.3
   '@nats-io/transport-node': 3.4.0
   '@peculiar/x509': 3.1.0
   '@opentelemetry/api': 1.9.1

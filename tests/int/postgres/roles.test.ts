@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
@@ -18,6 +19,7 @@ import { DROP_ROLE_FUNCTIONS } from '../../../packages/postgres/src/roles/functi
 import { readHomeLogins } from '../../../packages/postgres/src/roles/logins.ts'
 import { createRoles, readRoles } from '../../../packages/postgres/src/setup/adopt/roles.ts'
 import { addLoginFindings } from '../../../packages/postgres/src/setup/check/login-findings.ts'
+import { skippedRoleFindings } from '../../../packages/postgres/src/setup/check/skipped-role-findings.ts'
 import { install } from '../../../packages/postgres/src/setup/install/install.ts'
 import { readOverview } from '../../../packages/postgres/src/stored/observe.ts'
 import { HomeLogins } from '../../../packages/server/src/postgres-proxy/home-logins.ts'
@@ -30,6 +32,19 @@ const { signal } = stack.adopt(new AbortController(), (stop) => stop.abort())
 let us, eu
 let nowMs = 0
 
+const warnings = []
+
+/** The settings that log statements with their parameters. */
+const LOUD = {
+  log_statement: 'all',
+  log_min_duration_statement: '0',
+  log_parameter_max_length_on_error: '-1',
+  session_preload_libraries: 'auto_explain',
+  'auto_explain.log_min_duration': '0',
+  'auto_explain.log_nested_statements': 'on',
+  'auto_explain.log_verbose': 'on',
+}
+
 async function startSite(isHome) {
   const server = stack.use(await startPostgres({ settings: { logging_collector: 'on', log_filename: 'all.log' } }))
   const database = await server.createDatabase('shop', 'create table notes (tenant bigint primary key)')
@@ -37,8 +52,7 @@ async function startSite(isHome) {
   await admin.query('alter role meridian nosuperuser replication')
   const db = await database.connect()
   await install(db, tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['notes'] }), { keyType: 'bigint' })
-  await admin.query(`alter role meridian set log_parameter_max_length = 0;
-    alter database shop set log_statement = 'all'`)
+  for (const [name, text] of Object.entries(LOUD)) await admin.query(`alter database shop set ${name} = '${text}'`)
   const forSteps = new Connections(() => database.connect())
   return {
     server,
@@ -60,7 +74,7 @@ function startKeeper(site) {
     pool: 'shop',
     peers,
     clock: { nowMs: () => nowMs },
-    log: silentLogger,
+    log: { ...silentLogger, info() {}, warn: (fields) => warnings.push(fields) },
   })
 }
 
@@ -158,6 +172,86 @@ it('drops a copy that it has created just before it learns that the home has dro
   await eu.keeper.poll(signal)
   expect(await settle()).toEqual([])
   expect(await value(eu.db, `select to_regrole('brief')`)).toBeUndefined()
+})
+
+it.each([
+  ['a new password', `alter role clerk password 'mine'`, 'password', 'changed (password)'],
+  ['a setting', `alter role clerk set work_mem = '1MB'`, 'setting:work_mem', 'changed (setting:work_mem)'],
+  ['a revoked membership', 'revoke app from clerk', 'member of:app', 'changed (member of:app)'],
+  ['a dropped role', 'drop role clerk', 'create', 'dropped'],
+])('reports that it undoes %s in another database, until the home makes the change', async (_, sql, property, what) => {
+  warnings.length = 0
+  await us.sql(`create role clerk login password 'leaked' in role app`)
+  expect(await settle()).toEqual([])
+  await eu.sql(sql)
+  expect(await settle()).toEqual([expect.stringContaining(`the role clerk was ${what} here instead of at the home`)])
+  expect(warnings.splice(0)).toEqual([{ name: 'clerk', property }])
+  expect(await logsIn(eu, 'clerk', 'leaked')).toBe(true)
+  await us.sql(sql)
+  expect(await settle()).toEqual([])
+  await us.sql('drop role if exists clerk')
+  expect([await settle(), warnings]).toEqual([[], []])
+})
+
+it('follows a role with the prefix of a managed service, except on that service, where check names it', async () => {
+  const names = ['azure_functions', 'cloudsql_proxy', 'meridian_app', 'rds_reader']
+  await us.sql(
+    'create role rds_superuser; create role boss login createrole in role app; create role streamer login replication in role app',
+  )
+  for (const name of names) await us.sql(`create role ${name} login password 'x' in role app`)
+  expect(await settle()).toEqual([])
+  expect(await Promise.all(names.map((name) => logsIn(eu, name, 'x')))).toEqual([true, true, true, false])
+  const named = async (isAlone) => (await skippedRoleFindings(us.db, isAlone)).map(({ subject }) => subject)
+  expect(await named(true)).toEqual(['role rds_reader', 'role streamer'])
+  expect(await named(false)).toEqual(['role boss', 'role rds_reader', 'role streamer'])
+  await us.sql(`drop role rds_superuser, boss, streamer, ${names.join()}`)
+  expect(await settle()).toEqual([])
+})
+
+it('stores nothing that depends on a password, removes what 0.7.0 has stored, and follows a secret with the same salt', async () => {
+  const salt = Buffer.from('sixteen bytes 16')
+  const [first, second] = ['first', 'second'].map((password) => scramSecret(password, salt))
+  const documents = () =>
+    Promise.all([us, eu].map(({ db }) => value(db, 'select document from meridian.role_record')))
+  await us.sql(`create role clerk login password '${first}' in role app`)
+  await settle()
+  const before = await documents()
+  const [ofSalt, ofSecret] = [salt.toString('base64'), first].map((text) => hash('sha256', text).slice(0, 24))
+  for (const { db } of [us, eu])
+    await db.query('update meridian.role_record set document = replace(document::text, $1, $2)::json', [
+      ofSalt,
+      `${ofSalt} ${ofSecret}`,
+    ])
+  expect(JSON.stringify(await documents())).toContain(ofSecret)
+  expect((await readHomeLogins(eu.db)).get('clerk').secret).toBe(first)
+  expect([await settle(), await documents()]).toEqual([[], before])
+
+  await us.sql(`alter role clerk password '${second}'`)
+  expect([await settle(), await documents()]).toEqual([[], before])
+  expect(await logsIn(eu, 'clerk', 'second')).toBe(true)
+  await us.sql('drop role clerk')
+  expect(await settle()).toEqual([])
+})
+
+it('derives the same secret from a password as PostgreSQL', async () => {
+  const passwords = [
+    'grün',
+    'gru\u0308n',
+    'soft\u00adhyphen',
+    '\u00ad',
+    'a\u2764\ufe0fb',
+    'm²₹',
+    'm²',
+    'a\u00a0b',
+    'a\u200bb',
+    'ü\t²',
+  ]
+  for (const password of [...passwords, 'שלום²', 'שלוםa²', 'x\u1d43', 'a\u0340', '\u{1f21a}', '😀²']) {
+    await us.sql(`begin; create role sample password '${password}'`)
+    const secret = await value(us.admin, `select rolpassword from pg_authid where rolname = 'sample'`)
+    await us.sql('rollback')
+    expect(scramSecret(password, Buffer.from(secret.split(/[:$]/)[2], 'base64')), password).toBe(secret)
+  }
 })
 
 it('an idle poll sends one statement', async () => {
@@ -298,8 +392,7 @@ it('a joining server gets the readers of all data with their secrets, and check 
 
 it('where secrets are hidden, the command sets a password, and the status names one that was changed by hand', async () => {
   for (const site of [us, eu]) {
-    await site.sql(`${DROP_ROLE_FUNCTIONS} create role master login createrole password '${TEST_PASSWORD}';
-      alter role master set log_parameter_max_length = 0`)
+    await site.sql(`${DROP_ROLE_FUNCTIONS} create role master login createrole password '${TEST_PASSWORD}'`)
   }
   await us.sql(`set local role master; create role web login password 'hidden'`)
   expect(await settle()).toEqual([expect.stringContaining('the role web should be created')])

@@ -1,7 +1,9 @@
+import { execFileSync } from 'node:child_process'
+import { createHash, X509Certificate } from 'node:crypto'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SqlError } from '../wire/sql-error.ts'
-import { attempt, challenge, deriveKeys, SCRAM } from './scram.ts'
+import { attempt, bindingOf, challenge, deriveKeys, SCRAM } from './scram.ts'
 import { Users } from './users.ts'
 
 // The example of RFC 7677.
@@ -44,6 +46,19 @@ test.each([
   ['a binding with the plain mechanism', SCRAM, 'p=tls-server-end-point'],
 ])('channel binding refuses %s', (_, mechanism, flag) => {
   expect(() => challenge(keys, Buffer.of(1), mechanism, `${flag},,n=,r=abc`)).toThrow(/channel binding/)
+})
+
+test.each([
+  ['rsa:1024 -sha384', 'sha384'],
+  ['rsa:1024 -sha256 -sigopt rsa_padding_mode:pss', 'sha256'],
+  ['rsa:2048 -sha512 -sigopt rsa_padding_mode:pss -sigopt rsa_mgf1_md:sha256', 'sha512'],
+  ['rsa:1024 -sha1 -sigopt rsa_padding_mode:pss', 'sha256'],
+  ['rsa-pss -pkeyopt rsa_keygen_bits:1024 -sha384', 'sha384'],
+  ['ed25519', undefined],
+])('the channel binding of a certificate made with %s uses %s', (options, hash) => {
+  const command = `req -x509 -nodes -subj /CN=proxy -keyout /dev/null -newkey ${options}`
+  const certificate = new X509Certificate(execFileSync('openssl', command.split(' '), { stdio: 'pipe' }))
+  expect(bindingOf(certificate)).toEqual(hash && createHash(hash).update(certificate.raw).digest())
 })
 
 test('a database cannot ask for endless work', async () => {

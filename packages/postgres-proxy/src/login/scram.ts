@@ -5,6 +5,7 @@
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { X509Certificate } from 'node:crypto'
 import { promisify } from 'node:util'
+import { preparePassword } from '@meridian/postgres/roles'
 import { violation } from '../wire/sql-error.ts'
 
 export const SCRAM = 'SCRAM-SHA-256'
@@ -51,25 +52,33 @@ export function parseSecret(text: string): Secret | undefined {
 }
 
 export async function deriveKeys(password: string, { salt, iterations }: Salting): Promise<Keys> {
-  const salted = await promisify(pbkdf2)(prepared(password), salt, iterations, KEY_BYTES, 'sha256')
+  const salted = await promisify(pbkdf2)(preparePassword(password), salt, iterations, KEY_BYTES, 'sha256')
   const clientKey = hmac(salted, 'Client Key')
   return { salt, iterations, clientKey, storedKey: sha256(clientKey), serverKey: hmac(salted, 'Server Key') }
 }
 
-/** The mapping and normalization of SASLprep (RFC 4013). Its prohibited characters are not looked for. */
-const prepared = (password: string): string =>
-  password
-    .replace(/[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000]/g, ' ')
-    .replace(/[\u00ad\u1806\u2060\ufeff]|\u034f|[\u180b-\u180d]|\u200c|\u200d|[\ufe00-\ufe0f]/g, '')
-    .normalize('NFKC')
-
 /** The channel binding `tls-server-end-point` (RFC 5929); undefined if the signature names no hash, as with Ed25519. */
 export function bindingOf(certificate: X509Certificate | undefined): Buffer | undefined {
-  const bits = /sha(1|224|256|384|512)/i.exec(certificate?.signatureAlgorithm ?? '')?.[1]
-  if (certificate === undefined || bits === undefined) return undefined
+  if (certificate === undefined) return undefined
+  const { signatureAlgorithm = '', raw } = certificate
+  const bits =
+    signatureAlgorithm === 'rsassaPss' ? pssHashOf(raw) : /sha(1|224|256|384|512)/i.exec(signatureAlgorithm)?.[1]
+  if (bits === undefined) return undefined
   return createHash(bits === '1' ? 'sha256' : `sha${bits}`)
-    .update(certificate.raw)
+    .update(raw)
     .digest()
+}
+
+/** The OID of RSASSA-PSS in DER. Its last place in a certificate is the algorithm of the signature. */
+const PSS = Buffer.from('06092a864886f70d01010a', 'hex')
+/** By the last byte of their OIDs. */
+const SHA_2: Readonly<Record<string, string>> = { '01': '256', '02': '384', '03': '512', '04': '224' }
+
+/** Returns the number in the name of the hash of an RSA-PSS signature. It is the first parameter, and by default SHA-1 (RFC 4055). */
+function pssHashOf(certificate: Buffer): string | undefined {
+  const parameters = certificate.toString('hex', certificate.lastIndexOf(PSS) + PSS.length)
+  if (!/^30..a0/.test(parameters)) return '1'
+  return SHA_2[/^30..a0..30..06096086480165030402(..)/.exec(parameters)?.[1] ?? '']
 }
 
 export const mechanismsFor = (binding: Buffer | undefined): string[] => (binding ? [SCRAM_PLUS, SCRAM] : [SCRAM])

@@ -25,6 +25,8 @@ const POLL_EVERY_MS = 1_000
 /** How often the roles are compared although no digest has changed, and how soon a new finding is checked again. */
 const COMPARE_EVERY_MS = { calm: 30_000, unconfirmed: 3_000 }
 const ANSWER_MS_MAX = 5_000
+/** How long the status names a change that the agent has undone, unless the home changes that property meanwhile. */
+const UNDONE_SHOWN_MS = 3_600_000
 
 interface RoleKeeperOptions {
   readonly session: Pick<Session, 'forSteps' | 'state'>
@@ -37,8 +39,16 @@ interface RoleKeeperOptions {
 
 interface PeerRoles {
   readonly version: string
+  readonly isHome: boolean
   readonly wanted: WantedRoles
   readonly secrets: readonly RoleSecret[]
+}
+
+/** A change that somebody has made on the agent's server instead of at the home. */
+interface Undone {
+  readonly note: string
+  readonly untilMs: number
+  readonly isCurrent: (wanted: WantedRoles) => boolean
 }
 
 const leadsHome = (state: DatabaseState): boolean =>
@@ -56,6 +66,7 @@ export class RoleKeeper {
   readonly #options: RoleKeeperOptions
   readonly #peers = new Map<NodeId, PeerRoles>()
   #found: readonly string[] = []
+  #undone: readonly Undone[] = []
   #state: RoleState | undefined
   #digest = ''
   #dueMs = 0
@@ -94,7 +105,7 @@ export class RoleKeeper {
         ...this.#peers.values().map(({ version }) => version),
       ].join()
       if (digest === this.#digest && clock.nowMs() < this.#dueMs) return
-      found = [...unread, ...this.#notesOf(await this.#compare(signal))]
+      found = [...unread, ...this.#notesOf(await this.#compare(signal)), ...this.#undone.map(({ note }) => note)]
       this.#digest = digest
     } catch (error) {
       signal.throwIfAborted()
@@ -133,7 +144,8 @@ export class RoleKeeper {
       if (!version || version === this.#peers.get(node)?.version) continue
       try {
         const read = await askPeer(address, readRoleState, ANSWER_MS_MAX, signal)
-        this.#peers.set(node, { version, wanted: read.record.wanted, secrets: secretsOf(read, read.record) })
+        const { isHome, wanted } = read.record
+        this.#peers.set(node, { version, isHome, wanted, secrets: secretsOf(read, read.record) })
       } catch (error) {
         signal.throwIfAborted()
         notes.push(`the roles of ${node} cannot be read: ${messageOf(error)}`)
@@ -154,14 +166,19 @@ export class RoleKeeper {
     })
     if (isComplete) this.#completeAtMs ??= state.nowMs
     const record = { ...next, completeAtMs: this.#completeAtMs ?? state.record.completeAtMs ?? 0 }
-    if (!isDeepStrictEqual(record, state.record)) {
+    const ofHome = record.isHome ? [] : peers.filter(({ isHome }) => isHome)
+    const secrets = [...ofHome, { secrets: secretsOf(state, record) }, ...peers].flatMap((each) => each.secrets)
+    const differences = roleDifferences(state, record, secrets)
+    // This comes before the record is stored, after which the change no longer looks new.
+    this.#noteUndone(state.hasFunctions ? differences : [], record.wanted)
+    // A new secret with the old salt changes no fingerprint. The other agents read it because the row is new.
+    const hasNewSecret = record.isHome && !isDeepStrictEqual(state.visible, (this.#state ?? state).visible)
+    if (hasNewSecret || !isDeepStrictEqual(record, state.record)) {
       const sql =
         'insert into meridian.role_record (document) values ($1) on conflict (single) do update set document = excluded.document'
       await session.forSteps.use((db) => db.query(sql, [JSON.stringify(record)]))
     }
     this.#state = state
-    const secrets = [...secretsOf(state, record), ...peers.flatMap((peer) => peer.secrets)]
-    const differences = roleDifferences(state, record, secrets)
     // A new session has the logging settings that an administrator may have corrected since.
     const inNewSession = <T>(work: (db: Database) => Promise<T>): Promise<T> =>
       askPeer(address, work, ANSWER_MS_MAX, signal)
@@ -181,6 +198,29 @@ export class RoleKeeper {
       await session.forSteps.use((db) => db.query(sql, [hash('sha256', secret, 'buffer')]))
     }
     return remaining
+  }
+
+  /** Reports the changes of this server that the agent is about to undo, such as a password that the home does not have. */
+  #noteUndone(differences: readonly RoleDifference[], wanted: WantedRoles): void {
+    const { clock, log } = this.#options
+    const found = differences.flatMap(({ role, change, undoes }): Undone[] => {
+      if (undoes === undefined || change === undefined) return []
+      const versionIn = (roles: WantedRoles): number | undefined => roles[undoes.id]?.[undoes.property]?.[1]
+      const what = change.property === 'create' ? 'dropped' : `changed (${change.property})`
+      log.warn(
+        { name: role, property: change.property },
+        'a role was changed here instead of at the home, and the agent undoes that',
+      )
+      const note = `the role ${role} was ${what} here instead of at the home, and the agent undoes that. Make the change at the home`
+      const isCurrent = (roles: WantedRoles): boolean =>
+        versionIn(roles) === versionIn(wanted) && livingRoles(roles).has(undoes.id)
+      return [{ note, untilMs: clock.nowMs() + UNDONE_SHOWN_MS, isCurrent }]
+    })
+    const earlier = this.#undone.filter(
+      ({ note, untilMs, isCurrent }) =>
+        clock.nowMs() < untilMs && isCurrent(wanted) && !found.some((each) => each.note === note),
+    )
+    this.#undone = [...earlier, ...found]
   }
 
   #notesOf(differences: readonly RoleDifference[]): string[] {

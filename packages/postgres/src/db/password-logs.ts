@@ -1,10 +1,12 @@
-import { rows } from './connection.ts'
+import { rows, value } from './connection.ts'
 import type { Database } from './connection.ts'
 
-// Keeps passwords out of the server's log and statistics. CREATE SUBSCRIPTION needs a password in its connection string, so
-// Meridian sends that statement as a parameter to a function that executes it. Some logging settings record even that.
+// Keeps passwords and SCRAM secrets out of the server's log and statistics. Many settings log a statement with its parameters,
+// but none logs a result. So the server returns a one-time pad, Meridian sends the secret encrypted with it, and the
+// statement decrypts it. CREATE SUBSCRIPTION and ALTER ROLE need the secret in their text, so PL/pgSQL executes them. A few
+// settings record even such nested statements.
 
-/** A setting under which PostgreSQL would record a password that is sent as a parameter, and used inside a function. */
+/** A setting under which PostgreSQL would record a password that a nested statement has. */
 export interface PasswordLog {
   /** The setting to change. */
   readonly name: string
@@ -12,7 +14,7 @@ export interface PasswordLog {
   readonly safe: string
   /** The setting that has turned the recording on. */
   readonly cause: string
-  /** Whether the password is always recorded. Otherwise that takes a slow, sampled or failed statement. */
+  /** Whether the password is always recorded. Otherwise that takes a statement that waits for a lock. */
   readonly isCertain: boolean
   /** Whether the connected role may change the setting `name`. */
   readonly isSettable: boolean
@@ -26,13 +28,10 @@ from (values
   ('pgaudit.log_statement', 'off', 'pgaudit.log', 'ddl|all', true),
   ('pgaudit.log_parameter', 'off', 'pgaudit.log', 'read|function|all', true),
   ('pg_stat_statements.track_utility', 'off', 'pg_stat_statements.track', 'all', true),
-  ('log_parameter_max_length', '0', 'log_statement', 'all', true),
-  ('log_parameter_max_length', '0', 'log_min_duration_statement', '^0$', true),
-  ('log_parameter_max_length', '0', 'log_min_duration_statement', '^[1-9]', false),
-  ('log_parameter_max_length', '0', 'log_min_duration_sample', '^[0-9]', false),
-  ('log_parameter_max_length', '0', 'log_transaction_sample_rate', '[1-9]', false),
-  ('log_parameter_max_length_on_error', '0', 'log_parameter_max_length_on_error', '', false),
-  ('auto_explain.log_parameter_max_length', '0', 'auto_explain.log_min_duration', '^[0-9]', false)
+  ('debug_print_parse', 'off', 'debug_print_parse', 'on', true),
+  ('debug_print_rewritten', 'off', 'debug_print_rewritten', 'on', true),
+  ('debug_print_plan', 'off', 'debug_print_plan', 'on', true),
+  ('log_lock_waits', 'off', 'log_lock_waits', 'on', false)
 ) risk (name, safe, cause, pattern, certain)
   join pg_settings s on s.name = risk.name and s.setting <> safe
   join pg_settings c on c.name = cause and c.setting ~* pattern
@@ -54,4 +53,36 @@ export async function withoutPasswordLogs<T>(db: Database, work: () => Promise<T
     // This fails in a transaction that has failed, whose end takes the settings back.
     await db.query(logs.map(({ name }) => `reset ${name}`).join(';')).catch(() => {})
   }
+}
+
+const PAD = 'meridian.pad'
+/** Stores $1 random bytes in the session, as hex, and returns them. */
+const NEW_PAD = `select set_config('${PAD}', left(string_agg(encode(sha256(uuid_send(gen_random_uuid()) || uuid_send(gen_random_uuid())), 'hex'), ''), 2 * $1::int), false)
+  from generate_series(0, $1::int / 32)`
+
+/** Encrypts a text for {@link unsealed} in the same session, and returns hex. The result is valid until the next call. */
+export async function seal(db: Database, text: string): Promise<string> {
+  const bytes = Buffer.from(text)
+  const pad = Buffer.from((await value<string>(db, NEW_PAD, [bytes.length])) ?? '', 'hex')
+  return Buffer.from(bytes.map((byte, at) => byte ^ pad.readUInt8(at))).toString('hex')
+}
+
+/** SQL for the original text. @param sealed SQL for a result of {@link seal}, such as `$1` */
+export const unsealed = (sealed: string): string =>
+  `convert_from(substr(varbit_send(('x' || ${sealed}::text)::varbit # ('x' || current_setting('${PAD}'))::varbit), 5), 'UTF8')`
+
+/** Runs statements that hold passwords, in one transaction. An error has neither their text nor a detail. */
+export function executeSecretly(db: Database, statements: readonly string[]): Promise<void> {
+  return withoutPasswordLogs(db, async () => {
+    const sealed = await seal(db, JSON.stringify(statements))
+    await db.query(`do $$
+declare
+  statements text[] := array(select json_array_elements_text(${unsealed(`'${sealed}'`)}::json));
+  statement text;
+begin
+  foreach statement in array statements loop execute statement; end loop;
+exception when others or query_canceled then
+  raise exception using errcode = sqlstate, message = sqlerrm;
+end $$`)
+  })
 }

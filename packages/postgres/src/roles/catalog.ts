@@ -4,9 +4,9 @@ import {
   copyComment,
   IS_HERE,
   isAdministrator,
+  isServiceName,
   isUsedElsewhere,
   NO_PASSWORD,
-  RESERVED_NAMES,
   THIS_DATABASE,
 } from './conditions.ts'
 
@@ -28,8 +28,10 @@ export interface ServerRole {
    */
   readonly use: 'here' | 'everywhere' | 'elsewhere' | 'nowhere'
   readonly isAdministrator: boolean
-  /** A superuser, a replication role, or the connected role. */
+  /** The role never follows the home: a superuser, a replication role, the connected role, or one of a managed service. */
   readonly isReserved: boolean
+  /** Its name is one that the server's managed service uses for its own roles. */
+  readonly isOfService: boolean
   /** Meridian has created the role for this database. */
   readonly isCopy: boolean
   /** Meridian has created the role without a password, and has not given it one since. */
@@ -60,14 +62,15 @@ ${withMembers('elsewhere', isUsedElsewhere('r.oid'))}
 select r.oid::text, rolname as name,
   case when r.oid in (table here) then 'here' when r.oid in (table everywhere) then 'everywhere'
     when r.oid in (table elsewhere) then 'elsewhere' else 'nowhere' end as use,
-  ${isAdministrator('r.oid')} as "isAdministrator", rolsuper or rolreplication or rolname = session_user as "isReserved",
+  "isOfService" or ${isAdministrator('r.oid')} as "isAdministrator", rolsuper or rolreplication or rolname = session_user or "isOfService" as "isReserved", "isOfService",
   starts_with(remark, mark) as "isCopy", remark = mark || ${NO_PASSWORD} as "lacksPassword",
   jsonb_build_object('name', rolname, 'login', nullif(rolcanlogin, false)::text, 'noinherit', nullif(not rolinherit, false)::text,
     'bypassrls', nullif(rolbypassrls, false)::text, 'connection limit', nullif(rolconnlimit, -1)::text,
     'valid until', floor(extract(epoch from nullif(rolvaliduntil, 'infinity')))::text)
     || coalesce((${SETTINGS}), '{}') || coalesce((${MEMBERSHIPS}), '{}') as properties
-from pg_roles r, concat(shobj_description(r.oid, 'pg_authid')) remark, ${copyComment('current_database()')} mark
-where rolname !~ ${RESERVED_NAMES} order by rolname`
+from pg_roles r, concat(shobj_description(r.oid, 'pg_authid')) remark, ${copyComment('current_database()')} mark,
+  lateral (select ${isServiceName('rolname')} as "isOfService") service
+where rolname !~ '^pg_' order by rolname`
 
 /** Reads the roles of the server without their passwords. It needs no privilege. */
 export const readServerRoles = (db: Database): Promise<ServerRole[]> => rows<ServerRole>(db, ROLES)

@@ -1,13 +1,13 @@
 import { MeridianError, messageOf } from '@meridian/topology'
 import { transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { readPasswordLogs, withoutPasswordLogs } from '../db/password-logs.ts'
+import { readPasswordLogs, seal, unsealed, withoutPasswordLogs } from '../db/password-logs.ts'
 import { MEMBER_OF } from './catalog.ts'
 import type { RoleDifference } from './differences.ts'
 import { CHANGE_AS_ADMINISTRATOR, CHANGE_SETTING } from './functions.ts'
 import type { RoleSecret } from './secrets.ts'
 
-/** Runs statements that have a secret as a parameter. @throws MeridianError FORBIDDEN if the server would log it */
+/** Runs statements that execute DDL with a secret. @throws MeridianError FORBIDDEN if the server would log it */
 export async function secretly<T>(db: Database, work: () => Promise<T>): Promise<T> {
   const leak = (await readPasswordLogs(db)).find(({ isCertain, isSettable }) => isCertain && !isSettable)
   if (leak === undefined) return withoutPasswordLogs(db, work)
@@ -18,12 +18,21 @@ export async function secretly<T>(db: Database, work: () => Promise<T>): Promise
   )
 }
 
+type Change = readonly [role: string, property: string, value: string | null]
+
 /** Each returns why the server has refused the change, if it has. */
 const CHANGE_AS = {
-  agent: (db: Database, values: unknown[]) => value<string>(db, 'select meridian.change_role($1, $2, $3)', values),
-  administrator: (db: Database, values: unknown[]) =>
+  agent: async (db: Database, [role, property, wanted]: Change) =>
+    value<string>(db, `select meridian.change_role($1, $2, ${unsealed('$3')})`, [
+      role,
+      property,
+      wanted === null ? null : await seal(db, wanted),
+    ]),
+  administrator: (db: Database, change: Change) =>
     transaction(db, async () => {
-      await db.query(`select from set_config('${CHANGE_SETTING}', $1, true)`, [JSON.stringify(values)])
+      await db.query(`select from set_config('${CHANGE_SETTING}', ${unsealed('$1')}, true)`, [
+        await seal(db, JSON.stringify(change)),
+      ])
       await db.query(CHANGE_AS_ADMINISTRATOR)
       return value<string>(db, `select nullif(current_setting('${CHANGE_SETTING}'), '')`)
     }),
@@ -70,7 +79,7 @@ export async function changeRoles(
 
 /** Stores secrets for the proxies. */
 export async function storeSecrets(db: Database, secrets: readonly RoleSecret[]): Promise<void> {
-  const sql =
-    'insert into meridian.role_secret select * from json_to_recordset($1) s (id text, secret text) on conflict do nothing'
-  if (secrets.length > 0) await secretly(db, () => db.query(sql, [JSON.stringify(secrets)]))
+  const sql = `insert into meridian.role_secret
+    select * from json_to_recordset(${unsealed('$1')}::json) s (id text, secret text) on conflict do nothing`
+  if (secrets.length > 0) await db.query(sql, [await seal(db, JSON.stringify(secrets))])
 }

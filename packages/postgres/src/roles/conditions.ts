@@ -2,9 +2,25 @@
 
 export const THIS_DATABASE = '(select oid from pg_database where datname = current_database())'
 
-/** Matches the names of the roles of PostgreSQL, of Meridian's agents and of managed services. */
-export const RESERVED_NAMES = `'^(pg_|meridian_|rds_|rdsadmin$|cloudsql|alloydb|azuresu$|azure_|supabase_|cloud_admin$|neon_)'`
-const ADMINISTRATOR_GROUPS = `'^(pg_(execute_server_program|(read|write)_server_files)|rds_replication|(rds_|cloudsql|alloydb|neon_)superuser|azure_pg_admin|meridian_.*)$'`
+/** For each managed service, a role that shows its presence, and a pattern for the names of its roles. */
+const SERVICES = {
+  rds_superuser: '^(rds_|rdsadmin$)',
+  cloudsqlsuperuser: '^cloudsql',
+  alloydbsuperuser: '^alloydb',
+  azure_pg_admin: '^(azure_|azuresu$)',
+  supabase_admin: '^supabase_',
+  neon_superuser: '^(neon_|cloud_admin$)',
+}
+const ADMINISTRATOR_GROUPS = `'^(pg_(execute_server_program|(read|write)_server_files)|rds_replication|(rds_|cloudsql|alloydb|neon_)superuser|azure_pg_admin)$'`
+
+/** The managed service that runs this server uses such names for its own roles. @param name an expression for a name, not an OID */
+export const isServiceName = (name: string): string =>
+  `(${Object.entries(SERVICES)
+    .map(([sign, pattern]) => `${name} ~ '${pattern}' and to_regrole('${sign}') is not null`)
+    .join(' or ')})`
+
+/** As {@link isServiceName}, or the name of a predefined role. */
+export const isReservedName = (name: string): string => `(${name} ~ '^pg_' or ${isServiceName(name)})`
 
 /** SQL for the comment on a role that Meridian has created. It tells that role from an unrelated one with the same name. */
 export const copyComment = (database: string): string =>
@@ -36,8 +52,8 @@ export const READS_EVERYTHING = '(select rolsuper or rolreplication from pg_role
 export const exceedsCaller = (role: string): string => `exists (
   select from pg_roles g where pg_has_role(${role}, g.oid, 'member') and not pg_has_role(session_user, g.oid, 'usage') and (
     g.rolcreatedb or g.rolbypassrls and not (select rolbypassrls from pg_roles where rolname = session_user)
-    or g.rolname ~ ${RESERVED_NAMES} and g.rolname not in ('pg_read_all_data', 'pg_read_all_settings')
-    or exists (select from pg_auth_members where member = g.oid and admin_option and pg_get_userbyid(roleid) ~ ${RESERVED_NAMES})
+    or ${isReservedName('g.rolname')} and g.rolname not in ('pg_read_all_data', 'pg_read_all_settings')
+    or exists (select from pg_auth_members where member = g.oid and admin_option and ${isReservedName('pg_get_userbyid(roleid)')})
     or exists (select from pg_shdepend d where refclassid = 'pg_authid'::regclass and refobjid = g.oid and case
       when classid = 'pg_auth_members'::regclass then false
       when not ${IS_HERE} then true

@@ -1,9 +1,10 @@
 import { mayLogIn, MEMBER_OF } from './catalog.ts'
 import type { Properties, ServerRole } from './catalog.ts'
-import { isSame, livingRoles } from './record.ts'
-import type { Look, RoleRecord } from './record.ts'
+import { isSame, livingRoles, valuesOf } from './record.ts'
+import type { RoleRecord } from './record.ts'
 import { findSecret, MD5 } from './secrets.ts'
 import type { RoleSecret } from './secrets.ts'
+import type { RoleState } from './state.ts'
 
 /** A way in which a role of one server differs from what the home wants. */
 export interface RoleDifference {
@@ -14,6 +15,8 @@ export interface RoleDifference {
   readonly change?: { readonly property: string; readonly value: string | null }
   /** Only an administrator makes this change. */
   readonly isDeliberate?: boolean
+  /** Set if somebody has changed this server since the agent's last look. It names the property in `WantedRoles`. */
+  readonly undoes?: { readonly id: string; readonly property: string }
 }
 
 /** A role is locked before anything else can fail, and unlocked only once it is complete. */
@@ -40,13 +43,34 @@ function textOf(property: string, value: string | null): string {
   return `should have ${value === null ? 'no' : "the home's"} ${subject === property ? property.toUpperCase() : `setting ${subject}`}`
 }
 
-/** Lists the differences of a server, in the order in which they are to be removed. @param record follows from `look` */
-export function roleDifferences(look: Look, record: RoleRecord, secrets: readonly RoleSecret[]): RoleDifference[] {
+/**
+ * Lists the differences of a server, in the order in which they are to be removed.
+ *
+ * @param record follows from `look`
+ * @param secrets those of the home first
+ */
+export function roleDifferences(look: RoleState, record: RoleRecord, secrets: readonly RoleSecret[]): RoleDifference[] {
   const living = livingRoles(record.wanted)
   const byId = new Map(look.roles.map((role) => [record.seen[role.oid]?.id, role]))
   const unrelated = new Map(look.roles.filter(({ oid }) => !record.seen[oid]?.id).map((role) => [role.name, role]))
   const names = new Set(living.values().map((role) => role['name']))
   const found: RoleDifference[] = []
+
+  const lastSeen = new Map(
+    Object.values(look.record.system === look.system ? look.record.seen : {}).map(({ id, properties }) => [
+      id,
+      properties,
+    ]),
+  )
+
+  /** Returns `undoes`, if a property has got a value that neither the last look nor the last record of the home had. */
+  const undoing = (id: string, property: string, actual: string | null | undefined): Pick<RoleDifference, 'undoes'> => {
+    const last = lastSeen.get(id)
+    if (last === undefined || (property === 'password' && (actual === undefined || last[property] === undefined)))
+      return {}
+    const known = [last, valuesOf(look.record.wanted[id])]
+    return known.some((each) => isSame(property, each[property], actual)) ? {} : { undoes: { id, property } }
+  }
 
   /** The name of a group on this server, unless memberships in it do not follow. */
   const groupName = (id: string): string | undefined => {
@@ -72,14 +96,14 @@ export function roleDifferences(look: Look, record: RoleRecord, secrets: readonl
           ...changing(name, key, value, 'should be able to log in, or be locked at the home too'),
           isDeliberate: true,
         }
-      return changing(
-        key === 'login' && value === null && role ? role.name : name,
-        property,
-        value,
-        textOf(property, value),
-      )
+      const subject = key === 'login' && value === null && role ? role.name : name
+      return {
+        ...changing(subject, property, value, textOf(property, value)),
+        ...(role && undoing(id, key, actual[key])),
+      }
     })
-    return [...comparePassword(id, name, wanted, role), ...others]
+    const ofPassword = undoing(id, 'password', role?.properties['password'])
+    return [...comparePassword(id, name, wanted, role).map((each) => ({ ...ofPassword, ...each })), ...others]
   }
 
   const comparePassword = (
@@ -100,7 +124,9 @@ export function roleDifferences(look: Look, record: RoleRecord, secrets: readonl
     if (goal === MD5) return actual === MD5 ? [] : askFor('has an MD5 password at the home, which is not copied')
     const secret = findSecret(secrets, id, goal)
     if (secret === undefined) return askFor('has got a password at the home that Meridian cannot read')
-    if (actual === undefined ? !isLogin : isSame('password', actual, goal)) return []
+    // A tool that computes secrets itself may keep the salt, and so the fingerprint.
+    const hasOtherSecret = (look.visible.get(role?.oid ?? '') ?? secret) !== secret
+    if (actual === undefined ? !isLogin : isSame('password', actual, goal) && !hasOtherSecret) return []
     const doubt = actual === undefined ? ', which this server does not confirm' : ''
     return [changing(name, 'password', secret, textOf('password', secret) + doubt)]
   }
@@ -115,14 +141,19 @@ export function roleDifferences(look: Look, record: RoleRecord, secrets: readonl
       own.push(changing(role.name, 'drop', null, 'should be dropped'))
     } else if (role !== undefined) {
       if (wanted['kind'] === 'unused' && role.use === 'elsewhere') continue
-      if (role.name !== name) own.push(changing(role.name, 'name', name, `should be renamed to ${name}`))
+      if (role.name !== name)
+        own.push({
+          ...changing(role.name, 'name', name, `should be renamed to ${name}`),
+          ...undoing(id, 'name', role.name),
+        })
       own.push(...compare(id, name, wanted, role))
     } else if (unrelated.has(name)) {
       const text =
         'has the name of an unrelated role of this server. Rename one of them. If they are the same, grant it CONNECT on this database'
       if (wanted['kind'] === 'used') own.push({ role: name, text })
     } else if (wanted['kind'] !== 'administrator') {
-      own.push(changing(name, 'create', null, 'should be created'), ...compare(id, name, wanted, undefined))
+      const creation = { ...changing(name, 'create', null, 'should be created'), ...undoing(id, 'kind', null) }
+      own.push(creation, ...compare(id, name, wanted, undefined))
     }
     const byHand = ({ text }: RoleDifference): RoleDifference => ({
       role: role?.name ?? name,

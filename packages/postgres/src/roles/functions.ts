@@ -2,10 +2,10 @@ import {
   copyComment,
   exceedsCaller,
   isAdministrator,
+  isReservedName,
   isUsedElsewhere,
   NO_PASSWORD,
   READS_EVERYTHING,
-  RESERVED_NAMES,
 } from './conditions.ts'
 
 // The SQL that changes one property of a role. An administrator runs it as a DO block. The agent, which has no CREATEROLE,
@@ -26,7 +26,7 @@ const AGENT_LIMITS = `
   end if;
   if (case kind
       when 'bypassrls' then wanted is not null and not (select rolsuper or rolbypassrls from pg_roles where rolname = session_user)
-      when 'member of' then wanted is not null and (${exceedsCaller('parent')} or subject ~ ${RESERVED_NAMES} and wanted ~ 'admin')
+      when 'member of' then wanted is not null and (${exceedsCaller('parent')} or ${isReservedName('subject')} and wanted ~ 'admin')
       -- An unknown parameter could belong to a library that is not loaded yet, and be reserved for superusers.
       when 'setting' then not (has_parameter_privilege(session_user, subject, 'set')
         or coalesce((select context = 'user' from pg_settings where lower(name) = lower(subject)), subject ~ '^(role$|app[.])'))
@@ -47,7 +47,7 @@ declare
   item text;
 begin
   if target is null and kind <> 'create' or parent is null and kind = 'member of' then raise 'a role is missing'; end if;
-  if role_name ~ ${RESERVED_NAMES} or kind = 'name' and wanted ~ ${RESERVED_NAMES}
+  if ${isReservedName('role_name')} or kind = 'name' and ${isReservedName('wanted')}
       or ${isAdministrator('target')} or ${isAdministrator('parent')} then
     raise 'Meridian neither changes nor appoints administrators';
   end if;${limits}
@@ -149,7 +149,7 @@ begin
   return query ${SECRETS_SQL} and ${READS_EVERYTHING};
 end $body$;
 create function meridian.change_role(role_name text, property text, wanted text, out refusal text) ${AS_SUPERUSER}
-  set standard_conforming_strings = on set lock_timeout = '2s' as $body$
+  set standard_conforming_strings = on set lock_timeout = '2s' set log_lock_waits = off as $body$
 begin
 -- With an old snapshot, the checks would miss privileges that the role has got since.
 if current_setting('transaction_isolation') <> 'read committed' then raise 'meridian: use READ COMMITTED'; end if;

@@ -1,6 +1,8 @@
 /** @internal */
 export { Connections, connectUntil } from '../db/connections.ts'
 /** @internal */
+export { executeSecretly } from '../db/password-logs.ts'
+/** @internal */
 export { changeRoles, storeSecrets } from './changes.ts'
 /** @internal */
 export { roleDifferences } from './differences.ts'
@@ -12,6 +14,8 @@ export { ROLE_FUNCTIONS_SQL } from './functions.ts'
 export { loginsOf } from './logins.ts'
 /** @internal */
 export type { HomeLogin } from './logins.ts'
+/** @internal */
+export { preparePassword } from './prepare-password.ts'
 /** @internal */
 export { livingRoles, mergeRoles, nextRecord } from './record.ts'
 /** @internal */

@@ -1,6 +1,6 @@
 import { MEMBER_OF } from './catalog.ts'
 import type { Properties, ServerRole } from './catalog.ts'
-import { isSamePassword } from './secrets.ts'
+import { isSamePassword, withoutSecretHash } from './secrets.ts'
 
 // Keeps a change of the home from undoing a change of a role. Example: a role is locked in us-east, which fails before
 // eu-west has locked it too. If everybody simply copied the new home's catalog, us-east would unlock the role on its return.
@@ -64,7 +64,8 @@ export function mergeRoles(all: readonly WantedRoles[]): Record<string, Record<s
   for (const [id, role] of all.flatMap((each) => Object.entries(each))) {
     if (!/#\d+$/.test(id)) continue
     const into = (merged[id] ??= {})
-    for (const [property, [value, version]] of Object.entries(role)) {
+    for (const [property, [stored, version]] of Object.entries(role)) {
+      const value = property === 'password' ? withoutSecretHash(stored) : stored
       const [known, knownVersion] = into[property] ?? [null, -1]
       const winsTie = known !== null && (value === null || value < known)
       if (version > knownVersion || (version === knownVersion && winsTie)) into[property] = [value, version]
@@ -109,7 +110,7 @@ export function nextRecord(look: Look, others: readonly WantedRoles[], circumsta
     const last = before[oid]?.properties
     // A password that is unknown for a while must still be compared with the one before.
     const properties: Properties = {
-      ...(last?.['password'] !== undefined && { password: last['password'] }),
+      ...(last?.['password'] !== undefined && { password: withoutSecretHash(last['password']) }),
       ...propertiesOf(role, ids),
     }
     const [recorded, isNew] = [valuesOf(record.wanted[id]), wanted[id] === undefined]

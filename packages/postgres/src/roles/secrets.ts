@@ -1,7 +1,8 @@
 import { hash } from 'node:crypto'
 
-// Passwords are compared by fingerprints, which help nobody to guess them: a hash of the salt, and then a hash of the whole
-// SCRAM secret. A server that hides its secrets still tells the salt, so its fingerprints have only the first part.
+// Passwords are compared by fingerprints, which are stored in a table and so get into dumps. A fingerprint is a hash of the
+// salt alone, which PostgreSQL draws anew for each password, and tells to anybody who begins a login. Anything that depends
+// on the password would let a reader of that table test guesses.
 
 /** A SCRAM secret, and the id of its role. */
 export interface RoleSecret {
@@ -19,10 +20,13 @@ export const saltFingerprint = (salt: string): string => digest(salt)
 
 export function fingerprintOf(secret: string): string {
   const salt = /^SCRAM-SHA-256\$\d+:([^$]+)\$/.exec(secret)?.[1]
-  return salt === undefined ? MD5 : `${saltFingerprint(salt)} ${digest(secret)}`
+  return salt === undefined ? MD5 : saltFingerprint(salt)
 }
 
-export const isSamePassword = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a)
+/** Removes the hash of the whole secret, which agents of 0.7.0 put after a space. They accept a fingerprint without it. */
+export const withoutSecretHash = (fingerprint: string | null): string | null => fingerprint?.replace(/ .*/, '') ?? null
+
+export const isSamePassword = (a: string, b: string): boolean => withoutSecretHash(a) === withoutSecretHash(b)
 
 export const findSecret = (secrets: readonly RoleSecret[], id: string, fingerprint: string): string | undefined =>
   fingerprint === MD5

@@ -71,13 +71,13 @@ export async function withSalts(
   return { ...state, roles }
 }
 
-/** The secrets that a database has of the roles in a record. */
+/** The secrets that a database has of the roles in a record. Those of its catalog come first. */
 export const secretsOf = ({ visible, stored }: RoleState, { seen }: RoleRecord): RoleSecret[] => [
-  ...stored,
   ...Object.entries(seen).flatMap(([oid, { id }]) => {
     const secret = visible.get(oid)
     return id && secret ? [{ id, secret }] : []
   }),
+  ...stored,
 ]
 
 /**

@@ -15,6 +15,7 @@ import {
 } from '@meridian/postgres'
 import type { DatabaseAddress, KeyType } from '@meridian/postgres'
 import { processUrl, scramSecret } from '@meridian/postgres/adopt'
+import { executeSecretly } from '@meridian/postgres/roles'
 import { EVERY_KEY, MeridianError, poolName } from '@meridian/topology'
 import type { KeyspaceName, PoolName, RegionId } from '@meridian/topology'
 import type { CommandContext } from '../../program/program.ts'
@@ -101,7 +102,7 @@ export async function renewPassword({ pool, admin, agent }: LoneDatabase): Promi
   const password = newPassword()
   await asStateOwner(() => replaceFile(passwordFile(pool), password, PRIVATE_FILE))
   const sql = `alter role ${quoteName(agent.user)} password ${quoteText(scramSecret(password.trim()))}`
-  await withDatabase(admin, (db) => db.query(sql))
+  await withDatabase(admin, (db) => executeSecretly(db, [sql]))
   await withDatabase({ ...agent, passwordFile: passwordFile(pool) }, (db) =>
     db.query(`select pg_terminate_backend(pid) from pg_stat_activity
       where datname = current_database() and usename = session_user and pid <> pg_backend_pid()`),

@@ -83,7 +83,8 @@ export function runRoles(context: CommandContext, named: readonly string[], opti
           if (state.visible.size === 0) await storeSecrets(db, [{ id, secret }])
         }
       }
-      for (const member of before) if (!member.state.hasFunctions) await member.admin?.query(ROLE_FUNCTIONS_SQL)
+      // This also replaces the functions of an earlier release, which may have refused these changes.
+      for (const member of before) await member.admin?.query(ROLE_FUNCTIONS_SQL)
       for (const line of refusals) context.terminal.note(printable(line))
       show(context, await compare(members), plan, false)
     }),
@@ -132,7 +133,9 @@ async function compare(members: readonly Member[]): Promise<Compared[]> {
   for (const each of read) each.state = await withSalts(each.state, each.address, stored)
   const latest = read.map(({ state }) => nextRecord(state, stored).wanted)
   const all = read.map((each) => ({ ...each, record: nextRecord(each.state, latest) }))
-  const secrets = all.flatMap(({ state, record }) => secretsOf(state, record))
+  const secrets = all
+    .toSorted((a, b) => Number(b.record.isHome) - Number(a.record.isHome))
+    .flatMap(({ state, record }) => secretsOf(state, record))
   return all.map(({ record, ...each }) => ({
     ...each,
     wanted: record.wanted,

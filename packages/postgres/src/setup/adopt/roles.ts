@@ -1,10 +1,12 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto'
 import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
+import { executeSecretly } from '../../db/password-logs.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 import { secretly } from '../../roles/changes.ts'
-import { copyComment, isAdministrator, NO_PASSWORD, RESERVED_NAMES } from '../../roles/conditions.ts'
+import { copyComment, isAdministrator, isReservedName, NO_PASSWORD } from '../../roles/conditions.ts'
 import { readHomeLogins } from '../../roles/logins.ts'
+import { preparePassword } from '../../roles/prepare-password.ts'
 
 // Copies roles from the server of the application's existing database (the source) to the server of a new region.
 // `meridian postgres adopt` does this before it restores the schema, because pg_dump leaves roles out.
@@ -43,7 +45,7 @@ const leadsToSuperuser = (role: string): string =>
  * Computes the SCRAM secret that PostgreSQL stores for a password. Sending it instead keeps the password out of the server's log.
  */
 export function scramSecret(password: string, salt: Buffer = randomBytes(16)): string {
-  const salted = pbkdf2Sync(password.normalize('NFKC'), salt, SCRAM_ROUNDS, 32, 'sha256')
+  const salted = pbkdf2Sync(preparePassword(password), salt, SCRAM_ROUNDS, 32, 'sha256')
   const key = (name: string): Buffer => createHmac('sha256', salted).update(name).digest()
   const stored = createHash('sha256').update(key('Client Key')).digest('base64')
   return `SCRAM-SHA-256$${SCRAM_ROUNDS}:${salt.toString('base64')}$${stored}:${key('Server Key').toString('base64')}`
@@ -60,7 +62,7 @@ export async function readRoles(db: Database): Promise<Role[]> {
          and (dbid = here.oid or classid = 'pg_database'::regclass and objid = here.oid)
        union select datdba from pg_database join here using (oid)
        union select relowner from pg_class where relnamespace <> 'pg_catalog'::regnamespace and oid >= 16384
-       union select oid from pg_roles r where rolname !~ ${RESERVED_NAMES} and not ${isAdministrator('r.oid')}
+       union select oid from pg_roles r where not ${isReservedName('r.rolname')} and not ${isAdministrator('r.oid')}
          and (pg_has_role(oid, 'pg_read_all_data', 'member') or pg_has_role(oid, 'pg_write_all_data', 'member'))
        union select member from pg_auth_members join needed on roleid = needed.oid)
      select rolname as name, rolcanlogin as "canLogin", rolinherit as inherits,
@@ -111,8 +113,8 @@ export async function withoutWidening(
 }
 
 /**
- * Creates the roles and their memberships, inside the caller's transaction. The secrets travel as a parameter, which keeps
- * them out of the server's log. A predefined group that the connected role may not grant is left out, and the agent reports it.
+ * Creates the roles and their memberships, inside the caller's transaction. The secrets stay
+ * out of the server's log. A predefined group that the connected role may not grant is left out, and the agent reports it.
  *
  * @param agent its role is no copy, and the others are marked as copies for its database
  */
@@ -126,11 +128,7 @@ export async function createRoles(
   const grantable = (await value<string[]>(db, sql)) ?? []
   const isGrantable = ({ group }: Membership): boolean => !group.startsWith('pg_') || grantable.includes(group)
   const granted = roles.map((role) => ({ ...role, memberOf: role.memberOf.filter(isGrantable) }))
-  await secretly(db, async () => {
-    await db.query(`select from set_config('meridian.statement', $1, true)`, [createRolesSql(granted, major)])
-    await db.query(`do $$ begin execute current_setting('meridian.statement');
-      exception when others or query_canceled then raise exception using errcode = sqlstate, message = sqlerrm; end $$`)
-  })
+  await secretly(db, () => executeSecretly(db, createRolesSql(granted, major)))
   for (const { name, secret } of roles.filter((role) => role.name !== agent.user)) {
     const text = `select ${copyComment('$1::text')}${secret === null ? ` || ${NO_PASSWORD}` : ''}`
     await db.query(
@@ -140,7 +138,7 @@ export async function createRoles(
 }
 
 /** SQL that creates the roles and their memberships, for one transaction on a server of that version. The text contains secrets. */
-function createRolesSql(roles: readonly Role[], major: number): string {
+function createRolesSql(roles: readonly Role[], major: number): string[] {
   const options = ({ admin, inherit, set }: Membership): string =>
     major >= 16 ? ` with admin ${admin}, inherit ${inherit}, set ${set}` : admin ? ' with admin option' : ''
   return [
@@ -151,5 +149,5 @@ function createRolesSql(roles: readonly Role[], major: number): string {
     ...roles.flatMap(({ name, memberOf }) =>
       memberOf.map((each) => `grant ${quoteName(each.group)} to ${quoteName(name)}${options(each)}`),
     ),
-  ].join(';\n')
+  ]
 }

@@ -70,20 +70,21 @@ describe.each(findPostgres())('check of servers and roles on PostgreSQL $major',
     expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
   })
 
-  it('keeps the password out of a log that has all statements, or refuses to send it', async () => {
+  it('keeps the password out of a log that has all statements', async () => {
     const loud = await server.createDatabase('loud', SCHEMA)
     await admin.query(
       `alter database loud set log_statement = 'all'; alter database loud set log_parameter_max_length_on_error = -1`,
     )
+    await admin.query('alter database loud set log_lock_waits = on')
     const found = await findingsOf(loud.address())
     // On 15 the agent is a superuser, who changes the setting for that statement.
-    expect(said(found)).toEqual(programs.major > 15 ? like(/^refused password-logged log_statement/) : [])
+    expect(said(found)).toEqual(programs.major > 15 ? like(/^warning password-logged log_lock_waits/) : [])
     await fix(admin, found)
     expect(await findingsOf(loud.address(), east.address())).toEqual([])
     await install(await loud.connect(), FILE, { keyType: 'bigint' })
     const db = await loud.connect('postgres')
     await expect(reconnect(db, 'none', { address: east.address(), major: programs.major })).rejects.toThrow('not exist')
-    expect(await value(db, 'show log_parameter_max_length')).toBe('-1')
+    expect(await value(db, 'show log_lock_waits')).toBe('on')
     await waitFor('the log has the statement', () => server.logs().includes('STATEMENT:  select meridian.secretly'))
     expect(server.logs().replaceAll(`login password '${TEST_PASSWORD}'`, '')).not.toContain(TEST_PASSWORD)
   })

@@ -4,7 +4,8 @@ import { formatAddress } from '../../db/address.ts'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { isLockTimeout, passwordOf, transaction, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { withoutPasswordLogs } from '../../db/password-logs.ts'
+import { executeSecretly } from '../../db/password-logs.ts'
+import { quoteText } from '../../db/quoting.ts'
 import { conninfoOf } from '../../stored/stream-settings.ts'
 import { refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
@@ -106,23 +107,10 @@ async function subscribe({ from, to: { db, name }, round }: Pair): Promise<void>
   await db.query(`create subscription ${subscription} connection 'password=none' publication ${source}
     with (connect = false, slot_name = ${source}, streaming = off)`)
   const conninfo = conninfoOf(from.address, await passwordOf(from.address), await majorOf(db))
-  await withoutPasswordLogs(db, () => setConnection(db, subscription, conninfo))
+  await executeSecretly(db, [`alter subscription ${subscription} connection ${quoteText(conninfo)}`])
   await db.query(`alter subscription ${subscription} enable`)
   // The refresh logs in as the apply worker does, and returns any error. The worker reports its errors only to the server's log.
   await db.query(`alter subscription ${subscription} refresh publication`)
-}
-
-/**
- * Sets a subscription's connection string, and keeps the password out of the statement's text and an error's context.
- * `meridian.secretly` does the same, but may not be installed yet.
- */
-async function setConnection(db: Database, subscription: string, conninfo: string): Promise<void> {
-  await db.query(`select set_config('meridian.conninfo', $1, false) is null`, [conninfo])
-  await db.query(`do $$ begin
-      execute format('alter subscription ${subscription} connection %L', current_setting('meridian.conninfo'));
-    exception when others or query_canceled then
-      raise exception using errcode = sqlstate, message = sqlerrm;
-    end $$`)
 }
 
 /** Waits until the subscription has received its first LSN. */

@@ -2,7 +2,7 @@ import { MeridianError, messageOf } from '@meridian/topology'
 import type { DatabaseAddress } from '../../db/address.ts'
 import { passwordOf, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { withoutPasswordLogs } from '../../db/password-logs.ts'
+import { seal, unsealed, withoutPasswordLogs } from '../../db/password-logs.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
 import { MARKS } from '../../stored/names.ts'
 import { OWN_SUBSCRIPTION } from '../../stored/remove-streams.ts'
@@ -25,7 +25,9 @@ async function withConninfo(db: Database, source: Source, statement: (conninfo: 
   const password = await passwordOf(source.address)
   try {
     const sql = statement(quoteText(conninfoOf(source.address, password, source.major)))
-    await withoutPasswordLogs(db, () => db.query('select meridian.secretly($1)', [sql]))
+    await withoutPasswordLogs(db, async () =>
+      db.query(`select meridian.secretly(${unsealed('$1')})`, [await seal(db, sql)]),
+    )
   } catch (error) {
     // The driver's error is not attached as a cause, because it may contain the statement.
     throw new MeridianError('UNAVAILABLE', password ? messageOf(error).replaceAll(password, '***') : messageOf(error))
