@@ -44,7 +44,7 @@ async function start(site: 'us' | 'eu', options: Partial<ProxyOptions> = {}) {
     user,
     alter: (at: 'us' | 'eu', change: string) => admins[at].query(`alter role ${user} ${change}`),
     tellProxy: (change: Partial<HomeLogin>): void => void (atHome = { ...atHome, ...change }),
-    async connect(password = 'first', database = 'shop/57'): Promise<pg.Client> {
+    connect: async (password = 'first', database = 'shop/57'): Promise<pg.Client> => {
       const client = new pg.Client({ ...login, user, password, database }).on('error', () => {})
       await client.connect()
       return client

@@ -211,8 +211,7 @@ it('follows a role with the prefix of a managed service, except on that service,
 it('stores nothing that depends on a password, removes what 0.7.0 has stored, and follows a secret with the same salt', async () => {
   const salt = Buffer.from('sixteen bytes 16')
   const [first, second] = ['first', 'second'].map((password) => scramSecret(password, salt))
-  const documents = () =>
-    Promise.all([us, eu].map(({ db }) => value(db, 'select document from meridian.role_record')))
+  const documents = () => Promise.all([us, eu].map(({ db }) => value(db, 'select document from meridian.role_record')))
   await us.sql(`create role clerk login password '${first}' in role app`)
   await settle()
   const before = await documents()
@@ -296,7 +295,7 @@ it('the functions refuse what would give the agent more privileges, and every ot
   const callers = `select bool_or(has_function_privilege('app', oid, 'execute')) from pg_proc where proname in ('role_secrets', 'change_role')`
   expect(await value(eu.db, callers)).toBe(false)
   await expect(eu.sql('set local role writer; update meridian.role_record set single = true')).rejects.toThrow(
-    'check constraint',
+    'only the role of the agent may write',
   )
   await eu.sql('drop owned by neighbour, filer; drop role boss, deputy, streamer, writer, neighbour, filer')
 })
