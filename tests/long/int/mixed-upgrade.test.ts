@@ -57,6 +57,20 @@ async function startOld(servers: ReturnType<typeof sharedServers>) {
 const keysOf = async (site: Site): Promise<string[]> =>
   (await site.sql(`select encode(secret, 'hex') as keys from meridian.mixed_secret`))[0]?.keys?.match(/.{64}/g) ?? []
 
+/** Signs a request with the functions of 0.7.0. The result submits it, rolls that back, and returns the stored document. */
+async function signOldRequest(site: Site): Promise<() => Promise<unknown>> {
+  const [signed] = await site.sql(
+    `select id, encode(meridian.mixed_signature(id, body) || body, 'hex') as request from gen_random_uuid() id,
+       meridian.mixed_cipher(id, '{"changes": [], "parents": ["select 1"]}') body`,
+  )
+  return () =>
+    present.withDatabase(site.address, async (db) => {
+      await db.query('begin')
+      await db.query(present.MIXED.submitSql, [signed?.id, signed?.request, ''])
+      return present.value(db, 'select document from meridian.mixed_request where id = $1', [signed?.id])
+    })
+}
+
 async function expectNewPrivileges(site: Site): Promise<void> {
   const names = async (sql: string): Promise<unknown[]> => (await site.sql(sql)).map(({ name }) => name)
   const tables = `select relname::text as name from pg_class where relnamespace = 'meridian'::regnamespace and relkind in ('r', 'S')`
@@ -147,12 +161,15 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
 
       await expectCommits('0.7.0 alone')
       for (const site of [regions[early], regions[late]]) {
+        const submitOld = await signOldRequest(site)
         await present.install(await site.database.connect(), present.tablesFile.parse(FILE), { keyType: 'bigint' })
+        expect(await submitOld()).toEqual({ changes: [], parents: [] })
         await expectCommits(`the new schema in ${site.name}`)
         await site.stopAgent('planned')
         await site.startAgent()
         await until('the key is replaced', async () => (await keysOf(site)).length > 1)
         await expectCommits(`the new agent in ${site.name}`)
+        await expect(submitOld()).rejects.toThrow('has not signed')
       }
       isWriting = false
       await writers
