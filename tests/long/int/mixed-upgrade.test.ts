@@ -72,7 +72,8 @@ async function signOldRequest(site: Site): Promise<() => Promise<unknown>> {
 }
 
 async function expectNewPrivileges(site: Site): Promise<void> {
-  const names = async (sql: string): Promise<unknown[]> => (await site.sql(sql)).map(({ name }) => name)
+  const names = async (sql: string): Promise<string[]> =>
+    (await site.sql<{ name: string }>(sql)).map(({ name }) => name)
   const tables = `select relname::text as name from pg_class where relnamespace = 'meridian'::regnamespace and relkind in ('r', 'S')`
   const executable = `select distinct ${listedName('proname')} as name from pg_proc
     where pronamespace = 'meridian'::regnamespace and has_function_privilege('app', oid, 'execute') order by 1`

@@ -164,13 +164,12 @@ it('keeps its own keys and a masked one out of the log of all statements', async
 async function apply(table: string, row: object, more: object = {}, schema = 'public'): Promise<string> {
   const document = { changes: [{ schema, table, old: null, new: row }], ...more }
   await agent.query('begin; set local meridian.will_prepare = on')
-  const applied = agent.query('select meridian.prepare_mixed(gen_random_uuid(), $1)', [document])
-  return applied
-    .then(
-      () => 'ok',
-      (error: { code: string }) => error.code,
-    )
-    .finally(() => agent.query('rollback'))
+  const code = await agent.query('select meridian.prepare_mixed(gen_random_uuid(), $1)', [document]).then(
+    () => 'ok',
+    (error: { code: string }) => error.code,
+  )
+  await agent.query('rollback')
+  return code
 }
 
 it('changes only global rows at the home', async () => {

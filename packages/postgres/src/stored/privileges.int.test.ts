@@ -12,6 +12,7 @@ import { install } from '../setup/install/install.ts'
 import { startPostgres, TEST_PASSWORD } from '../testing/index.ts'
 import type { PostgresServer, TestDatabase } from '../testing/index.ts'
 import { PRIVATE_FUNCTIONS, PRIVATE_RELATIONS } from '../testing/private-objects.ts'
+import { REPAIR_SEQUENCES } from './agent-sql.ts'
 import { CLAIMS_ON } from './claims/settings.ts'
 import { storeParameterRecord } from './held-parameters.ts'
 import { listedName, namesIn, PUBLIC_FUNCTIONS, PUBLIC_RELATIONS } from './privileges.ts'
@@ -61,7 +62,8 @@ const names = async (name: string, from: string): Promise<string[]> =>
 
 async function as<T>(user: string, work: (db: Client) => Promise<T>): Promise<T> {
   const db = await connect({ ...database.address(), user })
-  return work(db).finally(() => db.end())
+  await using _ = { [Symbol.asyncDispose]: () => db.end() }
+  return await work(db)
 }
 
 it('has a decision on the privileges of each object', async () => {
@@ -181,13 +183,25 @@ it.each(namesIn(PUBLIC_FUNCTIONS.definerTriggers))('lets %s do nothing on the ta
   expect(await insertedBy('stranger', sql)).toBe(0)
 })
 
+it('gives a sequence that the agent recreates its listed privileges', async () => {
+  const read = `select array_agg(oid order by relname) as oids, array_agg(relacl::text order by relname) as privileges
+    from ${RELATIONS} and relname in ('calm', 'mixed_votes')`
+  const [before] = await rows(agent, read)
+  const unreadable = `if s.name in ('meridian.calm', 'meridian.mixed_votes') then raise internal_error; end if`
+  await agent.query(REPAIR_SEQUENCES.replace('perform pg_sequence_last_value(s.oid)', unreadable))
+  const [after] = await rows(agent, read)
+  expect(after?.oids).not.toEqual(before?.oids)
+  expect(after?.privileges).toEqual(before?.privileges)
+})
+
 it('lets an owner without the privileges of the agent add a partition', async () => {
   await admin.query(
     `begin; alter table public.plans owner to keeper; alter table public.events owner to keeper; set local role keeper`,
   )
+  await using _ = { [Symbol.asyncDispose]: async () => void (await admin.query('rollback')) }
   const added = admin.query(`create table public.first_plans partition of public.plans default;
     create table public.first_events partition of public.events default`)
-  await expect(added.finally(() => admin.query('rollback'))).resolves.toHaveLength(2)
+  await expect(added).resolves.toHaveLength(2)
 })
 
 it('names the roles that can reach keys or write in the schema, and keeps the backups working', async () => {

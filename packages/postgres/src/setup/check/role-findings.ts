@@ -12,8 +12,6 @@ import { agentRights } from '../install/agent-role.ts'
 import { needing, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 
-export { exposureFindings } from './exposure-findings.ts'
-
 // The part of `meridian postgres check` about roles. It runs as the role of the agent, the process that manages the
 // database and its logical replication ("streams"). It reports the privileges that this role lacks, and the settings that
 // could log its password. A provider is a managed service such as Amazon RDS, which gives no superuser.
