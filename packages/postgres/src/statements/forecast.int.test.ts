@@ -32,3 +32,12 @@ it('takes no normalized text for an unconfined statement, and names the settings
     expect.stringContaining('pg_stat_statements.track_utility is off, which hides LISTEN'),
   ])
 })
+
+it('lists what the proxy refuses for the place of its object, and not what it sends there', async () => {
+  await admin.query(`reset all; alter role app reset all; select public.pg_stat_statements_reset()`)
+  const refused = [`prepare transaction 'order'`, 'revoke truncate on public.orders from app']
+  for (const sql of [...refused, `alter role app set work_mem = '5MB'`, 'create temp table staged ()', 'analyze'])
+    await admin.query(sql)
+  const { refusedAfterMove } = await forecast(admin, TABLES)
+  expect(refusedAfterMove.map(({ text }) => text)).toEqual(['prepare transaction ?', refused[1]])
+})

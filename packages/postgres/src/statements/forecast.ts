@@ -68,9 +68,11 @@ const KEY_CHECK = /^SELECT .* OPERATOR\(.* FOR KEY SHARE OF x$/s
 /**
  * Commands that are skipped: they use no table, and pg_stat_statements puts parameters in them where SQL allows none.
  */
-const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|move|prepare\s+transaction)\b/i
+const CONTROL = /^\s*(?:savepoint|release|rollback|commit|deallocate|set|fetch|move)\b/i
+/** Since PostgreSQL 17, the extension records the name of a prepared transaction as a parameter. */
+const NAMED_BY_PARAMETER = /(?<=^\s*prepare\s+transaction\s+)\$1/i
 /** The extension counts an EXECUTE under the text of its PREPARE. */
-const PREPARED = /^\s*prepare\s+((?:"[^"]*")+|[^\s(]+)/i
+const PREPARED = /^\s*prepare\s+(?!\s|transaction\s*')((?:"[^"]*")+|[^\s(]+)/i
 
 /** Meridian's schema, or one of the objects that it creates elsewhere, such as the publication of a trial. */
 const OWN_OBJECT = /\bmeridian"?\.|\bschema meridian\b|\bmeridian_check_/
@@ -206,7 +208,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     const catalog = parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables)
     const analyzer = new Analyzer(catalog)
     for (const { query, calls } of statements) {
-      const { verdict: analysis } = analyzer.analyze(query)
+      const { verdict: analysis } = analyzer.analyze(query.replace(NAMED_BY_PARAMETER, `''`))
       if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query) || isPlainLock(analysis)) continue
       // The proxy sends statements of its own in the application's sessions, and a script of a command may lack the mark.
       if (OWN_OBJECT.test(query) && (analysis.touches.size === 0 || DDL.test(analysis.shape))) continue
