@@ -210,7 +210,7 @@ export class Destinations implements Disposable {
     if (!(lease.isOpen || watch.admits(key)) || !isValid(lease)) return undefined
     if (server !== undefined && watch.admission.excludes(server)) return undefined
     if (compareTokens(lease.token, token) >= 0) return lease
-    if (lease.token.generation === token.generation && watch.isForced(key)) return lease
+    if (lease.token.generation === token.generation && (watch.isForced(key) || watch.admits(key))) return lease
     // A token's generation rises with each change of owner or bounds. An older one is accepted if no failover has happened
     // since.
     const since = this.#routes.losslessSince?.(this.keyspace.name, key) ?? token.generation

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { Databases } from '../../../packages/postgres/src/schema/run/login/databases.ts'
+import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startMixed } from '../../support/postgres-mixed.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 import type { Site } from '../../support/postgres-regions.ts'
@@ -167,4 +168,9 @@ it('lets such a job finish in the pause of a migration too', async () => {
   const urls = mixed.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   const psql = `${join(servers[0].programs.bin, 'psql')} -X -c create/**/index/**/on/**/users(id)`
   expect(await besideJobs([500], () => mixed.command(`schema run shop --pause 60s ${urls} -- ${psql}`))).toEqual([])
+})
+
+it('lets such a job finish in the freeze of a move too', async () => {
+  const move = () => mixed.until('the move', () => mixed.command('tenant move shop/57 --to us'), MOVE_ABORTED)
+  expect(await besideJobs([500], move)).toEqual([])
 })
