@@ -29,6 +29,7 @@ import { dumpFindings, ownerFinding } from './role-findings.ts'
 import { addSequenceFindings, SEQUENCE_STEP } from './sequence-findings.ts'
 import type { WithTables } from './sequence-findings.ts'
 import { serverFindings, unusableServer } from './server-findings.ts'
+import { skippedRoleFindings } from './skipped-role-findings.ts'
 import { leftoverSlotFindings } from './standby-findings.ts'
 import { streamFindings } from './stream-findings.ts'
 import type { StreamTrial } from './stream-findings.ts'
@@ -108,6 +109,8 @@ export async function check(
     await addDefinitionFindings(inspected, tables, trial?.addresses)
   await addJoiningFindings(inspected)
   await addLoginFindings(inspected.filter(({ keyType }) => keyType !== undefined))
+  for (const { db, keyType, findings } of inspected)
+    if (keyType !== undefined) findings.push(...(await skippedRoleFindings(db, inspected.length === 1)))
   await addSequenceFindings(inspected, tables, onProgress)
   for (const [at, { db, findings }] of inspected.entries()) {
     const address = trial?.addresses[at]
