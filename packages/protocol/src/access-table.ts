@@ -139,6 +139,7 @@ export const ACCESS: AccessTable = {
     countMixedWrites: { processes: servers },
     findLocalData: { processes: servers },
     countGlobalReferences: { processes: servers },
+    listClaimedIndexes: { processes: servers },
     measureDisk: { processes: servers },
   },
   AdviceService: {

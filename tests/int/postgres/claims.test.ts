@@ -181,6 +181,15 @@ it('refuses the value of a tenant whose rows may not be in this region', async (
   await expect((await connect()).query(take(1, 'summit'))).rejects.toMatchObject(DUPLICATE)
 })
 
+it('names the claimed indexes whose hashes leave the regions of a rule, and not the exempt one', async () => {
+  const named = "restricted tenants' values in us, for these unique indexes of shop: one_slug, visits_pkey. "
+  const restrict = (to: string) =>
+    regions.command(`tenant restrict shop/57 --to ${to} --force --dry-run --json`, [0, 6])
+  expect(await restrict('eu')).toContain(named)
+  expect(await restrict('eu,us')).not.toContain('hashes')
+  expect(await regions.command('residency report shop', [0, 6])).toContain(named)
+})
+
 it('claims for a direct writer away from the home, and releases after a cascade', async () => {
   await regions.eu.sql(`insert into events (tenant, slug, host) values (57, 'direct', 2)`)
   await claimed([1, 2, 57, 57])

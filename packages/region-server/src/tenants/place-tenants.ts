@@ -1,13 +1,7 @@
 import { hash } from 'node:crypto'
 import { asApplied, checkPermission, isRunning, toWireJob } from '@meridian/global'
 import type { JobRecord, JobStep } from '@meridian/global'
-import type {
-  GlobalReferences,
-  PlaceTenantsRequest,
-  PlaceTenantsResponse,
-  TenantOrder,
-  TenantPlacement,
-} from '@meridian/protocol'
+import type { PlaceTenantsRequest, PlaceTenantsResponse, TenantOrder, TenantPlacement } from '@meridian/protocol'
 import type { Call } from '@meridian/rpc'
 import {
   counted,
@@ -28,6 +22,7 @@ import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
 import type { CountParts } from '../home/mixed-writes.ts'
 import { askedBy } from '../jobs/job-request.ts'
+import { claimNotes } from '../residency/claimed-indexes.ts'
 import { findGlobalReferences, referenceWarnings, sumReferences } from '../residency/global-references.ts'
 import type { ServerParts } from '../server-parts.ts'
 import { brokenBy, refusalOf } from '../statements/broken-statements.ts'
@@ -166,12 +161,14 @@ async function preview(
   await giveWay(goals)
   const obstacles = obstaclesTo(server, keyspace, changing)
   await giveWay(goals)
+  const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
-  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences, claims] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),
-    isHome ? undefined : stayingBehind(server, keyspace, goals, signal),
+    findGlobalReferences(server, restricted, signal).then(sumReferences),
+    claimNotes(server, restricted, signal),
   ])
   const changes = described(changing, sitesOf(server.globalView.regions))
   const warnings = [
@@ -180,6 +177,7 @@ async function preview(
     ...mixed.warnings,
     ...statements.warnings,
     ...referenceWarnings(globalReferences),
+    ...claims,
   ]
   return { ...changes, ...mixed, ...statements, globalReferences, obstacles, warnings }
 }
@@ -260,23 +258,16 @@ async function withoutRows(
   return empty.length === 0 ? [] : [`${counted(empty.length, 'tenant')} without rows: ${named}. Check the spelling`]
 }
 
-/** The global rows that refer to these tenants, and that their new rules will not remove from forbidden regions. */
-async function stayingBehind(
+/** The ranges of the tenants that get a residency rule, each with that rule, in order of start. */
+async function restrictedRanges(
   server: PreviewParts,
   keyspace: KeyspaceName,
   goals: readonly Goal[],
-  signal: AbortSignal,
-): Promise<GlobalReferences | undefined> {
+): Promise<RangeDescriptor[]> {
   const ranges = await flatMapInTurns(goals, ({ key, start, end, to: { residency } }) =>
     residency === undefined ? [] : [{ ...server.ownership.lookupLocal(keyspace, key), start, end, residency }],
   )
-  return sumReferences(
-    await findGlobalReferences(
-      server,
-      ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1)),
-      signal,
-    ),
-  )
+  return ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1))
 }
 
 const toWire = ({ owner, standbys, residency = [] }: Placement): TenantPlacement => ({

@@ -355,6 +355,14 @@ export interface SpanReferences {
   rows: number;
 }
 
+export interface ListClaimedIndexesRequest {
+}
+
+export interface ListClaimedIndexesResponse {
+  /** The unique indexes whose values are claimed. Every region with the global rows stores a hash of each value. */
+  indexes: string[];
+}
+
 export interface FindLocalDataRequest {
 }
 
@@ -3185,6 +3193,87 @@ export const SpanReferences: MessageFns<SpanReferences> = {
   },
 };
 
+function createBaseListClaimedIndexesRequest(): ListClaimedIndexesRequest {
+  return {};
+}
+
+export const ListClaimedIndexesRequest: MessageFns<ListClaimedIndexesRequest> = {
+  encode(_: ListClaimedIndexesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListClaimedIndexesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListClaimedIndexesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListClaimedIndexesResponse(): ListClaimedIndexesResponse {
+  return { indexes: [] };
+}
+
+export const ListClaimedIndexesResponse: MessageFns<ListClaimedIndexesResponse> = {
+  encode(message: ListClaimedIndexesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.indexes) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListClaimedIndexesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListClaimedIndexesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.indexes.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseFindLocalDataRequest(): FindLocalDataRequest {
   return {};
 }
@@ -3895,6 +3984,14 @@ export const TenantRowsServiceDefinition = {
       requestType: CountMixedWritesRequest as typeof CountMixedWritesRequest,
       requestStream: false,
       responseType: CountMixedWritesResponse as typeof CountMixedWritesResponse,
+      responseStream: false,
+      options: {},
+    },
+    listClaimedIndexes: {
+      name: "ListClaimedIndexes",
+      requestType: ListClaimedIndexesRequest as typeof ListClaimedIndexesRequest,
+      requestStream: false,
+      responseType: ListClaimedIndexesResponse as typeof ListClaimedIndexesResponse,
       responseStream: false,
       options: {},
     },
