@@ -6,7 +6,7 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { common, minus, union } from '../db/key-sets.ts'
 import { rangesCondition } from '../db/keys.ts'
-import { maskedUuidSql } from '../db/masked.ts'
+import { seal, unsealed } from '../db/password-logs.ts'
 import { quoteName } from '../db/quoting.ts'
 import type { MixedParts } from '../mixed/coordinator.ts'
 import { HASH_KEY } from '../stored/claims/claim-sql.ts'
@@ -169,17 +169,18 @@ export class LostClaims {
     const keysToRead = (): KeyRange[] => this.#keysToRead(node, doubt, hasForgotten)
     const keys = keysToRead()
     const hashKey = await home.use((own) => value<string>(own, `select ${HASH_KEY}`))
-    for (const index of keys.length > 0 && hashKey !== undefined ? await rows<ClaimedIndex>(db, INDEXES) : []) {
+    const sealedKey = keys.length > 0 && hashKey !== undefined ? await seal(db, hashKey) : undefined
+    for (const index of sealedKey === undefined ? [] : await rows<ClaimedIndex>(db, INDEXES)) {
       const condition = rangesCondition(this.#parts.session.state.keyType, index.column, keys)
       await db.query(
         `begin; set local intervalstyle = postgres; set local idle_in_transaction_session_timeout = ${PEER_MS_MAX}`,
       )
       await db.query(
         `declare claims cursor for
-         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash(${await maskedUuidSql(db, hashKey)}, $1, value), 'tenant', tenant::text) as claim
+         select json_build_object('index_name', $1::text, 'hash', meridian.claim_hash((select ${unsealed('$2')}::uuid), $1, value), 'tenant', tenant::text) as claim
          from (select ${index.sql}, ${quoteName(index.column)} from ${index.relation} where ${condition} offset 0) v (value, tenant)
          where value is not null and tenant is not null`,
-        [index.name],
+        [index.name, sealedKey],
       )
       // The other ranges of the former home are taken over at about the same time, which can make their rows irrelevant.
       while (keysToRead().length > 0) {

@@ -1,9 +1,9 @@
 import { createHash, createHmac, randomBytes, randomUUID } from 'node:crypto'
 import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { transaction, value } from '../db/connection.ts'
+import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { maskedUuidSql } from '../db/masked.ts'
+import { seal, unsealed } from '../db/password-logs.ts'
 import { tablesFile } from '../db/tables-file.ts'
 import { install } from '../setup/install/install.ts'
 import { MIXED } from '../stored/mixed/protocol.ts'
@@ -147,12 +147,10 @@ it('replaces the key at once and every hour, and soon again after a failure', as
   expect([waits, keys.size]).toEqual([[3_600_000, 5_000, 3_600_000], 3])
 })
 
-it('keeps its own keys and a masked one out of the log of all statements', async () => {
+it('keeps its own keys and a sealed one out of the log of all statements', async () => {
   const [secret, last] = [randomUUID(), randomBytes(8).toString('hex')]
   await createSecret(agent)
-  expect(await transaction(agent, async () => value(agent, `select ${await maskedUuidSql(agent, secret)}`))).toBe(
-    secret,
-  )
+  expect(await value(agent, `select ${unsealed('$1')}::uuid`, [await seal(agent, secret)])).toBe(secret)
   await agent.query('select $1::text', [last])
   await waitFor('the log has the last parameter', () => server.logs().includes(last))
   expect(server.logs()).toContain('insert into meridian.mixed_secret')
