@@ -29,6 +29,8 @@ export { currentTrace, isTracing, traced, tracedFrom, traceWith } from './tracin
 export type { SpanFacts, TraceParent, Tracer } from './tracing.ts'
 export { withTimeLimit } from './time-limit.ts'
 export { WorkMeter } from './work-meter.ts'
-export { FileTooLargeError, readFileUpTo, readFileUpToSync, SMALL_FILE_BYTES_MAX } from './read-file.ts'
+export { FileTooLargeError, readFileUpTo, SMALL_FILE_BYTES_MAX } from './read-file.ts'
+/** @internal */
+export { readFileUpToSync } from './read-file.ts'
 /** @internal */
 export { ReusedStream } from './reused-stream.ts'

@@ -50,7 +50,9 @@ export { CLAIMS_ON, readClaimSettings } from './stored/claims/settings.ts'
 /** @internal */
 export { readClaimStates, readSkippedIndexes } from './claims/states.ts'
 /** @internal */
-export type { ClaimState, SkippedIndex } from './claims/states.ts'
+export type { ClaimState } from './claims/states.ts'
+/** @internal */
+export type { SkippedIndex } from './stored/claims/unique-index-sql.ts'
 /** @internal */
 export { switchClaims } from './setup/install/claims.ts'
 export { agentGrants } from './setup/install/agent-role.ts'

@@ -1,7 +1,7 @@
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { LISTED_TABLES, SKIP_REASONS, uniqueIndexesSql } from '../stored/claims/unique-index-sql.ts'
-import type { SkipCause } from '../stored/claims/unique-index-sql.ts'
+import type { SkipCause, SkippedIndex } from '../stored/claims/unique-index-sql.ts'
 
 /** Whether claims protect a unique index in which tenants of different regions can conflict. */
 export interface ClaimState {
@@ -21,12 +21,6 @@ const STATES = `select name as index, state, case state when 'unprotected' then 
       when is_on is null then 'off' when is_filled or not exists (select from meridian.shard) then 'claimed' else 'filling' end as state) judged order by 1`
 
 export const readClaimStates = (db: Database): Promise<ClaimState[]> => rows(db, STATES)
-
-/** A unique index or an exclusion constraint of a tenant table that gets no claims, whatever the settings are. */
-export interface SkippedIndex {
-  readonly index: string
-  readonly reason: string
-}
 
 export async function readSkippedIndexes(db: Database): Promise<SkippedIndex[]> {
   const sql = `select name, skipped from (${uniqueIndexesSql(LISTED_TABLES)}) u where skipped is not null order by 1`

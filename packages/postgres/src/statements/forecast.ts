@@ -3,7 +3,8 @@ import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { isMarked } from '../db/own-statements.ts'
 import { quoteName, quoteTable } from '../db/quoting.ts'
-import { findOriginalState } from '../setup/leave/original-state.ts'
+import { findOriginalState } from '../stored/original-state.ts'
+import type { StatementAnalysis } from './analysis.ts'
 import { Analyzer } from './analyzer.ts'
 import { UNLISTED_CATALOG_SQL } from './catalog-sql.ts'
 import { parseCatalog } from './catalog.ts'
@@ -11,7 +12,6 @@ import type { Catalog } from './catalog.ts'
 import { needsOf } from './need.ts'
 import type { Need, Needed } from './need.ts'
 import { shownText } from './seen.ts'
-import type { StatementAnalysis } from './analysis.ts'
 
 // Predicts for `meridian postgres inspect` which of an application's statements would stop working once its tenants are
 // spread over regions. It runs the proxy's analyzer over `pg_stat_statements`. A statement's need is what it requires

@@ -1,7 +1,7 @@
 import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteName, quoteText } from '../../db/quoting.ts'
-import { findOriginalState } from './original-state.ts'
+import { findOriginalState } from '../../stored/original-state.ts'
 
 // What `meridian postgres uninstall` does with the role of the agent. That role can log in, start replication and act as the
 // owner of the application's tables, so it must not stay unnoticed.

@@ -6,13 +6,13 @@ import { copyComment } from '../../roles/conditions.ts'
 import { fencedShards } from '../../stored/fence/fence.ts'
 import { readParameterRecord } from '../../stored/held-parameters.ts'
 import type { ManagedParameter } from '../../stored/held-parameters.ts'
+import { findOriginalState, maySeeAlterSystem, readAdjustableState } from '../../stored/original-state.ts'
+import type { AdjustableState, OriginalState } from '../../stored/original-state.ts'
 import { blockSizeOf, directionOf, isInterleavedStep } from '../../stored/sequence-layout.ts'
 import { readRelations } from '../catalog.ts'
 import { physicalStandbys } from '../check/physical-standbys.ts'
 import { findAgentLogin } from './agent-login.ts'
 import type { AgentLogin } from './agent-login.ts'
-import { findOriginalState, maySeeAlterSystem, readAdjustableState } from './original-state.ts'
-import type { AdjustableState, OriginalState } from './original-state.ts'
 
 // Lists what stays after `meridian postgres uninstall`: the changes that Meridian has made to the user's own server and
 // objects. The application may have come to rely on them, and some need a restart, so a person undoes them.

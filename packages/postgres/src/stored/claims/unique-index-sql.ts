@@ -6,6 +6,12 @@
 export const SAME_TEXT = `set search_path = pg_catalog, pg_temp set timezone = 'UTC' set datestyle = 'ISO, MDY' set intervalstyle = postgres
   set bytea_output = hex set extra_float_digits = 3 set quote_all_identifiers = off set standard_conforming_strings = on set jit = off`
 
+/** A unique index or an exclusion constraint of a tenant table that gets no claims, whatever the settings are. */
+export interface SkippedIndex {
+  readonly index: string
+  readonly reason: string
+}
+
 /** Why a unique index or an exclusion constraint of a tenant table gets no claims. */
 export const SKIP_REASONS = {
   tenant: 'it includes the tenant column',

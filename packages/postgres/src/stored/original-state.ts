@@ -1,8 +1,8 @@
 import pg from 'pg'
 import { z } from 'zod'
-import { rows, transaction, value } from '../../db/connection.ts'
-import type { Database } from '../../db/connection.ts'
-import { quoteName, quoteText } from '../../db/quoting.ts'
+import { rows, transaction, value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { quoteName, quoteText } from '../db/quoting.ts'
 
 // `meridian postgres adopt` changes settings, sequences, replica identities and functions that belong to the user. It first
 // records how they were, so that `uninstall` can print the SQL that restores them.
