@@ -32,7 +32,7 @@ export { READ_LEASE } from './stored/fence/read-lease.ts'
 /** @internal */
 export { COPY_LEASE } from './stored/sql/copy-lease-sql.ts'
 /** @internal */
-export type { CopyStatus } from './stored/sql/copy-lease-sql.ts'
+export type { CommitProgress, CopyStatus } from './stored/sql/copy-lease-sql.ts'
 /** @internal */
 export { readChecks, switchChecks } from './stored/read-checks.ts'
 /** @internal */

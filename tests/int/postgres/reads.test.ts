@@ -282,6 +282,79 @@ describe('a session without a tenant', () => {
     expect(await one(app, 'select balance from accounts where tenant = 57')).toBe(3000)
   })
 
+  describe('never reads an earlier value of a row', () => {
+    const read = async (app) =>
+      (await app.query(`select note, ${WHERE} as port from accounts where tenant = 57`)).rows[0]
+    const readsAt = (app, port: number) =>
+      regions.until(`reads at ${port}`, async () => (await read(app)).port === port)
+    const write = (note: string) => regions.eu.sql('update accounts set note = $1 where tenant = 57', [note])
+
+    it('when it leaves the copy for an owner whose commit waits for the synchronous standby', async () => {
+      const [app, admin] = [await connect(), await regions.eu.database.connect('postgres')]
+      const awaitStandby = async (name: string) => {
+        await admin.query(`alter system set synchronous_standby_names = '${name}'`)
+        await admin.query('select pg_reload_conf()')
+      }
+      onTestFinished(async () => {
+        regions.cutStreams('eu', false)
+        await awaitStandby('')
+        await admin.end()
+      })
+      const activity = (condition: string) =>
+        one(admin, `select exists (select from pg_stat_activity where pid <> pg_backend_pid() and ${condition})`)
+      await write('visible')
+      await awaitStandby('meridian_silent')
+      // The setting takes effect with a delay.
+      let commit: Promise<unknown> = Promise.resolve()
+      let note = ''
+      await regions.until('a commit waits', async () => {
+        let hasEnded = false
+        note = `waits ${Date.now()}`
+        commit = write(note).finally(() => (hasEnded = true))
+        const waits = `wait_event = 'SyncRep' and query like 'update accounts%'`
+        await regions.until('the commit ends or waits', async () => hasEnded || (await activity(waits)))
+        return !hasEnded
+      })
+      await regions.until('the copy shows the commit', async () => {
+        const [row] = await regions.us.sql('select note from accounts where tenant = 57')
+        return row.note === note
+      })
+      regions.cutStreams('eu', true)
+
+      const asks = `application_name = 'meridian proxy' and query like '%confirmedLsn%'`
+      const seen = [{ note, port: us }]
+      const reading = (async () => {
+        while (seen.at(-1).port === us) seen.push(await read(app))
+      })()
+      await regions.until('a read leaves the copy', async () => seen.at(-1).port === eu || (await activity(asks)))
+      await awaitStandby('')
+      await commit
+      await reading
+      expect([...new Set(seen.map((row) => row.note))]).toEqual([note])
+    })
+
+    it('when the copy becomes recent enough again, but lacks what was read at the owner', async () => {
+      const [app, other] = [await connect(), await connect()]
+      await readsAt(app, us)
+      regions.cutStreams('eu', true)
+      onTestFinished(() => regions.cutStreams('eu', false))
+      await regions.until('the copy lease has ended', async () => {
+        const [{ look }] = await regions.us.sql('select meridian.watch_copy(false, 0) as look')
+        return !look.isLeased
+      })
+      await readsAt(app, eu)
+      await readsAt(other, eu)
+      const [{ before }] = await regions.us.sql('select meridian.now_ms() as before')
+      await write('newer')
+      expect(await read(app)).toEqual({ note: 'newer', port: eu })
+      // The stream delivers a heartbeat from just before the write.
+      await regions.us.sql('update meridian.echo set wall_ms = $1', [before])
+      expect([(await read(other)).note, (await read(app)).note]).toEqual(['newer', 'newer'])
+      regions.cutStreams('eu', false)
+      await readsAt(app, us)
+    })
+  })
+
   it('is only counted while the checks are off', async () => {
     const app = await connect()
     const urls = regions.sites.map(({ database }) => database.url())

@@ -1,3 +1,4 @@
+import { COPY_LEASE, value } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
@@ -78,6 +79,15 @@ describe('the synchronous mode', () => {
       /commit in shop.*/.exec(await regions.command('tax')),
     )
     expect(price[0]).toMatch(/\bus\b.*\beu\b/)
+    // A proxy needs no privilege to see how far the standby has confirmed.
+    const app = await us.database.connect('app')
+    const { flushedLsn, isSynchronous } = await value(app, COPY_LEASE.progressSql)
+    expect(isSynchronous).toBe(true)
+    await regions.until(
+      'it confirms',
+      async () => (await value(app, COPY_LEASE.progressSql)).confirmedLsn >= flushedLsn,
+    )
+    await app.end()
     await regions.command('range policy shop/ --failover auto')
     await forecast(regions, /^its synchronous standby$/)
     regions.cutStreams('eu', true)

@@ -10,6 +10,7 @@ import type { Decision } from './decide.ts'
 import { remember } from './find-owner.ts'
 import { awaitCommits, isCatchingUp } from './forwarding.ts'
 import { awaitOwner } from './outage.ts'
+import { leaveLateCopy } from './owner-read.ts'
 import { lookUpList, tenantIn } from './owners.ts'
 import { hasLatest } from './situation.ts'
 import { AGAIN, ask, awaitPoll } from './waits.ts'
@@ -33,6 +34,9 @@ export function carryOut(
   const { destinations, tenancy } = session
   const outage = decision.kind === 'go-to-owner' ? awaitOwner(session, key, pending.sinceMs) : undefined
   if (outage !== undefined) return outage
+  const isCopyLate = !hasLease && view.state !== 'absent'
+  const delay = decision.kind === 'go-to-owner' && isCopyLate ? leaveLateCopy(state, key, pending) : undefined
+  if (delay !== undefined) return delay
   switch (decision.kind) {
     case 'run':
       return RUN

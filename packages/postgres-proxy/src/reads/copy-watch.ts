@@ -7,6 +7,7 @@ import { COPY_LEASE } from '@meridian/postgres'
 import type { CopyStatus } from '@meridian/postgres'
 import { CATALOG_FINGERPRINT_SQL } from '@meridian/postgres/statements'
 import type { Row } from '../server-connection.ts'
+import { VisibleCommits } from './visible-commits.ts'
 
 /** The clocks of the proxy and of the database may each be wrong by 1 %. */
 export const SAFE_SHARE = 0.98
@@ -125,6 +126,9 @@ export class CopyWatch {
   /** What the polls have shown. Undefined before the first result. */
   view: CopyView | undefined
   era: Era = { untilMs: -Infinity, isOver: false }
+  /** Whether the last poll found that commits wait for another region. */
+  isSynchronous = false
+  readonly visibleCommits: VisibleCommits
   readonly #ask: Ask
   readonly #listeners = new Set<() => void>()
   #expected: readonly ExpectedReceipts[] = []
@@ -140,6 +144,7 @@ export class CopyWatch {
 
   constructor(ask: Ask) {
     this.#ask = ask
+    this.visibleCommits = new VisibleCommits(ask)
   }
 
   /** Whether the database owns every tenant, and no move has begun to take one away since the last poll. */
@@ -222,9 +227,10 @@ export class CopyWatch {
   #poll(mayReadFingerprint: boolean): void {
     this.#askedAtMs = systemClock.nowMs()
     if (mayReadFingerprint) this.#readFingerprint()
-    this.#ask(COPY_LEASE.pollSql(this.#hasWriter, this.#unchecked), ([json = ''], sentAtMs) =>
-      this.#note(JSON.parse(json) as CopyStatus, sentAtMs),
-    )
+    this.#ask(COPY_LEASE.pollSql(this.#hasWriter, this.#unchecked), ([json = '', isSynchronous], sentAtMs) => {
+      this.isSynchronous = isSynchronous === 't'
+      this.#note(JSON.parse(json) as CopyStatus, sentAtMs)
+    })
     this.#unchecked = 0
     this.#hasWriter = false
   }

@@ -13,7 +13,7 @@ const BRIEF_SHARE = 1 / 5
 const AGAIN_MS = 100
 
 /** Whether a database has been silent for too long. @param mayBeReplaced a standby may take over what the statement needs */
-function isDown({ destinations, upstream }: CheckedSession, address: string, mayBeReplaced: boolean): boolean {
+export function isDown({ destinations, upstream }: CheckedSession, address: string, mayBeReplaced: boolean): boolean {
   const { login, holdMs } = upstream.options
   const silentMs = systemClock.nowMs() - destinations.watch(address, login).heardAtMs
   return silentMs > (mayBeReplaced ? holdMs : holdMs * BRIEF_SHARE)

@@ -30,6 +30,8 @@ const hasCommit = (view: CopyView, atMs: number, [node = '', lsn]: Row): boolean
 export class RemoteWrite {
   /** The time of the session's last commit that the reading database may lack. */
   floorMs = -Infinity
+  /** The transaction has left a late copy to read at an owner. It then waits like a write, so that no later read goes back. */
+  hasReadAtOwner = false
   /** When the session last committed a write in each database. */
   readonly #committedAtMs = new Map<string, number>()
   #mayHaveWritten = false
@@ -70,7 +72,8 @@ export class RemoteWrite {
 
   /** Whether the response to the transaction's commit may have to wait for the reading database. */
   mayWait({ destinations, server }: CheckedSession): boolean {
-    if (!(this.#mayHaveWritten || this.#writesGlobal) || server.address === destinations.reading.address) return false
+    const mayBeAhead = this.#mayHaveWritten || this.#writesGlobal || this.hasReadAtOwner
+    if (!mayBeAhead || server.address === destinations.reading.address) return false
     return destinations.copyAt(server.address)?.view?.isOn !== false
   }
 
@@ -89,10 +92,11 @@ export class RemoteWrite {
 
   /** Returns what the last responses of an ended transaction wait for. @param allowsOld see `awaitCopy` */
   waitFor(session: CheckedSession, allowsOld: boolean): (() => Promise<void>) | undefined {
-    if (!this.#mayHaveWritten || !this.#hasCommitted || !this.mayWait(session)) return undefined
+    const hasWritten = this.#mayHaveWritten && this.#hasCommitted
+    if (!(hasWritten || this.hasReadAtOwner) || !this.mayWait(session)) return undefined
     return async () => {
       const atMs = systemClock.nowMs()
-      if (!(await awaitCopy(session, allowsOld))) this.floorMs = atMs
+      if (!(await awaitCopy(session, allowsOld, hasWritten))) this.floorMs = atMs
     }
   }
 
@@ -104,7 +108,7 @@ export class RemoteWrite {
   /** Resets the state for the next transaction. @param address the database in which the transaction has ended */
   clear(address: string): void {
     if (this.#mayHaveWritten && this.#hasCommitted) this.#committedAtMs.set(address, systemClock.nowMs())
-    this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = false
+    this.#mayHaveWritten = this.#writesGlobal = this.#hasCommitted = this.#isUndone = this.hasReadAtOwner = false
   }
 }
 
@@ -113,9 +117,10 @@ export class RemoteWrite {
  * without that commit, unless its role allows older rows. See `COPY_LEASE`.
  *
  * @param allowsOld this session allows older rows, so it needs the commit there even if nobody else reads
+ * @param hasWritten false after a read, which waits for the heartbeats because a receipt would write
  * @returns whether the reading database is known to have the commit
  */
-async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<boolean> {
+async function awaitCopy(session: CheckedSession, allowsOld: boolean, hasWritten: boolean): Promise<boolean> {
   const { destinations, upstream } = session
   const atMs = systemClock.nowMs()
   // After this time, a copy without the commit is too old for ordinary readers anyway.
@@ -135,7 +140,8 @@ async function awaitCopy(session: CheckedSession, allowsOld: boolean): Promise<b
     if (leftMs <= 0) return false
     const hasJustMissed = receipt !== undefined && (view?.polledAtMs ?? 0) >= atMs && nowMs - atMs < COPY_EVERY_MS
     // A copy that is not complete needs no receipt, which may cost a round trip.
-    if (receipt === undefined && view?.isOn === true && view.state === 'complete') receipt = await session.askReceipt()
+    if (hasWritten && receipt === undefined && view?.isOn === true && view.state === 'complete')
+      receipt = await session.askReceipt()
     else if (hasJustMissed)
       await copy.next('writer', nowMs - FIRST_POLLS_EVERY_MS, FIRST_POLLS_EVERY_MS, session.ended.signal)
     else await copy.next('writer', atMs, Math.min(leftMs, COPY_EVERY_MS), session.ended.signal)

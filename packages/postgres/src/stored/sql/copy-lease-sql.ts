@@ -11,6 +11,18 @@ import { BASE_LOCKS } from '../fence/locks.ts'
 const AGE_MS = 2_000
 const POLL_LOCK = BASE_LOCKS + 22
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off'
+const STANDBY_NAMES = `pg_catalog.current_setting('synchronous_standby_names')`
+const IS_SYNCHRONOUS = `pg_catalog.strpos(${STANDBY_NAMES}, 'meridian_') > 0`
+
+/** How far a database's synchronous standby has confirmed its commits. */
+export interface CommitProgress {
+  readonly isSynchronous: boolean
+  readonly flushedLsn: number
+  /** Null if the standby has no slot. */
+  readonly confirmedLsn: number | null
+  /** The ids of the transactions that have written, and whose changes are not visible yet. */
+  readonly writers: readonly string[]
+}
 
 /** What `meridian.watch_copy` answers. */
 export interface CopyStatus {
@@ -54,11 +66,17 @@ export const COPY_LEASE = {
   /** A query for whether the database has these functions, which earlier versions of the schema lack. */
   isInstalledSql: `select to_regproc('meridian.watch_copy') is not null`,
   /**
-   * The poll.
+   * The poll. It returns a {@link CopyStatus}, and whether commits wait for another region.
    * @param hasWriter whether the response to a commit waits for this poll
    * @param unchecked how many more statements ran that the checks would have delayed, rerouted or refused
    */
-  pollSql: (hasWriter: boolean, unchecked: number): string => `select meridian.watch_copy(${hasWriter}, ${unchecked})`,
+  pollSql: (hasWriter: boolean, unchecked: number): string =>
+    `select meridian.watch_copy(${hasWriter}, ${unchecked}), ${IS_SYNCHRONOUS}`,
+  /** A query for {@link CommitProgress} that needs no privilege. */
+  progressSql: `select jsonb_build_object('isSynchronous', ${IS_SYNCHRONOUS}, 'flushedLsn', pg_current_wal_flush_lsn() - '0/0',
+    'confirmedLsn', (select min(confirmed_flush_lsn) - '0/0' from pg_replication_slots where strpos(${STANDBY_NAMES}, slot_name) > 0),
+    'writers', array(select backend_xid::text from pg_stat_activity where datname = current_database() and backend_xid is not null
+      union all select transaction::text from pg_prepared_xacts where database = current_database()))`,
   /** Requests a receipt after a commit, in a transaction that may write. It returns the agent's id and the LSN to wait for. */
   receiptSql: 'select * from meridian.ask_receipt()',
   /** $1 is a list of queries, each as hex of UTF-8. It gives a row for each: its answer in that form, or NULL. */
