@@ -177,6 +177,8 @@ describe.each(findPostgres())('check on PostgreSQL $major', (programs) => {
     expect(named(before?.findings)).toEqual(['rights a', 'rights role app', 'setting wal_level'])
     expect(named(before?.findings, 'warning')).toEqual([
       ...(programs.major < 16 ? [] : ['connections role app']),
+      // The check runs as app, so the agent's usual role is only another login that may replicate.
+      'role-skipped role meridian',
       'setting max_connections',
       'setting max_slot_wal_keep_size',
       `setting ${reserve}`,
