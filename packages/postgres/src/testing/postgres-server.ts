@@ -170,9 +170,10 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
     if (standbyOf === undefined) {
       await runServerCommand({ command: 'cp', args: ['-a', await template(programs), dataFolder], cwd, account })
     } else {
-      // As `adopt` does on a server with a physical standby.
-      const primary = await standbyOf.database('postgres').session('postgres')
-      await primary.query(grantStatisticsSql('meridian')).finally(() => void primary.end())
+      // `adopt` makes this grant on a server with a physical standby. The upstream server of a cascading standby has it already.
+      const upstream = await standbyOf.database('postgres').session('postgres')
+      const grant = `do $$ begin if not pg_is_in_recovery() then ${grantStatisticsSql('meridian')}; end if; end $$`
+      await upstream.query(grant).finally(() => void upstream.end())
       const from = ['--host=127.0.0.1', `--port=${standbyOf.port}`, '--username=postgres', '--dbname=dbname=postgres']
       const how = ['--write-recovery-conf', '--checkpoint=fast', '--no-sync']
       const backup = serverCommand(join(programs.bin, 'pg_basebackup'), temporary.path, 'data', [...from, ...how])
