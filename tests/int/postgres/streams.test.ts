@@ -164,7 +164,7 @@ describe('streams', () => {
     const shown = JSON.stringify([told, rows, regions.log, servers[1]?.logs()])
       // The test's own statement.
       .replaceAll(`login password '${TEST_PASSWORD}'`, '')
-    expect(shown).toContain('meridian.secretly($1)')
+    expect(shown).toContain('select meridian.secretly(')
     expect(shown).not.toContain(TEST_PASSWORD)
   })
 })
