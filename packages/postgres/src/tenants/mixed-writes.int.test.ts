@@ -49,6 +49,8 @@ it('counts serializable writers of one tenant side by side, and notes nothing fo
   expect(await counts()).toEqual([])
   await Promise.all([app.query('commit'), other.query('commit')])
   expect(await counts(['007', '8'])).toEqual(['7 users 2'])
+  // The application stands in for the trigger that runs a cascade.
+  await db.query('grant execute on function meridian.mark_cascade to app')
   await app.query(`delete from users where id = 1; insert into notes values (7, 2);
     select meridian.mark_cascade(true); delete from notes where tenant = 8; select meridian.mark_cascade(false)`)
   expect(await counts()).toEqual(['7 users 3'])

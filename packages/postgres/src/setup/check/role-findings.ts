@@ -150,7 +150,7 @@ export async function dumpFindings(db: Database, tables: readonly QualifiedName[
   const isInstalled = agent !== undefined
   const message = isInstalled
     ? 'cannot run pg_dump, which also reads the schema meridian. If it makes backups, run the fix. It then sees lost transactions and keys too.'
-    : 'will not be able to run pg_dump, which also reads the schema meridian. If it makes backups, check again after install.'
+    : 'will not be able to run pg_dump without the grants that check prints after install. A dump also reads the schema meridian.'
   return readers.map(({ name }) => {
     const fix = ['tables', 'sequences'].flatMap((kind) => [
       `grant select on all ${kind} in schema meridian to ${quoteName(name)}`,

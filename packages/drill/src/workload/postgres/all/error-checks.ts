@@ -38,10 +38,8 @@ export function checkErrors(ledger: WriteLedger): Verdict {
       findings.violation(`${length} got ${code}, such as ${first?.text}`)
   const broken = byCode.get('')?.length ?? 0
   const errors = failures.length - broken
-  return findings.verdict(`the manual has the SQLSTATE of all ${errors} errors; ${broken} more got no answer`, {
-    errors,
-    broken,
-  })
+  const says = `the manual has the SQLSTATE of all ${errors} errors, apart from lost races for a unique value; ${broken} more got no answer`
+  return findings.verdict(says, { errors, broken })
 }
 
 /** An application does not try again after an error such as 0A000. But each statement of the workload has worked before. */
