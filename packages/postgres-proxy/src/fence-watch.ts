@@ -379,6 +379,7 @@ export class FenceWatch {
     fields.int32()
     if (fields.string() === PAUSE_CHANNEL) {
       this.#pausedAtMs = systemClock.nowMs()
+      this.admission.forgetAwaited()
       return this.#leases.forEach(doubt)
     }
     const [order, number] = fields.string().split(' ')

@@ -15,7 +15,7 @@ const EXCLUDED_MS = 5_000
 export class HeldAdmission {
   /** `preparing`: the proxy polls for the read leases that it had given up. `open`: held transactions may begin. */
   state: 'closed' | 'preparing' | 'open' = 'closed'
-  readonly #awaitedAtMs = new WeakMap<ServerConnection, number>()
+  #awaitedAtMs = new WeakMap<ServerConnection, number>()
 
   /** @param running the connections whose transactions the database still waits for */
   open(running: Iterable<ServerConnection>, onClosed: () => void): void {
@@ -25,6 +25,11 @@ export class HeldAdmission {
       this.state = 'closed'
       onClosed()
     })
+  }
+
+  /** Ends all exclusions, for a new pause. A pool may have handed an excluded connection out as a job's second one since. */
+  forgetAwaited(): void {
+    this.#awaitedAtMs = new WeakMap()
   }
 
   /** Whether this connection stays held. Its last transaction has kept the database waiting, and its next probably would too. */

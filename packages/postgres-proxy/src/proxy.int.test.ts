@@ -10,9 +10,10 @@ import { seededRandom, seedOf, tempDir, waitFor } from '@meridian/testkit'
 import { keyspaceName } from '@meridian/topology'
 import pg from 'pg'
 import type { Client } from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { PASSING_MAX } from './cancels.ts'
 import { sendCancel } from './dial.ts'
+import { HeldAdmission } from './held-admission.ts'
 import { Users } from './login/users.ts'
 import { closeStatement, parseStatement, SYNC } from './server-connection.ts'
 import { STATEMENT_BYTES_MAX } from './sql/statement-watch.ts'
@@ -220,6 +221,37 @@ describe('a move', () => {
     await regions.openFence()
     expect(await Promise.all([next, held])).toEqual(['west', 'west'])
     await Promise.all([outer.end(), inner.end()])
+  })
+
+  it('admits a connection in a pause although the last pause has waited for it', async () => {
+    const [client, agent] = [await running.connect(), await regions.east.database.connect('postgres')]
+    using opened = vi.spyOn(HeldAdmission.prototype, 'open')
+    const [excludes, exclusions] = [Reflect.get(HeldAdmission.prototype, 'excludes'), [] as boolean[]]
+    using _ = vi.spyOn(HeldAdmission.prototype, 'excludes').mockImplementation(function (this: HeldAdmission, server) {
+      const isExcluded = excludes.call(this, server)
+      if (this.state === 'open') exclusions.push(isExcluded)
+      return isExcluded
+    })
+    const admitUntil = (what: string, isDone: () => unknown): Promise<unknown> =>
+      waitFor(what, () => agent.query(READ_LEASE.admitSql).then(isDone))
+    await client.query('begin')
+    await write(client)
+    await agent.query(READ_LEASE.admitSql)
+    await waitFor('the first admission', () => opened.mock.calls.length > 0)
+    await client.query('commit')
+    await agent.query(`select setval('meridian.paused_until', meridian.now_ms() + 600000); notify ${PAUSE_CHANNEL}`)
+    try {
+      await admitUntil('the proxy knows of the pause', () => opened.mock.calls.length > 1)
+      exclusions.length = 0
+      let answer: unknown
+      void write(client).then((region) => (answer = region))
+      expect(await admitUntil('the write is admitted', () => answer)).toBe('east')
+      // An exclusion also ends by itself after some seconds, so the first attempt must have succeeded.
+      expect(exclusions[0]).toBe(false)
+    } finally {
+      await agent.query(`select setval('meridian.paused_until', 0)`)
+      await Promise.all([client.end(), agent.end()])
+    }
   })
 
   it('holds a new transaction while the database pauses for a change of its schema', async () => {
