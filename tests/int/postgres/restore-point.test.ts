@@ -1,7 +1,10 @@
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
+import { OwnershipService } from '../../../packages/global/src/ownership/ownership-service.ts'
+import { Destinations } from '../../../packages/postgres-proxy/src/destinations.ts'
+import { HeldAdmission } from '../../../packages/postgres-proxy/src/held-admission.ts'
 import { Databases } from '../../../packages/postgres/src/schema/run/login/databases.ts'
+import { Transaction } from '../../../packages/postgres/src/schema/run/login/transaction.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { startMixed } from '../../support/postgres-mixed.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
@@ -13,7 +16,10 @@ const settings = { archive_mode: 'on', archive_command: 'true', track_commit_tim
 const servers = sharedServers(2, { settings })
 let mixed: Awaited<ReturnType<typeof startMixed>>
 
-beforeAll(async () => void (mixed = await startMixed({ servers })), 400_000)
+/** A busy machine may need more than the usual grace period for the last statements of a job. */
+const agent = () => ({ limits: { writerGraceMs: 60_000 } })
+
+beforeAll(async () => void (mixed = await startMixed({ servers, agent })), 400_000)
 afterAll(() => mixed[Symbol.asyncDispose]())
 afterEach(() => vi.restoreAllMocks())
 
@@ -129,48 +135,91 @@ it('shows the time of a point that 0.7.0 has stored in a form that PostgreSQL ta
   expect(await point('show shop old', [0, 6])).toMatch(/time +2027-01-03T09:30:13\+00:00\n/)
 })
 
+/** Returns the ids of two new rows for a job. */
+const twoSeats = (): Promise<number[]> =>
+  Array.fromAsync([1, 2], () =>
+    mixed.until('a new seat', () => mixed.signUp().then(({ id, answer }) => answer === 'committed' && id)),
+  )
+
 /**
- * Runs `action` beside jobs that each write a row, work for `workMs`, and write another row on a second connection before they
- * commit. Each begins again at once, so one of their transactions is always open. Returns their errors.
+ * Starts a job, and returns when its transaction has written a row. Once `isHeld`, the job writes another row on a second
+ * connection, commits, and runs its next transaction at once. `outcome` is `committed`, or the error.
  */
-async function besideJobs(workMs: readonly number[], action: () => Promise<unknown>): Promise<string[]> {
-  const errors: string[] = []
-  let hasEnded = false
+async function startJob(
+  [first, second]: readonly number[],
+  isHeld: () => boolean,
+): Promise<{ outcome: Promise<string> }> {
   const write = 'update seats set id = id where tenant = 57 and id = $1'
-  const job = async (ms: number, [first, second]: readonly number[]): Promise<void> => {
+  const written = Promise.withResolvers<void>()
+  const run = async (): Promise<string> => {
     await using outer = await mixed.connect()
     await using inner = await mixed.connect()
-    for (;;) {
-      if (hasEnded) return
-      try {
-        await outer.query('begin')
-        await outer.query(write, [first])
-        await delay(ms)
-        await inner.query(write, [second])
-        await outer.query('commit')
-      } catch (error) {
-        errors.push(`${error.code} ${error.message}`)
-        await outer.query('rollback')
-      }
+    for (let transactions = 0; transactions < 2; transactions++) {
+      await outer.query('begin')
+      await outer.query(write, [first])
+      written.resolve()
+      if (transactions === 0) await mixed.until('the proxy holds new transactions', isHeld)
+      await inner.query(write, [second])
+      await outer.query('commit')
     }
+    return 'committed'
   }
-  const seats = await Array.fromAsync(workMs, async () => [(await mixed.signUp()).id, (await mixed.signUp()).id])
-  await Promise.all([action().finally(() => (hasEnded = true)), ...workMs.map((ms, at) => job(ms, seats[at]))])
-  return errors
+  const outcome = run().catch((error) => `${error.code} ${error.message}`)
+  await Promise.race([written.promise, outcome])
+  return { outcome }
 }
 
-it.each([[[1_500]], [[300, 700, 1_100]]])(
-  'is created beside jobs that need a second connection after %j ms, and fails none',
-  async (workMs) => expect(await besideJobs(workMs, () => create(`jobs-${workMs.length}`))).toEqual([]),
+/** Returns a function that tells for how many rounds a database has waited for its writers since this call. */
+function countRounds(): () => number {
+  const { mock } = vi.spyOn(HeldAdmission.prototype, 'open')
+  return () => Math.max(0, ...mock.contexts.map((database) => mock.contexts.filter((each) => each === database).length))
+}
+
+it.each([[[2]], [[1, 2, 3]]])(
+  'is created beside jobs that need a second connection after %j rounds, and fails none',
+  async (waits) => {
+    const [rounds, outcomes] = [countRounds(), [] as Promise<string>[]]
+    const seats = await Array.fromAsync(waits, twoSeats)
+    after('awaitReady', async () => {
+      for (const [at, wait] of waits.entries())
+        outcomes.push((await startJob(seats[at], () => rounds() >= wait)).outcome)
+    })
+    await create(`jobs-${waits.length}`)
+    expect(await Promise.all(outcomes)).toEqual(waits.map(() => 'committed'))
+  },
 )
 
 it('lets such a job finish in the pause of a migration too', async () => {
   const urls = mixed.sites.map(({ database }) => `--database ${database.url()}`).join(' ')
   const psql = `${join(servers[0].programs.bin, 'psql')} -X -c create/**/index/**/on/**/users(id)`
-  expect(await besideJobs([500], () => mixed.command(`schema run shop --pause 60s ${urls} -- ${psql}`))).toEqual([])
+  const [rounds, begin] = [countRounds(), Reflect.get(Transaction.prototype, 'begin')]
+  const seats = await twoSeats()
+  let job: { outcome: Promise<string> } | undefined
+  vi.spyOn(Transaction.prototype, 'begin').mockImplementationOnce(async function (this: Transaction) {
+    job = await startJob(seats, () => rounds() > 0)
+    await Reflect.apply(begin, this, [])
+  })
+  await mixed.command(`schema run shop --pause 10m ${urls} -- ${psql}`)
+  expect(await job?.outcome).toBe('committed')
 })
 
 it('lets such a job finish in the freeze of a move too', async () => {
-  const move = () => mixed.until('the move', () => mixed.command('tenant move shop/57 --to us'), MOVE_ABORTED)
-  expect(await besideJobs([500], move)).toEqual([])
+  const seats = await twoSeats()
+  const find = vi.spyOn(Destinations.prototype, 'find')
+  const mutate = Reflect.get(OwnershipService.prototype, 'mutate')
+  const outcomes: Promise<string>[] = []
+  let steps = 0
+  // A slow freeze is called off and repeated, which lets a job finish too. So each freeze gets a job of its own.
+  vi.spyOn(OwnershipService.prototype, 'mutate').mockImplementation(async function (this: OwnershipService, ...given) {
+    const [{ kind }, step] = [given[1], ++steps]
+    if (kind === 'freeze-transfer') {
+      await Promise.all(outcomes)
+      find.mockClear()
+      const isHeld = (): boolean => steps > step || find.mock.results.some(({ value }) => value?.frozen === true)
+      outcomes.push((await startJob(seats, isHeld)).outcome)
+    }
+    return await Reflect.apply(mutate, this, given)
+  })
+  await mixed.until('the move', () => mixed.command('tenant move shop/57 --to us'), MOVE_ABORTED)
+  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['committed']))
 })

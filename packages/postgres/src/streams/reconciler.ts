@@ -266,7 +266,8 @@ export class Reconciler {
     try {
       log.debug(fields, 'step begun')
       const context = { self, local, clock, log, signal, connectTo, addressOf, twin, leaseLeft, isReleased, record }
-      await connections.use((db) => runSteps({ ...context, db, ...(calledOff && { calledOff }) }, batch), signal)
+      const waiting = { graceMs: this.#options.limits.writerGraceMs, ...(calledOff && { calledOff }) }
+      await connections.use((db) => runSteps({ ...context, ...waiting, db }, batch), signal)
       if (step.afterMs === undefined) this.#changedMs = clock.nowMs()
       const isWarning =
         (step.kind === 'drop-slot' && step.overLimit) ||

@@ -20,7 +20,7 @@ import { overdue } from './writing-ms.ts'
 
 export interface DrainOptions {
   /** How long running transactions may go on before their sessions are ended. Default 2 s. */
-  readonly graceMs?: number
+  readonly graceMs?: number | undefined
   /** Proxies keep their read leases. Only for a freeze after which no other database may open the shard. */
   readonly keepsReaders?: boolean
   /** Ends the wait with an error. The shards may be frozen, but are not drained. */
@@ -63,9 +63,14 @@ export async function giveNotice(
   const first = await readWriters()
   // `drain` ends overdue writers at once. A wait for them would make the caller abort each freeze.
   if (signal !== undefined && (await overdue(db, first)).length > 0) return []
+  let isLastRound = false
   for (let writers = first; writers.length > 0; writers = await readWriters()) {
     const left = await awaitLocks(db, locksOf(writers), ROUND_MS, signal)
-    if (left.length === 0) break
+    if (left.length === 0 && isLastRound) break
+    // Another running transaction may have made its first write during this round. Only one more round looks for such writers,
+    // because sessions that bypass the proxies bring new ones all the time.
+    isLastRound = left.length === 0
+    if (isLastRound) continue
     if (performance.now() >= endMs) return locksOf(first)(left)
     await db.query(READ_LEASE.admitSql)
     await awaitConfirmations(db, (locks) => locks.filter(({ kind }) => kind === PROXY_LOCKS), ROUND_MS, signal)

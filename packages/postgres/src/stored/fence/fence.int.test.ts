@@ -234,6 +234,26 @@ describe.each(findPostgres())('the fence on PostgreSQL $major', (programs) => {
     await other.query(`rollback prepared 'p'`)
   })
 
+  it('asks the proxies to admit transactions for a writer whose first write came while it waited for another', async () => {
+    const { database, agent, app } = await fenced()
+    await openShard(agent, LOW, HOUR)
+    const [late, proxy] = [await database.session(), await database.connect()]
+    let admissions = 0
+    proxy.on('notification', ({ payload }) => void (payload === 'admit' && admissions++))
+    // This proxy has confirmed every notification in advance.
+    await proxy.query(`listen ${READ_LEASE.channel}; ${READ_LEASE.joinSql}; ${READ_LEASE.confirmSql(1_000_000, 0)}`)
+    await app.query('begin; insert into notes values (1)')
+    await late.query('begin')
+    const frozen = freezeShards(agent, [LOW.id], { graceMs: 600_000 })
+    await waitFor('an admission', () => admissions > 0)
+    await waits(database, frozen)
+    await late.query('insert into notes values (2)')
+    await app.query('commit')
+    const before = admissions
+    await waitFor('further admissions', () => admissions > before + 1)
+    expect([await write(app, 3), await outcome(late, 'commit'), await frozen]).toEqual(['ok', 'ok', 0])
+  })
+
   it('resumes beside a long transaction after a freeze was called off, and the next freeze waits for it', async () => {
     const { database, agent, app } = await fenced()
     await openShard(agent, LOW, HOUR)

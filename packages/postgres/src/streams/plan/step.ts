@@ -67,6 +67,8 @@ export interface AgentLimits {
   readonly lockWaitMs: number
   /** How long a change of the schema may pause writes, ms. */
   readonly pauseMs: number
+  /** How long running writers may go on when a move or a pause stops the writes, ms. The default is that of `DrainOptions`. */
+  readonly writerGraceMs?: number
 }
 
 export const AGENT_LIMITS: AgentLimits = {

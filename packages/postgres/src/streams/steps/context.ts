@@ -21,6 +21,8 @@ export interface StepContext {
   readonly signal: AbortSignal
   /** Aborts when the step is to stop waiting for transactions: see `isCalledOff`. */
   readonly calledOff?: AbortSignal
+  /** The agent's limit `writerGraceMs`. */
+  readonly graceMs?: number | undefined
   /** Opens a connection to a peer's database, which is closed when the step ends. */
   readonly connectTo: (peer: NodeId, options?: Pick<ConnectOptions, 'replication'>) => Promise<Database>
   readonly addressOf: (peer: NodeId) => DatabaseAddress

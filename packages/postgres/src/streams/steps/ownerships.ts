@@ -123,11 +123,11 @@ const fenceRowsOver = ({ local }: StepContext, ranges: readonly KeyRange[]): Sha
  * @param keepsReaders proxies may go on reading the shards here, because no other database will open them
  */
 async function drain(
-  { db, log, calledOff }: StepContext,
+  { db, log, calledOff, graceMs }: StepContext,
   shards: readonly ShardId[],
   keepsReaders = false,
 ): Promise<void> {
-  const sessions = await freezeShards(db, shards, { keepsReaders, ...(calledOff && { signal: calledOff }) })
+  const sessions = await freezeShards(db, shards, { keepsReaders, graceMs, ...(calledOff && { signal: calledOff }) })
   if (sessions > 0) log.warn({ shard: shards[0], sessions }, 'sessions ended: their transactions held up a freeze')
 }
 
