@@ -96,6 +96,8 @@ export interface Pending {
   perDatabase?: AnalyzedText | undefined
   /** Those of the statement's `possibleUses` that its database has not ruled out. */
   confirmedUses?: readonly PerDatabase[]
+  /** The database's answer to the statement's `shadowedSql`. */
+  isShadowed?: boolean
   /** The database to which the statement can be forwarded. */
   completeCopy?: CompleteCopy | undefined
   /** The results of probes in this database alone, and at all owners. */

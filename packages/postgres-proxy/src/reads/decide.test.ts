@@ -63,6 +63,21 @@ function outcome(judged: Judged, situation: Partial<Situation>): string {
   return decision.kind === 'refuse' ? decision.error.code : decision.kind
 }
 
+it.each([
+  [{}, {}, /^Name the tenant that it works for/],
+  [{}, { hasTenant: true, isAway: true }, /^Its transaction has left the region of its tenant/],
+  [{ homeOnly: 'changes a role', changesRoles: true }, {}, /a tenant that the home owns.* a statement of its own/],
+  [
+    { homeOnly: 'changes a role', changesRoles: true },
+    { hasTenant: true, isAway: true },
+    /a tenant that the home owns/,
+  ],
+])('dynamic SQL with %j in the situation %j gets the hint %s', (more, situation, hint) => {
+  expect(decide({ ...STATEMENTS['dynamic SQL'], ...more }, { ...USUAL, ...situation })).toMatchObject({
+    error: { hint: expect.stringMatching(hint) },
+  })
+})
+
 describe('the decision', () => {
   const [GO, NO] = ['go-to-owner', '0A000']
   const [here, elsewhere, frozen] = [{ owner: 'here' }, { owner: 'elsewhere' }, { owner: 'frozen' }] as const

@@ -78,6 +78,7 @@ export type Judged = Pick<
   | 'why'
   | 'ownerOnly'
   | 'homeOnly'
+  | 'changesRoles'
   | 'unproven'
   | 'needsLatest'
   | 'searchesGlobal'
@@ -220,12 +221,23 @@ function atOwner(statement: Judged, at: Situation, reason: string): Decision {
   if (reason === RUNS_UNPROVEN)
     return refuseForGood(
       `this statement is not known to be safe on a copy: it ${statement.unproven}`,
-      `Name the tenant that it works for, by SET LOCAL meridian.key. Declare a function that only reads as STABLE. ${IN_EACH}`,
+      hintForUnproven(statement, at),
     )
   return refuseForGood(
     `this statement ${reason} that several regions may own: it ${causeOf(statement, at)}`,
     `${NAME_IT}. ${IN_EACH}`,
   )
+}
+
+/** Returns the remedy for code that the analyzer cannot follow, which runs only at the owner of a named tenant. */
+function hintForUnproven({ homeOnly, changesRoles }: Judged, at: Situation): string {
+  const stable = 'Declare a function that only reads as STABLE.'
+  if (homeOnly !== undefined) {
+    const other = changesRoles === true ? 'Or send the command for the role as a statement of its own.' : stable
+    return `It also ${homeOnly}, which needs the home. Name a tenant that the home owns, by SET LOCAL meridian.key. ${other}`
+  }
+  if (at.hasTenant && at.isAway) return `Its transaction has left the region of its tenant. ${SPLIT} ${stable}`
+  return `Name the tenant that it works for, by SET LOCAL meridian.key. ${stable} ${IN_EACH}`
 }
 
 /** Returns why a statement cannot be forwarded to another owner's complete copy, or undefined if it can. */

@@ -1,3 +1,4 @@
+import { quoteName } from '@meridian/postgres'
 import { USES } from '@meridian/postgres/statements'
 import type { PerDatabase } from '@meridian/postgres/statements'
 import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
@@ -37,6 +38,8 @@ export interface Place {
   readonly regional: readonly PerDatabase[]
   /** The statement has waited as long as it may. */
   readonly isOverdue: boolean
+  /** A relation whose definition the statement changes, and whose name may also mean a temporary one. */
+  readonly shadowableName?: string | undefined
 }
 
 /** Where each use works as in one PostgreSQL. Undefined means that it is not known yet. */
@@ -66,7 +69,7 @@ export function decideUses(uses: readonly PerDatabase[], at: Place): 'run' | 'wa
   return new SqlError(SQLSTATE.notNow, message, 'See: meridian status')
 }
 
-function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
+function refusalOf(use: PerDatabase, { regional, shadowableName: name }: Place): SqlError {
   const allow = `SET ${REGIONAL_SETTING} = '${[...regional, use].join(', ')}'`
   if (use === 'tables')
     return new SqlError(
@@ -74,12 +77,17 @@ function refusalOf(use: PerDatabase, { regional }: Place): SqlError {
       `meridian: this statement ${USES.tables} in the region of its tenant, where the other sessions of this proxy do not see it`,
       `Give the table a tenant column and list it as a tenant table, or use it in a transaction that names no tenant. If every region runs its own workers: ${allow}`,
     )
-  if (use === 'schema')
+  if (use === 'schema') {
+    const temporary =
+      name === undefined
+        ? ''
+        : ` If you mean a temporary table, write pg_temp.${/^[a-z_][a-z\d_]*$/.test(name) ? name : quoteName(name)}.`
     return new SqlError(
       SQLSTATE.notSupported,
       `meridian: this statement ${USES.schema}, which would reach only one of the databases`,
-      `Run it in all of them, with: meridian schema run. If you run it in each region yourself: ${allow}`,
+      `Run it in all of them, with: meridian schema run.${temporary} If you run it in each region yourself: ${allow}`,
     )
+  }
   if (use === 'roles')
     return new SqlError(
       SQLSTATE.notSupported,

@@ -179,6 +179,20 @@ describe('a statement runs where its object lives', () => {
     expect(await inBoth(`select obj_description('public.notes'::regclass)`)).toEqual([null, 'west'])
   })
 
+  it('a temporary table in its session, even if it hides a tenant table', async () => {
+    const app = await running.connect({ database: 'shop/100', user: 'meridian' })
+    const create = 'create temp table notes (id int)'
+    for (const sql of [create, 'alter table notes add n int', 'create unique index on notes (id)']) await app.query(sql)
+    const twice = await app.query('drop table notes; drop table notes').catch((each) => each)
+    expect(twice).toMatchObject({ code: '0A000', hint: expect.stringContaining('write pg_temp.notes.') })
+    await app.query(`alter table pg_temp.notes drop n; drop table pg_temp.notes; ${create}`)
+    const drop = { name: 'drop', text: 'drop table notes' }
+    await app.query(drop)
+    await expect(app.query(drop)).rejects.toMatchObject({ code: '0A000', hint: expect.not.stringContaining('pg_temp') })
+    for (const sql of [create, 'set search_path = public, pg_temp']) await app.query(sql)
+    expect(await failure(app, drop.text)).toMatch(/^0A000 .* would reach only one of the databases/)
+  })
+
   it('a prepared transaction at the tenant that its session has named', async () => {
     const [write, prepare] = ['insert into notes values (100, 41)', `prepare transaction 'order'`]
     const [pooled, named] = [await connect(), await away()]

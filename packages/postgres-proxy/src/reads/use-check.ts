@@ -65,15 +65,22 @@ export function judgeUses(state: CheckState, statement: Statement): Admission {
       return confirmUses(state, view, pending, possibleUses)
     uses = [...uses, ...(pending.confirmedUses ?? possibleUses.map(({ use }) => use))]
   }
+  if (pending.isShadowed === true) uses = uses.filter((use) => use !== 'schema')
   const { isKnown, regional } = state.settings
   if (view.isOn && !isKnown && !session.hasFailed && decideUses(uses, place) !== 'run') return askSettings(state, view)
   if (view.checksNamed !== true && uses.includes('tables')) {
     pending.isUnchecked ||= !regional.includes('tables')
     uses = uses.filter((use) => use !== 'tables')
   }
-  const decision = decideUses(uses, { ...place, regional })
+  // Once the database has answered, there is no doubt about what the statement's names mean.
+  const { shadowableName, shadowedSql } = (pending.isShadowed === undefined ? analyzed?.verdict : undefined) ?? {}
+  const decision = decideUses(uses, { ...place, regional, shadowableName })
   if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
   else if (decision === 'wait') return awaitPoll(copy, pending)
+  else if (decision !== 'run' && shadowedSql !== undefined && !session.hasFailed)
+    return ask(state, view, COPY_LEASE.lookUpSql, [lookUpList([shadowedSql])], ([row]) => {
+      pending.isShadowed = tenantIn(row) !== undefined
+    })
   else if (decision !== 'run') return { kind: 'refuse', error: decision }
   else if (isHome === true && (uses.includes('locks') || uses.includes('notify'))) session.noteHomeUse()
   return RUN

@@ -9,6 +9,7 @@ import type { PerDatabase, PossibleUse } from './effects.ts'
 import { Findings } from './findings.ts'
 import type { Confinement } from './findings.ts'
 import type { Pin } from './pins.ts'
+import { shadowedSql } from './place.ts'
 import { probePlanOf } from './probe-plan.ts'
 import type { ProbePlan } from './probe-plan.ts'
 import { insertsGlobalRow, isRepeatable } from './results.ts'
@@ -44,6 +45,10 @@ export interface StatementAnalysis extends Confinement {
   readonly perDatabase: readonly PerDatabase[]
   /** Further such uses, which only the database can rule out. Forecasts assume that it does. */
   readonly possibleUses?: readonly PossibleUse[]
+  /** A relation whose definition the statement changes, and whose name may also mean a temporary one. */
+  readonly shadowableName?: string | undefined
+  /** A query that gives a row if the statement is certain to change only temporary relations, and so not the schema. */
+  readonly shadowedSql?: string | undefined
   /** The statement creates, alters or drops a role. It then has a reason in `homeOnly` too. */
   readonly changesRoles?: boolean
   /** The statement is COMMIT PREPARED, which may commit any write. */
@@ -161,6 +166,7 @@ export function factsOf(effects: Effects): Facts {
     readsCursor: effects.readsCursor,
     perDatabase: perDatabaseOf(effects),
     possibleUses: effects.possibleUses,
+    shadowableName: effects.shadowableName,
     changesRoles: effects.changesRoles,
     commitsPrepared: effects.commitsPrepared,
     localNames: [...effects.localNames],
@@ -189,6 +195,7 @@ export function withCode(
     bySettings: usesNoTenant ? { reach: 'none', pins: [], why: undefined } : undefined,
     perDatabase,
     possibleUses: [...(analysis.possibleUses ?? []), ...effects.possibleUses],
+    shadowableName: analysis.shadowableName ?? effects.shadowableName,
     changesRoles: analysis.changesRoles === true || effects.changesRoles,
     locks: analysis.locks.union(code.locks),
     changesSettings: analysis.changesSettings === true || effects.changesSettings,
@@ -276,6 +283,8 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
   // A proxy puts these settings before a text that it replays in another database. They change no result.
   const added = shape.match(/set local meridian\.(?:relocated|visitor|replayed) = [^;]+; /gy)
   const isSingle = statements.length === 1 + (added?.length ?? 0)
+  // Any other command of the text or of its functions could drop the temporary relation, or change the search path.
+  const onlyChange = statements.length === 1 && effects.schemaChanges === 1 ? statements[0]?.stmt : undefined
   return {
     shape,
     ...confinement,
@@ -294,6 +303,7 @@ export function judge(shaped: Shaped, catalog: Catalog, schemaDoubt: string | un
     keepsSession: keepsSession(effects) && found.unknownTables.size === 0 && keepsSession(implicitEffectsOf(catalog)),
     insertsGlobalRow: confinement.reach === 'none' && insertsGlobalRow(statements, effects),
     isRepeatable: doubt === undefined && isRepeatable(statements, catalog),
+    shadowedSql: onlyChange && shadowedSql(onlyChange, catalog),
     setsTenant: found.setsTenant,
     isOpaque: doubt !== undefined,
   }

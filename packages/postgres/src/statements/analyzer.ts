@@ -2,7 +2,7 @@ import { RUNS_QUERY } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
 import { fold, unfold } from './fold.ts'
 import { isTooDeep, keywordsUsedAsNames, withQuotedNames } from './grammar.ts'
-import { scanLiterals, SHAPE_TOKEN, shapeOf } from './shape.ts'
+import { decodedShapeOf, scanLiterals, SHAPE_TOKEN, shapeOf } from './shape.ts'
 import type { Shaped } from './shape.ts'
 import { judgeByWords, ROW_LOCK } from './unparsed.ts'
 import { doubtOf, judge, withCode } from './analysis.ts'
@@ -99,7 +99,8 @@ export class Analyzer {
     if (folded === undefined) return { verdict: analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
     // A plan refers to the literals of the folded shape, and one row of that may stand for many.
-    return unfold({ ...analysis, probePlan: undefined }, folded, sql, hasStandardStrings)
+    // Likewise, one statement of it may stand for several, of which only the first finds a temporary table.
+    return unfold({ ...analysis, probePlan: undefined, shadowedSql: undefined }, folded, sql, hasStandardStrings)
   }
 
   /** Like {@link analyze} for a short text, but returns undefined instead of doing more work than a main thread can afford. */
@@ -144,7 +145,10 @@ export class Analyzer {
     if (sources.size > 0 && !sources.has(undefined)) return withCode(analysis, [...sources], this.#catalog)
     // In a string with escapes, `\n` separates two words.
     const words = sql.replaceAll(/\\[nrtf]/g, ' ')
-    const byWords = judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
+    let byWords = judgeByWords(words, analysis.shape, 'runs code that may use any table', this.#catalog)
+    const decoded = sql.length <= charsMax ? decodedShapeOf(sql, hasStandardStrings) : undefined
+    const { changesRoles, homeOnly } = withCode(analysis, decoded?.literals ?? [], this.#catalog)
+    if (changesRoles === true) byWords = { ...byWords, changesRoles, homeOnly, changesSettings: true }
     const unproven = /\bexecute\b/i.test(words) ? 'runs code, which may write or lock any table' : analysis.unproven
     return unproven === undefined ? byWords : { ...byWords, unproven, needsLatest: true, changesSettings: true }
   }

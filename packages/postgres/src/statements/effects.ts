@@ -4,6 +4,7 @@ import type { FunctionClass } from './allow-list.ts'
 import type { Access, Hook } from './catalog-sql.ts'
 import { isBuiltIn, meanings } from './catalog.ts'
 import type { Catalog, Routine, Table, TableKind } from './catalog.ts'
+import { executesRoleCommand } from './dynamic-sql.ts'
 import { placeOf } from './place.ts'
 import type { Placed } from './place.ts'
 import { nameOf, parseQuery, TOKEN } from './routine-body.ts'
@@ -87,12 +88,6 @@ const [OPENS, FETCHES] = [command('open'), command('fetch|move')]
 /** The commands, other than SET, by which stored code can leave something behind in its session. */
 const DEFINES = command('create|alter|drop|prepare|deallocate|discard|listen|load|explain')
 const CHANGES_OBJECT = command('create|alter|drop|grant|revoke|reassign|comment')
-/** Matches the name of a role and its first option, or a name that dynamic SQL adds. A message such as "create user failed" has neither. */
-const ROLE_AND_OPTION = String.raw`$|[%"]|if\s|\S{1,63}\s+(?:with|password|encrypted|(?:no)?login|valid|connection|(?:re)?set|in|rename)\b`
-/** Matches a command for roles in a text in lower case that cannot be parsed, such as the format string of dynamic SQL. */
-export const ROLE_COMMAND: RegExp = new RegExp(
-  String.raw`(?:^|;)\s{0,999}(?:create|alter|drop)\s+(?:role|user|group)\s+(?!mapping\b)(?:${ROLE_AND_OPTION})`,
-)
 /** The classes of built-in functions that leave nothing behind in a session, except for `set_config`. */
 const KEEP_SESSION: ReadonlySet<FunctionClass | undefined> = new Set([
   'anywhere',
@@ -137,6 +132,10 @@ export class Effects {
   transactionCall: string | undefined
   /** Code that was analyzed only by its words may need the owner of tenant rows. */
   hasHiddenTarget = false
+  /** The number of commands that change what all databases have alike. */
+  schemaChanges = 0
+  /** A relation that such a command names without a schema, so that it may mean a temporary one. */
+  shadowableName: string | undefined
   hasUnknownName = false
   callsOwns = false
   changesRoles = false
@@ -238,6 +237,7 @@ export class Effects {
     this.changesSession ||= isDynamic
     if (isDynamic && code.isVolatile !== false) this.runsUnknownCode(cause)
     else if (isDynamic) this.doubt ??= `${cause}, which may use any table`
+    if (isDynamic && code.isVolatile !== false && executesRoleCommand(code.source ?? '')) this.changeRole()
     this.operators(tokens.join(''))
     for (let start = 0, end = 0; start < tokens.length; start = end) {
       end = tokens.indexOf(';', start) + 1 || tokens.length
@@ -249,7 +249,6 @@ export class Effects {
       const words: string[] = literal?.match(TOKEN) ?? []
       const text = keywordsOf(words)
       this.changesSettings ||= SETS.test(text) || text.includes(' set_config ')
-      if (ROLE_COMMAND.test(literal?.toLowerCase() ?? '')) this.changeRole()
       for (const name of words.map(nameOf))
         if (this.#catalog.tables.get(name)?.some(({ kind }) => kind === 'local'))
           this.localNames.add(name.toLowerCase())
@@ -284,9 +283,11 @@ export class Effects {
 
   /** Notes a statement if it defines, alters or drops an object, and returns the place of that. */
   changeObject(node: Node): Placed['place'] | undefined {
-    const { place, isUncopied, unless } = placeOf(node, this.#catalog) ?? {}
+    const { place, isUncopied, unless, shadowableNames } = placeOf(node, this.#catalog) ?? {}
     if (place === 'role') this.changeRole()
     if (place === 'large-object') this.perDatabase.add('large-objects')
+    if (place === 'schema') this.schemaChanges++
+    this.shadowableName ??= shadowableNames?.[0]
     if (place !== 'schema' && isUncopied !== true) return place
     const use = place === 'schema' ? 'schema' : 'roles'
     if (unless === undefined) this.perDatabase.add(use)

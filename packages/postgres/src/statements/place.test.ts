@@ -130,6 +130,58 @@ describe('the place of a statement', () => {
   })
 })
 
+describe('dynamic SQL', () => {
+  it.each([
+    [String.raw`execute format(E'\n ALTER ROLE %I PASSWORD %L', session_user, p)`, true],
+    [String.raw`execute E'\x61lter\040\u0072ole r password \'x\''`, true],
+    [`execute concat_ws(' ', 'ALTER ROLE', quote_ident(session_user), 'PASSWORD', quote_literal(p))`, true],
+    [`execute array_to_string(array['drop', 'role', r], ' ')`, true],
+    [`execute format('%2$s role %1$I', r, case when p = 'new' then 'create' else 'drop' end)`, true],
+    [`execute '/* rotate */ alter ' || 'user ' || r || ' nologin'`, true],
+    [`execute 'select 1; drop role r'`, true],
+    [`a := 'alter '; if p then a := a || 'role r'; end if; b = a || ' nologin'; execute b`, true],
+    [`declare c constant text default 'drop role r'; begin execute c; end`, true],
+    [`select format('drop role %I', name) into strict c from jobs where kind = 'old'; execute c`, true],
+    [`for r in select 'old', 'drop role ' || name as c from jobs loop execute r.c; end loop`, true],
+    [`foreach c in array array['select 1', 'drop role r'] loop execute c; end loop`, true],
+    [`execute format('insert into %I values ($1)', 'audit') using 'create user ' || s`, false],
+    [`execute format('insert into audit values (%L)', 'create user ' || s)`, false],
+    [`execute 'insert into audit values (' || quote_literal('; create user ' || s) || ')'`, false],
+    [`execute 'insert into audit values (''done; create user ' || s || ''')'`, false],
+    [`note := 'create user ' || s; c := 'select 1'; execute c; insert into jobs values (note)`, false],
+    [`execute case when p = 'drop user ' || s then 'select 1' else 'select 2' end`, false],
+    [`execute 'create user mapping for r server s'`, false],
+    [`execute ${'('.repeat(20_000)}'select user'${')'.repeat(20_000)}`, false],
+  ])('case %# changes a role only if such a command can reach EXECUTE', (body, wanted) => {
+    expect(analysisOf(`do $$ begin ${body}; end $$`).changesRoles, body.slice(0, 200)).toBe(wanted)
+  })
+
+  it('is found in the code of DO that is a string with escapes', () => {
+    expect(outcome(String.raw`do E'begin\n execute \'drop role r\'; end'`)).toBe('home')
+  })
+})
+
+it.each([
+  ['drop table orders', 'orders', true],
+  ['drop table jobs, orders, users', 'orders', true],
+  ['alter table orders add n int', 'orders', true],
+  ['create unique index on orders (id)', 'orders', true],
+  ['drop view shown', 'shown', true],
+  ['drop table orders; drop table orders', 'orders', false],
+  ['discard temp; drop table orders', 'orders', false],
+  ['do $$ begin drop table orders; end $$', 'orders', false],
+  ['alter table users add n int default widen()', 'orders', false],
+  ['drop table orders, public.users', undefined, false],
+  ['create view orders as select', undefined, false],
+  ['create sequence orders', undefined, false],
+  ['drop function orders', undefined, false],
+  ['grant select on all tables in schema orders to r', undefined, false],
+  ['alter table pg_temp.orders add n int', undefined, false],
+])('%s may mean a temporary %s, and the database can tell: %s', (sql, ...wanted) => {
+  const { shadowableName, shadowedSql } = analysisOf(sql)
+  expect([shadowableName, shadowedSql !== undefined]).toEqual(wanted)
+})
+
 describe('the forecast', () => {
   const needs = (sql: string, hasTenant: boolean) => needsOf(analysisOf(sql), hasTenant).map(({ need }) => need)
 

@@ -17,6 +17,8 @@ export interface Placed {
   readonly isUncopied?: boolean
   /** A query that gives a row if the statement is harmless after all, because it changes nothing, or the agents copy it. */
   readonly unless?: string | undefined
+  /** The statement concerns only its session if all these names, which have no schema, mean temporary relations. */
+  readonly shadowableNames?: readonly string[] | undefined
 }
 
 /** The fields by which the different types of statements name their objects. */
@@ -78,7 +80,23 @@ export function placeOf(node: Node, catalog: Catalog): Placed | undefined {
   const isLocal = (name: RangeVar): boolean => isTemporary(name) || isLocalObject(node, place, name, catalog)
   const hasNames = fields.targtype !== 'ACL_TARGET_ALL_IN_SCHEMA' && (names.length > 0 || 'CreateStmt' in node)
   if (hasNames && names.every(isLocal)) return SERVER
-  return { place: 'schema', unless: fields.if_not_exists === true ? existsSql(node, names[0]) : undefined }
+  const shared = names.filter((name) => !isLocal(name))
+  const isOfRelations = hasNames && (place === 'table' || place === 'relation' || place === 'index')
+  const mayBeShadowed = isOfRelations && shared.every(({ schemaname }) => schemaname === undefined)
+  return {
+    place: 'schema',
+    unless: fields.if_not_exists === true ? existsSql(node, names[0]) : undefined,
+    shadowableNames: mayBeShadowed ? shared.map(({ relname = '' }) => relname) : undefined,
+  }
+}
+
+/** Returns a query that gives a row if temporary relations of the session hide all the permanent ones that a statement names. */
+export function shadowedSql(node: Node, catalog: Catalog): string | undefined {
+  const conditions = placeOf(node, catalog)?.shadowableNames?.map(
+    (name) => `exists (select from pg_catalog.pg_class
+      where oid = pg_catalog.to_regclass(${quoteText(quoteName(name))}) and relpersistence = 't')`,
+  )
+  return conditions && `select 1 where ${conditions.join(' and ')}`
 }
 
 function nameOfPath(path: readonly Node[] | undefined): RangeVar {

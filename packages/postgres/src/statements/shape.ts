@@ -72,14 +72,30 @@ function continuationAfter(sql: string, end: number): number {
   return sql.charCodeAt(at) === QUOTE && /[\n\r]/.test(sql.slice(end, at)) ? at : 0
 }
 
+const ESCAPE = /''|\\(?:([0-7]{1,3})|(x[\da-fA-F]{1,2}|u[\da-fA-F]{4}|U000[\da-fA-F]{5})|([^]))/g
+const CONTROL_CHARACTERS: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' }
+
+/** Decodes the content of `E'...'`. An escaped byte above 127 is taken for a character, whatever the server's encoding. */
+const decodeEscapes = (text: string): string =>
+  text.replaceAll(ESCAPE, (_, octal?: string, hex?: string, other: string = "'") => {
+    if (octal !== undefined) return String.fromCodePoint(Number.parseInt(octal, 8))
+    if (hex !== undefined) return String.fromCodePoint(Number.parseInt(hex.slice(1), 16))
+    return CONTROL_CHARACTERS[other] ?? other
+  })
+
 /** Reads a string with its continuations. `end` is 0 if the string is not closed. */
-function readString(sql: string, quote: number, hasEscapes: boolean): { end: number; literal: string | undefined } {
+function readString(
+  sql: string,
+  quote: number,
+  hasEscapes: boolean,
+  decode?: (text: string) => string,
+): { end: number; literal: string | undefined } {
   let [at, end, text] = [quote, 0, '']
   do {
     end = hasEscapes ? endOfEscapedString(sql, at) : endOfString(sql, at)
     text += sql.slice(at + 1, end - 1)
   } while (end > 0 && (at = continuationAfter(sql, end)) > 0)
-  return { end, literal: hasEscapes && text.includes('\\') ? undefined : text.replaceAll("''", "'") }
+  return { end, literal: hasEscapes && text.includes('\\') ? decode?.(text) : text.replaceAll("''", "'") }
 }
 
 /** Reads `U&'...'` or `U&"..."` with its UESCAPE clause, and decodes it. `end` is 0 if that is not possible. */
@@ -105,11 +121,13 @@ function readUnicode(sql: string, quote: number): { end: number; literal: string
  * undefined if the literals cannot be told from the rest, as when a quote or a comment has no end.
  *
  * @param hasStandardStrings the session's `standard_conforming_strings`
+ * @param decode gives the value of a string with escapes, which is otherwise undefined
  */
 export function scanLiterals(
   sql: string,
   hasStandardStrings: boolean,
   onLiteral: (value: string | undefined, start: number) => void,
+  decode?: (text: string) => string,
 ): string | undefined {
   const pieces: string[] = []
   let [shape, length, copied] = ['', 0, 0]
@@ -124,7 +142,8 @@ export function scanLiterals(
     const isUnicode = next === AMPERSAND && (code | LOWER_CASE) === LETTER_U && /['"]/.test(sql.charAt(at + 2))
     if (code === DOUBLE_QUOTE) end = sql.indexOf('"', end) + 1
     else if (code === QUOTE || (next === QUOTE && (code | LOWER_CASE) === LETTER_E)) {
-      ;({ end, literal } = code === QUOTE ? readString(sql, at, !hasStandardStrings) : readString(sql, end, true))
+      ;({ end, literal } =
+        code === QUOTE ? readString(sql, at, !hasStandardStrings, decode) : readString(sql, end, true, decode))
       placeholder = "''"
     } else if (isUnicode) {
       ;({ end, literal } = readUnicode(sql, at + 2))
@@ -173,15 +192,24 @@ export function scanLiterals(
 }
 
 /** Returns the shape of a text with all its literals. See {@link scanLiterals}. */
-export function shapeOf(sql: string, hasStandardStrings = true): Shaped | undefined {
+export function shapeOf(sql: string, hasStandardStrings = true, decode?: (text: string) => string): Shaped | undefined {
   const literals: (string | undefined)[] = []
   const starts: number[] = []
-  const shape = scanLiterals(sql, hasStandardStrings, (value, start) => {
-    literals.push(value)
-    starts.push(start)
-  })
+  const shape = scanLiterals(
+    sql,
+    hasStandardStrings,
+    (value, start) => {
+      literals.push(value)
+      starts.push(start)
+    },
+    decode,
+  )
   return shape === undefined ? undefined : { shape, literals, starts }
 }
+
+/** Like {@link shapeOf}, but also decodes strings with escapes. Their values serve to find keywords, and must not name a tenant. */
+export const decodedShapeOf = (sql: string, hasStandardStrings = true): Shaped | undefined =>
+  shapeOf(sql, hasStandardStrings, decodeEscapes)
 
 /** Matches a quoted name, a word, a parameter or any other character of a shape. Copy it before you use its `lastIndex`. */
 export const SHAPE_TOKEN: RegExp = /(?:"[^"]*")+|[A-Za-z_\x80-\uffff][\w$\x80-\uffff]*|\$\d+|''|\S/g

@@ -4,7 +4,7 @@
 
 import { SYSTEM_COLUMNS } from './allow-list.ts'
 import type { Catalog } from './catalog.ts'
-import { Effects, ROLE_COMMAND } from './effects.ts'
+import { Effects } from './effects.ts'
 import { factsOf, unreadable } from './analysis.ts'
 import type { StatementAnalysis } from './analysis.ts'
 
@@ -15,6 +15,12 @@ const NAME_BYTES_MAX = 63
 export const ROW_LOCK: RegExp = /\b(?:for|key)(?:\s+(?:update|share)\b|\s*(?:\/\*|--))/i
 const TABLE_LOCK = /(?:^|;)\s{0,999}lock\b|\block table\b/
 const WRITE = /\b(?:insert|delete|merge|truncate|copy|(?<!\b(?:for|key) )update)\b/
+/** Matches the name of a role and its first option. A message such as "create user failed" has neither. */
+const ROLE_AND_OPTION = String.raw`$|[%"]|if\s|\S{1,63}\s+(?:with|password|encrypted|(?:no)?login|valid|connection|(?:re)?set|in|rename)\b`
+/** Matches a command for roles in a text in lower case that cannot be parsed. */
+const ROLE_COMMAND = new RegExp(
+  String.raw`(?:^|;)\s{0,999}(?:create|alter|drop)\s+(?:role|user|group)\s+(?!mapping\b)(?:${ROLE_AND_OPTION})`,
+)
 /** Functions whose effects are local to one database, even if the catalog does not list them. */
 const LOCAL_FUNCTIONS: readonly string[] = ['pg_advisory_lock', 'pg_notify', 'nextval']
 
