@@ -573,14 +573,14 @@ begin
   return null;
 end $$;
 
-CREATE FUNCTION meridian.await_deleter(its_ticket integer) RETURNS text
+CREATE FUNCTION meridian.await_deleter(its_ticket integer, wait_ms integer) RETURNS text
     LANGUAGE plpgsql
     AS $$
 declare
-  end_ms bigint := meridian.now_ms() + 100;
+  end_ms bigint := meridian.now_ms() + wait_ms;
 begin
   while not pg_try_advisory_xact_lock_shared(1296388721, its_ticket) loop
-    if meridian.now_ms() > end_ms then return 'running'; end if;
+    if meridian.now_ms() >= end_ms then return 'running'; end if;
     perform pg_sleep(0.002);
   end loop;
   return case when exists (select from meridian.checked_delete where ticket = its_ticket) then 'committed' else 'aborted' end;
@@ -980,7 +980,7 @@ begin
   ticket := nextval('meridian.check_tickets');
   perform pg_advisory_xact_lock(1296388721, ticket);
   insert into meridian.checked_delete values (ticket);
-  if meridian.send_packets(ticket, false, keys) then
+  if meridian.send_packets(ticket, false, pg_current_xact_id() || ' ' || keys) then
     loop
       select * into packet from meridian.take_packet(ticket, 30000);
       received := received || packet.data;
@@ -3577,12 +3577,12 @@ begin
     end_ms := meridian.now_ms() + 5000;
     while not meridian.put_packet(ticket, direction | (place + 256 > length(data))::integer * 16384,
         substr(data, place, 256)) loop
-      if meridian.now_ms() > end_ms then return false; end if;
+      if meridian.now_ms() > end_ms or is_answer and pg_try_advisory_xact_lock_shared(1296388721, ticket) then return false; end if;
       perform pg_sleep(0.001);
     end loop;
   end loop;
   while coalesce(pg_sequence_last_value('meridian.packet_header'), 0) >> 15 = (ticket::bigint << 16 | direction) >> 15 loop
-    if meridian.now_ms() > end_ms then return false; end if;
+    if meridian.now_ms() > end_ms or is_answer and pg_try_advisory_xact_lock_shared(1296388721, ticket) then return false; end if;
     perform pg_sleep(0.001);
   end loop;
   return true;
@@ -3938,36 +3938,47 @@ end $$;
 CREATE FUNCTION meridian.try_cascade(graves jsonb) RETURNS void
     LANGUAGE plpgsql
     AS $$
-declare
-  r record;
-  tenant bigint;
 begin
-  for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
-      from meridian.referrers(graves) f where true order by acts loop
-    if not r.acts then
-      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
-      raise exception using constraint = r.name, errcode = case when current_setting('server_version_num')::integer >= 180000
-          and exists (select from pg_constraint where conrelid = r.child::regclass and conname = r.name and confdeltype = 'r')
-          then '23001' else '23503' end,
-        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
-    end if;
-    tenant := r.tenant;
-    begin
-      perform set_config('meridian.rows', '', true), set_config('meridian.admitted', concat('/', tenant, ';'), true),
-        set_config('meridian.globals', '', true);
-      perform meridian.cascade(graves, tenant);
-      perform meridian.write_as_application('set constraints all immediate', null, null);
-      if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-        raise exception using errcode = '0A000',
-          message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
-            substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
-          hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+  declare
+    r record;
+    obstacle record;
+    tenant bigint;
+  begin
+    for r in select f.tenant, bool_or(acts) as has_action, bool_or(not acts) as has_obstacle
+        from meridian.referrers(graves) f where true group by 1 order by has_action loop
+      select f.name, f.child, fk.confdeltype, not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
+  where (other.conrelid, other.confrelid) = (fk.conrelid, fk.confrelid) and other.confdeltype in ('c', 'n', 'd') and other.oid < fk.oid) as is_first into obstacle
+        from meridian.referrers(graves) f join pg_constraint fk on (fk.conrelid, fk.conname) = (f.child::regclass, f.name)
+        where r.has_obstacle and not f.acts and f.tenant is not distinct from r.tenant and true order by is_first desc limit 1;
+      tenant := r.tenant;
+      if r.has_action and obstacle.is_first is not true then
+        begin
+          perform set_config('meridian.rows', '', true), set_config('meridian.admitted', concat('/', tenant, ';'), true),
+            set_config('meridian.globals', '', true);
+          perform meridian.cascade(graves, tenant);
+          perform meridian.write_as_application('set constraints all immediate', null, null);
+          if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
+            raise exception using errcode = '0A000',
+              message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
+                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
+              hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+          end if;
+          select f.name, f.child, fk.confdeltype, not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
+  where (other.conrelid, other.confrelid) = (fk.conrelid, fk.confrelid) and other.confdeltype in ('c', 'n', 'd') and other.oid < fk.oid) as is_first into obstacle
+        from meridian.referrers(graves) f join pg_constraint fk on (fk.conrelid, fk.conname) = (f.child::regclass, f.name)
+        where r.has_obstacle and not f.acts and f.tenant is not distinct from r.tenant and true order by is_first desc limit 1;
+          raise sqlstate 'MD010';
+        -- PostgreSQL allows a delete whose cascade leaves rows.
+        exception when sqlstate 'MD010' or sqlstate 'MD011' then null;
+        end;
       end if;
-      raise sqlstate 'MD010';
-    -- PostgreSQL allows a delete whose cascade leaves rows.
-    exception when sqlstate 'MD010' or sqlstate 'MD011' then null;
-    end;
-  end loop;
+      continue when obstacle.name is null;
+      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
+      raise exception using constraint = obstacle.name,
+        errcode = case when current_setting('server_version_num')::integer >= 180000 and obstacle.confdeltype = 'r' then '23001' else '23503' end,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', obstacle.child, obstacle.name);
+    end loop;
+  end;
 end $$;
 
 CREATE FUNCTION meridian.unseen(statement text, image anyelement) RETURNS text

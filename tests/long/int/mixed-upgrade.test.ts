@@ -15,12 +15,14 @@ const missing = await whyNoPreviousRelease(RELEASE_0_7)
 const SCHEMA = `create table public.codes (tenant bigint, id int, code text unique, primary key (tenant, id));
   create table public.teams (id int, region text, primary key (id, region));
   create table public.tokens (id int primary key, team int, region text, foreign key (team, region) references public.teams);
+  create table public.authors (id int primary key);
+  create table public.notes (tenant bigint, author int references public.authors, primary key (tenant, author));
   alter default privileges grant select on tables to reporter; alter default privileges grant all on tables to editor`
 const FILE = {
   keyspace: 'shop',
   column: 'tenant',
-  tables: ['seats', 'codes'],
-  global: ['users', 'counters', 'teams', 'tokens'],
+  tables: ['seats', 'codes', 'notes'],
+  global: ['users', 'counters', 'teams', 'tokens', 'authors'],
   local: ['jobs'],
 }
 const ROLES = `do $$ begin create role reporter; create role editor; create role backup; exception when duplicate_object then null; end $$`
@@ -108,10 +110,11 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
         ),
       ).toHaveLength(1)
 
-      // One writer commits a user with a seat, and another only a claimed value.
+      // One writer commits a user with a seat, another only a claimed value, and a third deletes global rows at the home.
       let [isWriting, serial] = [true, 0]
-      const results = { mixed: [] as unknown[], claim: [] as unknown[] }
+      const results = { mixed: [] as unknown[], claim: [] as unknown[], delete: [] as unknown[] }
       const claimer = await regions.connect()
+      const deleter = await us.database.session('meridian')
       const insertCode = (tenant: number, id: number): string =>
         `insert into codes values (${tenant}, ${id}, 'code ${id}')`
       const keepWriting = async (kind: keyof typeof results, write: () => Promise<unknown>): Promise<void> => {
@@ -123,12 +126,17 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
       const writers = Promise.all([
         keepWriting('mixed', async () => (await regions.signUp()).answer),
         keepWriting('claim', () => claimer.query(insertCode(57, ++serial)).then(() => 'committed', String)),
+        keepWriting('delete', async () => {
+          const id = ++serial
+          const sql = `insert into authors values (${id}); delete from authors where id = ${id}`
+          return await deleter.query(sql).then(() => 'committed', String)
+        }),
       ])
       await using _writers = {
         [Symbol.asyncDispose]: async () => void ((isWriting = false), await writers, await claimer.end()),
       }
 
-      /** Both kinds commit, and the home refuses what only it can know of. */
+      /** All kinds commit, and the home refuses what only it can know of. */
       async function expectCommits(stage: string): Promise<void> {
         for (const list of Object.values(results)) {
           const before = list.length
@@ -158,6 +166,26 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
         await app.query(`begin; ${insertCode(57, id)}`)
         await us.sql(insertCode(1, id))
         expect(await failure(app, 'commit'), stage).toMatch(/^23505 .*codes_code_key/)
+
+        // Only the authors without a note can be deleted, at the home and by a mixed transaction.
+        const [kept, atHome, away] = [++serial, ++serial, ++serial]
+        await us.sql(`insert into authors values (${kept}), (${atHome}), (${away})`)
+        await regions.arrived(eu, 'authors', kept)
+        await eu.sql(`insert into notes values (57, ${kept})`)
+        await until(
+          'the note arrives',
+          async () => (await us.sql(`select from notes where author = ${kept}`)).length > 0,
+        )
+        await expect(us.sql(`delete from authors where id = ${kept}`), stage).rejects.toThrow(/notes_author_fkey/)
+        await us.sql(`delete from authors where id = ${atHome}`)
+        await app.query(`begin; ${insertCode(57, away)}`)
+        await app.query(`delete from authors where id = ${away}`)
+        await app.query('commit')
+        for (const site of sites)
+          await until(`the deletes arrive with ${stage}`, async () => {
+            const left = await site.sql('select id from authors where id = any($1)', [[kept, atHome, away]])
+            return (expect(left).toEqual([{ id: kept }]), true)
+          })
       }
 
       await expectCommits('0.7.0 alone')
@@ -174,7 +202,11 @@ describe.skipIf(missing !== '')(`databases of 0.7.0${missing}`, () => {
       }
       isWriting = false
       await writers
-      expect([...results.mixed, ...results.claim].filter((each) => each !== 'committed')).toEqual([])
+      expect(
+        Object.values(results)
+          .flat()
+          .filter((each) => each !== 'committed'),
+      ).toEqual([])
 
       await regions.restartProxy()
       const { answer } = await regions.signUpUntil('requested', async () => {

@@ -21,13 +21,27 @@ const REFERRING = {
   with_trigger: 'references users on delete cascade',
   of_global_child: 'references keys',
 }
-const TABLES = [...Object.keys(REFERRING), 'children']
+/** Tables whose rows refer to one user twice, with the two foreign keys in the order of their creation. */
+const REFERRING_TWICE = {
+  cascade_then_check: ['on delete cascade', ''],
+  cascade_then_restrict: ['on delete cascade', 'on delete restrict'],
+  check_then_cascade: ['', 'on delete cascade'],
+  deferred_then_cascade: ['deferrable initially deferred', 'on delete cascade'],
+  deferred_then_null: ['deferrable initially deferred', 'on delete set null'],
+}
+const TABLES = [...Object.keys(REFERRING), ...Object.keys(REFERRING_TWICE), 'children']
 const OWN_SCHEMA = `${SCHEMA};
   create table users (id int primary key, name text);
   create table keys (id int primary key references users on delete cascade);
   create table farewells (id int primary key);
   ${Object.entries(REFERRING)
     .map(([table, key]) => `create table ${table} (tenant bigint, id int, ref int ${key}, primary key (tenant, id));`)
+    .join('\n')}
+  ${Object.entries(REFERRING_TWICE)
+    .map(
+      ([table, [first, second]]) => `create table ${table}
+        (tenant bigint, id int references users ${first}, ref int references users ${second}, primary key (tenant, id));`,
+    )
     .join('\n')}
   create table children (tenant bigint, id int, ref int, primary key (tenant, id), foreign key (tenant, id) references with_child);
   create function keep() returns trigger language plpgsql as $$ begin raise 'a secret of the tenant'; end $$;
@@ -243,6 +257,86 @@ it('checks a thousand keys, and several transactions at once', async () => {
   expect(await Promise.all(results)).toEqual(['23503', ...Array(9).fill('ok')])
   const count = 'select count(*) from users where id > 10000'
   await regions.until('eu has the same users', async () => (await regions.eu.sql(count))[0].count === '100')
+})
+
+it.each(Object.keys(REFERRING_TWICE))(
+  'deletes a user to whom a row of %s refers twice as PostgreSQL does',
+  async (table) => {
+    const result = await expectAsOracle(['us', DELETE], table)
+    expect(result).toBe(['check_then_cascade', 'deferred_then_null'].includes(table) ? '23503' : 'ok')
+  },
+)
+
+const CHECK = 'set constraints all immediate'
+const deleteAndCheck = (id: number): string[] => [`delete from users where id = ${id}`, CHECK]
+const checksInEu = async (): Promise<number> =>
+  (await regions.eu.sql(`select from pg_locks where relation = 'users'::regclass and mode = 'RowExclusiveLock'`)).length
+
+async function newUsers(count: number): Promise<number[]> {
+  const ids: number[] = []
+  while (ids.length < count) ids.push(await newUser())
+  return ids
+}
+
+describe.each([
+  ['direct', 1],
+  ['eu', 57],
+])('one transaction in the session %s', (session, tenant) => {
+  async function expectCommit(statements: readonly string[], ids: readonly number[]): Promise<void> {
+    for (const db of [oracle, sessions[session]])
+      expect(await outcome(db, ['begin', pay(tenant), ...statements, 'commit'], 0)).toBe('ok')
+    for (const id of ids) await expectSameRows(id)
+  }
+
+  it('is checked more often than transactions may run at once', async () => {
+    const ids = await newUsers(10)
+    await expectCommit(ids.flatMap(deleteAndCheck), ids)
+  })
+
+  it('deletes a row again after a rollback to a savepoint, and keeps another', async () => {
+    const ids = await newUsers(3)
+    const [first, again, kept] = ids.map(deleteAndCheck)
+    await expectCommit([...first, 'savepoint s', ...again, ...kept, 'rollback to s', ...again], ids)
+  })
+})
+
+it('keeps the locks of earlier checks, and releases those of a refused or undone one', async () => {
+  const [deleted, undone, referred] = [await newUser(), await newUser(), await newUser('no_action')]
+  const [{ direct }, inserter] = [sessions, await sessionInEu()]
+  const insert = ['insert into no_action values (57, ID, ID)']
+  expect(await outcome(direct, ['begin', ...deleteAndCheck(deleted), 'savepoint s', DELETE, CHECK], undone)).toBe('ok')
+  await direct.query(`delete from users where id = ${referred}`)
+  await expect(direct.query(CHECK)).rejects.toMatchObject({ code: '23503' })
+  await direct.query('rollback to s')
+  expect(await outcome(inserter, insert, undone)).toBe('ok')
+  const inserted = outcome(inserter, insert, deleted)
+  await waitsInEu(`<> 'meridian peer'`)
+  await direct.query('commit')
+  expect(await inserted).toBe('23503')
+})
+
+it('does not wait for its own earlier check when a cascade locks the deleted row', async () => {
+  const [first, second] = [await newUser(), await newUser('cascaded')]
+  await regions.eu.sql(`create function lock_first() returns trigger language plpgsql security definer as
+      'begin perform from public.users where id = ${first} for key share; return old; end';
+    create trigger lock_first before delete on cascaded for each row execute function lock_first()`)
+  onTestFinished(() => regions.eu.sql('drop function lock_first cascade'))
+  expect(await outcome(sessions.direct, ['begin', ...[first, second].flatMap(deleteAndCheck), 'commit'], 0)).toBe('ok')
+})
+
+it('refuses a ninth open transaction with the limit, and lets the eight go on', async () => {
+  const [ninth, further, ...ids] = await newUsers(10)
+  const open = await Promise.all(ids.map(() => regions.us.connectApp()))
+  for (const session of open) onTestFinished(() => session.end())
+  for (const [at, id] of ids.entries()) expect(await outcome(open[at], ['begin', DELETE, CHECK], id)).toBe('ok')
+  await expect(sessions.direct.query(`delete from users where id = ${ninth}`)).rejects.toMatchObject({
+    code: '53400',
+    message: expect.stringContaining('the limit is 8'),
+  })
+  expect(await outcome(open[0], [DELETE, CHECK, 'commit'], further)).toBe('ok')
+  expect(await outcome(sessions.direct, [DELETE], ninth)).toBe('ok')
+  for (const session of open.slice(1)) await session.query('rollback')
+  await regions.until('all locks have ended', async () => (await checksInEu()) === 0)
 })
 
 it('refuses what it cannot check while a region is down, and goes on with plain cascades', async () => {

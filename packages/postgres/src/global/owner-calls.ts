@@ -6,7 +6,7 @@ import type { KeyType } from '../db/keys.ts'
 import { trialSql } from '../stored/global/cascade-sql.ts'
 import { hasPeriodSql } from '../stored/global/key-sql.ts'
 import { ticketLock } from '../stored/global/mailbox-sql.ts'
-import { OWNED_RANGES } from '../stored/global/reference-check-sql.ts'
+import { hasCommitted, OWNED_RANGES } from '../stored/global/reference-check-sql.ts'
 
 // What an agent runs in the database of another owner for a check of references (see `reference-checker.ts`). Each function
 // takes one round trip on a pipelined connection. The statements call only functions that the schema of 0.7.0 has too, so
@@ -30,7 +30,8 @@ export interface HomePosition {
   readonly lsn: string
 }
 
-const SET_INPUT = `select set_config('meridian.deleted_keys', $1, true), set_config('meridian.check', $2, true)`
+const SET_INPUT = `select set_config('meridian.deleted_keys', $1, true), set_config('meridian.check', $2, true),
+  set_config('meridian.checked', '', true)`
 
 const DECLARATIONS = `
   keys jsonb := current_setting('meridian.deleted_keys');
@@ -74,8 +75,6 @@ declare ${DECLARATIONS}
   graves jsonb := (select jsonb_agg(jsonb_build_object('relation', t.key, 'key', k)) from jsonb_each(keys) t, jsonb_array_elements(t.value) k);
   openings bigint[] := array(select opening from ${OWNED_RANGES});
   end_ms bigint := meridian.now_ms() + ${CATCH_UP_MS};
-  r record;
-  tenant ${type};
 begin
   if openings = '{}' then return; end if;
   while given ->> 'node' <> (select node from meridian.agent) and not ${HAS_CAUGHT_UP} loop
@@ -114,20 +113,20 @@ async function readRanges(db: Database, sql: string): Promise<KeyRange[]> {
 export const ownedRanges = (db: Database): Promise<KeyRange[]> => readRanges(db, RANGES)
 
 /**
- * Begins a transaction that deletes the rows from this database's copy, and tries the actions of the foreign keys on its own
- * tenants. While that transaction is open, no new row can come to refer to the deleted ones.
+ * Deletes the rows from this database's copy, and tries the actions of the foreign keys on its own tenants. It needs an open
+ * transaction. Until that ends, no new row can come to refer to the deleted ones.
  *
  * @returns the ranges of tenants that accept the delete
  * @throws the error with which the delete would fail here
  */
-export async function beginCheck(
+export async function checkDelete(
   db: Database,
   type: KeyType,
   keys: DeletedKeys,
   home: HomePosition,
 ): Promise<KeyRange[]> {
   const [, , , ranges] = await Promise.all([
-    db.query(`begin; set local lock_timeout = '${LOCK_TIMEOUT}'`),
+    db.query(`set local lock_timeout = '${LOCK_TIMEOUT}'`),
     db.query(SET_INPUT, [keys, JSON.stringify(home)]),
     db.query(checkSql(type)),
     readRanges(db, CHECKED_RANGES),
@@ -136,17 +135,22 @@ export async function beginCheck(
 }
 
 /**
- * Begins a transaction that deletes the rows as soon as the transaction with this ticket has ended in the same database. That
- * is a mixed transaction, whose commit puts the deleted rows back until the home's delete arrives.
+ * Deletes the rows as soon as the transaction with this ticket has committed in the same database. That is a mixed
+ * transaction, whose commit puts the deleted rows back until the home's delete arrives.
+ *
+ * @returns false if that transaction has rolled its delete back
  */
-export async function beginAfter(db: Database, keys: DeletedKeys, ticket: number): Promise<void> {
-  await Promise.all([
-    db.query('begin; set local statement_timeout = 0'),
+export async function deleteAfter(db: Database, keys: DeletedKeys, ticket: number): Promise<boolean> {
+  const [, , , isCommitted] = await Promise.all([
+    db.query('set local statement_timeout = 0'),
     db.query(SET_INPUT, [keys, JSON.stringify({ ticket })]),
     db.query(`do $check$ declare ${DECLARATIONS} begin
       perform pg_advisory_xact_lock_shared(${ticketLock(`(given ->> 'ticket')::integer`)});
+      if not ${hasCommitted(`(given ->> 'ticket')::integer`)} then return; end if;
       ${DELETE_ROWS} end $check$`),
+    value<boolean>(db, `select ${hasCommitted('$1')}`, [ticket]),
   ])
+  return isCommitted === true
 }
 
 /** Whether a change of one of the deleted rows has arrived from the home. */

@@ -14,39 +14,57 @@ import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 export const ROWS_KEPT = 'MD011'
 
 /**
- * PL/pgSQL that fails as the cascade of `graves` would fail, and changes nothing. It needs the variables `r` and `tenant`.
+ * Whether PostgreSQL checks the foreign key `fk` before an action can have removed the referring row. It runs the triggers of
+ * foreign keys in the order of their creation, and the actions of further tables after all of them.
+ */
+const IS_CHECKED_FIRST = `not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
+  where (other.conrelid, other.confrelid) = (fk.conrelid, fk.confrelid) and other.confdeltype in ('c', 'n', 'd') and other.oid < fk.oid)`
+
+/**
+ * PL/pgSQL that fails as the cascade of `graves` would fail, and changes nothing. A row that refers to a deleted one with
+ * NO ACTION is no obstacle if the cascade removes it, as when a user is both its owner and its editor.
  *
  * @param condition limits it to some of the rows `f` of `meridian.referrers`
  */
-export const trialSql = (
-  type: KeyType,
-  condition = 'true',
-): string => `for r in select distinct f.tenant, acts, case when not acts then name end as name, case when not acts then child end as child
-      from meridian.referrers(graves) f where ${condition} order by acts loop
-    if not r.acts then
-      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
-      raise exception using constraint = r.name, errcode = case when current_setting('server_version_num')::integer >= 180000
-          and exists (select from pg_constraint where conrelid = r.child::regclass and conname = r.name and confdeltype = 'r')
-          then '23001' else '23503' end,
-        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', r.child, r.name);
-    end if;
-    tenant := r.tenant;
-    begin
-      perform set_config('meridian.rows', '', true), set_config('meridian.admitted', ${tagSql(type)}, true),
-        set_config('meridian.globals', '', true);
-      perform meridian.cascade(graves, tenant);
-      perform meridian.write_as_application('set constraints all immediate', null, null);
-      if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-        raise exception using errcode = '0A000',
-          message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
-            substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
-          hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+export function trialSql(type: KeyType, condition = 'true'): string {
+  const findObstacle = `select f.name, f.child, fk.confdeltype, ${IS_CHECKED_FIRST} as is_first into obstacle
+        from meridian.referrers(graves) f join pg_constraint fk on (fk.conrelid, fk.conname) = (f.child::regclass, f.name)
+        where r.has_obstacle and not f.acts and f.tenant is not distinct from r.tenant and ${condition} order by is_first desc limit 1`
+  return `declare
+    r record;
+    obstacle record;
+    tenant ${type};
+  begin
+    for r in select f.tenant, bool_or(acts) as has_action, bool_or(not acts) as has_obstacle
+        from meridian.referrers(graves) f where ${condition} group by 1 order by has_action loop
+      ${findObstacle};
+      tenant := r.tenant;
+      if r.has_action and obstacle.is_first is not true then
+        begin
+          perform set_config('meridian.rows', '', true), set_config('meridian.admitted', ${tagSql(type)}, true),
+            set_config('meridian.globals', '', true);
+          perform meridian.cascade(graves, tenant);
+          perform meridian.write_as_application('set constraints all immediate', null, null);
+          if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
+            raise exception using errcode = '0A000',
+              message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
+                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
+              hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+          end if;
+          ${findObstacle};
+          raise sqlstate 'MD010';
+        -- PostgreSQL allows a delete whose cascade leaves rows.
+        exception when sqlstate 'MD010' or sqlstate '${ROWS_KEPT}' then null;
+        end;
       end if;
-      raise sqlstate 'MD010';
-    -- PostgreSQL allows a delete whose cascade leaves rows.
-    exception when sqlstate 'MD010' or sqlstate '${ROWS_KEPT}' then null;
-    end;
-  end loop;`
+      continue when obstacle.name is null;
+      -- From version 18 on, PostgreSQL has a SQLSTATE of its own for RESTRICT.
+      raise exception using constraint = obstacle.name,
+        errcode = case when current_setting('server_version_num')::integer >= 180000 and obstacle.confdeltype = 'r' then '23001' else '23503' end,
+        message = format('meridian: rows of %s still refer to the deleted row, by the foreign key %I', obstacle.child, obstacle.name);
+    end loop;
+  end;`
+}
 
 /**
  * Runs the actions of foreign keys for global rows that are gone. `graves` is a JSON array of rows of `meridian.tombstone`.
@@ -168,9 +186,6 @@ end $$;
 
 -- Fails as the cascade would fail at an owner, as far as this database has its rows. It changes nothing.
 create or replace function meridian.try_cascade(graves jsonb) returns void language plpgsql as $$
-declare
-  r record;
-  tenant ${type};
 begin
   ${trialSql(type)}
 end $$;

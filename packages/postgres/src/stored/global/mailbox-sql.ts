@@ -28,6 +28,9 @@ const HEADER = `coalesce(pg_sequence_last_value('meridian.packet_header'), 0)`
 /** SQL for whether a packet waits for the agent. */
 export const HAS_QUESTION = `${HEADER} <> 0 and ${HEADER} & ${FLAGS.isAnswer} = 0`
 
+/** The receiver is late, or is a transaction that has given up its question, as after a statement timeout. */
+const IS_UNDELIVERABLE = `meridian.now_ms() > end_ms or is_answer and pg_try_advisory_xact_lock_shared(${ticketLock('ticket')})`
+
 /** `uninstall` finds the objects that it may drop by their names in the script, so each sequence has a statement of its own. */
 const createWordSql = (n: number): string =>
   `create unlogged sequence if not exists meridian.packet_${n} minvalue ${-(2n ** 63n)};`
@@ -69,12 +72,12 @@ begin
     end_ms := meridian.now_ms() + ${DELIVERY_MS_MAX};
     while not meridian.put_packet(ticket, direction | (place + ${PACKET_BYTES} > length(data))::integer * ${FLAGS.isLast},
         substr(data, place, ${PACKET_BYTES})) loop
-      if meridian.now_ms() > end_ms then return false; end if;
+      if ${IS_UNDELIVERABLE} then return false; end if;
       perform pg_sleep(${POLL_SECONDS});
     end loop;
   end loop;
   while ${HEADER} >> 15 = (ticket::bigint << 16 | direction) >> 15 loop
-    if meridian.now_ms() > end_ms then return false; end if;
+    if ${IS_UNDELIVERABLE} then return false; end if;
     perform pg_sleep(${POLL_SECONDS});
   end loop;
   return true;

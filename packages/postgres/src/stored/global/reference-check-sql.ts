@@ -12,12 +12,14 @@ import { ticketLock } from './mailbox-sql.ts'
 /** The limit for the deleted keys of one check, as JSON. */
 const KEYS_BYTES_MAX = 4 * 1024 * 1024
 /** How long a commit waits for the answer of an agent that has taken its question. */
-export const ANSWER_MS_MAX = 30_000
-/** How long one call of `meridian.await_deleter` waits. */
-const AWAIT_DELETER_MS = 100
+const ANSWER_MS_MAX = 30_000
 
 /** How a transaction that has asked for a check has ended. A rollback to a savepoint counts as `aborted`. */
 export type DeleterState = 'running' | 'committed' | 'aborted'
+
+/** SQL for whether the delete with this ticket has committed. */
+export const hasCommitted = (ticket: string): string =>
+  `exists (select from meridian.checked_delete where ticket = ${ticket})`
 
 /** SQL for the ranges whose latest rows this database has, because it owns them. */
 export const OWNED_RANGES = `meridian.shard where id is null or state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()`
@@ -68,6 +70,7 @@ begin
 end $$;
 
 -- Returns when every other owner has accepted the delete of these keys, and otherwise raises the error of one of them.
+-- The question to the agent is the transaction ID, a space, and the keys.
 create or replace function meridian.check_at_owners(graves jsonb) returns void language plpgsql as $$
 declare
   keys text;
@@ -90,7 +93,7 @@ begin
   ticket := nextval('meridian.check_tickets');
   perform pg_advisory_xact_lock(${ticketLock('ticket')});
   insert into meridian.checked_delete values (ticket);
-  if meridian.send_packets(ticket, false, keys) then
+  if meridian.send_packets(ticket, false, pg_current_xact_id() || ' ' || keys) then
     loop
       select * into packet from meridian.take_packet(ticket, ${ANSWER_MS_MAX});
       received := received || packet.data;
@@ -107,16 +110,16 @@ begin
   end if;
 end $$;
 
--- Waits a moment for the end of the transaction with this ticket, and returns its DeleterState.
-create or replace function meridian.await_deleter(its_ticket integer) returns text language plpgsql as $$
+-- Waits up to wait_ms for the end of the transaction with this ticket, and returns its DeleterState.
+create or replace function meridian.await_deleter(its_ticket integer, wait_ms integer) returns text language plpgsql as $$
 declare
-  end_ms bigint := meridian.now_ms() + ${AWAIT_DELETER_MS};
+  end_ms bigint := meridian.now_ms() + wait_ms;
 begin
   while not pg_try_advisory_xact_lock_shared(${ticketLock('its_ticket')}) loop
-    if meridian.now_ms() > end_ms then return 'running'; end if;
+    if meridian.now_ms() >= end_ms then return 'running'; end if;
     perform pg_sleep(0.002);
   end loop;
-  return case when exists (select from meridian.checked_delete where ticket = its_ticket) then 'committed' else 'aborted' end;
+  return case when ${hasCommitted('its_ticket')} then 'committed' else 'aborted' end;
 end $$;
 
 -- Refuses to delete a row, or to take a part of its period away, if a foreign key with a period can refer to it from a tenant
