@@ -252,9 +252,9 @@ it('checks a thousand keys, and several transactions at once', async () => {
   const others = await Promise.all(Array.from({ length: 10 }, () => regions.us.connectApp()))
   for (const session of others) onTestFinished(() => session.end())
   const results = others.map((session, at) =>
-    outcome(session, ['delete from users where id > 10000 and id % 10 = ID'], at),
+    session.query(`delete from users where id > 10000 and id % 10 = ${at}`).then(() => 'ok', String),
   )
-  expect(await Promise.all(results)).toEqual(['23503', ...Array(9).fill('ok')])
+  expect(await Promise.all(results)).toEqual([expect.stringContaining('no_action_ref_fkey'), ...Array(9).fill('ok')])
   const count = 'select count(*) from users where id > 10000'
   await regions.until('eu has the same users', async () => (await regions.eu.sql(count))[0].count === '100')
 })
@@ -337,6 +337,10 @@ it('refuses a ninth open transaction with the limit, and lets the eight go on', 
   expect(await outcome(sessions.direct, [DELETE], ninth)).toBe('ok')
   for (const session of open.slice(1)) await session.query('rollback')
   await regions.until('all locks have ended', async () => (await checksInEu()) === 0)
+})
+
+it('has kept every lock until its delete arrived', () => {
+  expect(regions.log.filter((line) => /has ended early|cannot check a delete/.test(line))).toEqual([])
 })
 
 it('refuses what it cannot check while a region is down, and goes on with plain cascades', async () => {
