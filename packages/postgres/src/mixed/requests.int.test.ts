@@ -3,7 +3,7 @@ import { waitFor } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { seal, unsealed } from '../db/password-logs.ts'
+import { seal as sealText, unsealed } from '../db/password-logs.ts'
 import { tablesFile } from '../db/tables-file.ts'
 import { install } from '../setup/install/install.ts'
 import { MIXED } from '../stored/mixed/protocol.ts'
@@ -150,7 +150,7 @@ it('replaces the key at once and every hour, and soon again after a failure', as
 it('keeps its own keys and a sealed one out of the log of all statements', async () => {
   const [secret, last] = [randomUUID(), randomBytes(8).toString('hex')]
   await createSecret(agent)
-  expect(await value(agent, `select ${unsealed('$1')}::uuid`, [await seal(agent, secret)])).toBe(secret)
+  expect(await value(agent, `select ${unsealed('$1')}::uuid`, [await sealText(agent, secret)])).toBe(secret)
   await agent.query('select $1::text', [last])
   await waitFor('the log has the last parameter', () => server.logs().includes(last))
   expect(server.logs()).toContain('insert into meridian.mixed_secret')
