@@ -27,7 +27,8 @@ const ROUTINES = {
   widen: 'begin alter table orders add n int default 1::int check (n >= 0); end',
   stage: 'begin create temp table staged (n int); drop table staged; end',
 }
-const BUILT_IN = ['now', 'lo_get', 'format', 'count', 'string_agg']
+const LOCKS = ['pg_advisory_xact_lock', 'pg_try_advisory_xact_lock']
+const BUILT_IN = ['now', 'lo_get', 'format', 'count', 'string_agg', ...LOCKS]
 const analyzer = new Analyzer(
   parseCatalog(
     JSON.stringify({
@@ -41,7 +42,7 @@ const analyzer = new Analyzer(
         parameters: [],
       })),
       builtIn: [{ schema: 'pg_catalog', names: BUILT_IN }],
-      mutableFunctions: ['now', 'lo_get'],
+      mutableFunctions: ['now', 'lo_get', ...LOCKS],
       everywhere: [],
     }),
   ),
@@ -222,6 +223,8 @@ it.each([
   ['select id from orders order by id limit 1', true],
   ['begin; update users set t = 1', true],
   ['select id from orders limit 1', false],
+  ['select pg_advisory_xact_lock(1)', true],
+  ['select pg_try_advisory_xact_lock(1)', false],
   ['select now()', false],
   ['select current_timestamp', false],
   [`select string_agg(id, '') from users`, false],
