@@ -1,5 +1,6 @@
 import { COPY_LEASE, value } from '@meridian/postgres'
 import { describe, expect, it } from 'vitest'
+import { setSynchronous } from '../../../packages/postgres/src/streams/steps/synchronize.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { at, ledgerIds, startBank } from '../../support/postgres-bank.ts'
 import { nodeOf, sharedServers, startPostgresRegions } from '../../support/postgres-regions.ts'
@@ -56,6 +57,9 @@ describe('the synchronous mode', () => {
     regions.cutOff('us', true)
     const admin = await us.database.connect('postgres')
     await regions.until('both writers wait', async () => (await admin.query(waiting)).rowCount === 2)
+    // A step that was planned before the database owned any range must not release these commits.
+    const lateStep = { kind: 'set-synchronous', names: '', assignments: [] } as const
+    await expect(setSynchronous({ db: admin }, lateStep)).rejects.toThrow(/commits go on waiting/)
     const earlier = new Set(bank.unknown)
     await regions.failOver('us')
     await bank.wrote(eu)

@@ -3,6 +3,7 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { freezeShards, readFenceRows } from '../../stored/fence/fence.ts'
+import { observe } from '../../stored/observe.ts'
 import type { ActionOf } from '../plan/step.ts'
 import { mayRelease } from '../plan/synchronous.ts'
 import type { StepContext } from './context.ts'
@@ -32,12 +33,15 @@ export async function synchronize(db: Database, names: string): Promise<void> {
   }
 }
 
-/** The step `set-synchronous`. It may begin long after its plan, when the lease has ended and the standby has taken over. */
+/**
+ * The step `set-synchronous`. It may begin long after its plan, when the lease has ended and the standby has taken over.
+ * It reads the database's state again, because a range may have begun to take writes since the plan.
+ */
 export async function setSynchronous(
-  { db, local }: StepContext,
+  { db }: Pick<StepContext, 'db'>,
   { names, assignments }: ActionOf<'set-synchronous'>,
 ): Promise<void> {
-  if (assignments !== undefined && !mayRelease({ local, assignments }))
+  if (assignments !== undefined && !mayRelease({ local: await observe(db), assignments }))
     throw new MeridianError('UNAVAILABLE', "the region's lease has ended, so commits go on waiting for the standby")
   await synchronize(db, names)
 }

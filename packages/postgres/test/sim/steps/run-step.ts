@@ -120,8 +120,8 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
   'release-forced': () => {
     throw new Error('no simulated database is forced open')
   },
-  'set-synchronous'({ db, local }, [{ names, assignments }]) {
-    if (assignments && !mayRelease({ local, assignments })) throw new StepFailure('the lease has ended')
+  'set-synchronous'({ db }, [{ names, assignments }]) {
+    if (assignments && !mayRelease({ local: db.observe(), assignments })) throw new StepFailure('the lease has ended')
     db.disk.synchronousNames = names
   },
   *'stop-writes'({ db }) {
