@@ -42,7 +42,8 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
-    const savesRows = hasPromotionSince(facts, copy.since)
+    // The successor may continue from rows that are older than this ownership. A promotion since then can cause a gap too.
+    const savesRows = [copy.since, successor.base ?? successor.since].some((at) => hasPromotionSince(facts, at))
     const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
     if (taken === undefined || hasInItsPast(facts.local, taken) !== false)
