@@ -5,9 +5,11 @@ import { laneName } from './lanes.ts'
 import type { Operation, WriteLedger } from './write-ledger.ts'
 
 /** After these, the manual tells an application to try again, or to connect again. */
-const PASSING = ['08006', '08007', '28P01', '40001', '40P01', '53300', '57014', '57P01', '57P03']
+const PASSING = ['08006', '08007', '28P01', '40001', '40P01', '53300', '53400', '57014', '57P01', '57P03']
 /** These say that the application is wrong. */
-const FINAL = '08P01 0A000 22023 23502 23503 23505 23514 23P01 25001 25P02 28000 3D000 42501 54000 55000'.split(' ')
+const FINAL = '08P01 0A000 22023 23001 23502 23503 23505 23514 23P01 25001 25P02 28000 3D000 42501 54000 55000'.split(
+  ' ',
+)
 
 /** The table of errors in docs/postgres/proxy.md, without the warning 01000, and without XX000, which it calls a bug. */
 export const DOCUMENTED_SQLSTATES: readonly string[] = [...PASSING, ...FINAL]
