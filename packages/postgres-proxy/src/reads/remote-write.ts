@@ -96,7 +96,8 @@ export class RemoteWrite {
     if (!(hasWritten || this.hasReadAtOwner) || !this.mayWait(session)) return undefined
     return async () => {
       const atMs = systemClock.nowMs()
-      if (!(await awaitCopy(session, allowsOld, hasWritten))) this.floorMs = atMs
+      // After a mere read, the session may still allow older rows, and then read a copy that lacks what it has seen.
+      if (!(await awaitCopy(session, allowsOld, hasWritten)) && hasWritten) this.floorMs = atMs
     }
   }
 
