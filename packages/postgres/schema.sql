@@ -343,6 +343,44 @@ begin
   if what is not null then raise exception 'meridian: %', what; end if;
 end $$;
 
+CREATE TABLE meridian.claimed_index (
+    name text NOT NULL COLLATE pg_catalog."C",
+    relation regclass NOT NULL,
+    index regclass NOT NULL,
+    definition text NOT NULL,
+    value_sql text NOT NULL,
+    holders_sql text NOT NULL,
+    since xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    is_filled boolean DEFAULT false NOT NULL
+);
+
+CREATE FUNCTION meridian.assign_claim(i meridian.claimed_index, value text, writer bigint, is_held boolean, holder bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  hashed uuid := meridian.claim_hash((select hash from meridian.claim where index_name = ''), i.name, value);
+  is_tentative boolean := (current_setting('meridian.tentative', true) <> '') is true;
+  -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
+  is_home boolean := not is_tentative and meridian.claims_for(null);
+  can_claim boolean;
+begin
+  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
+  -- does not count as another region's, because it may open again before the commit.
+  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
+  can_claim := is_home or meridian.can_claim(writer);
+  if can_claim and hashed is not null then
+    if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
+    if is_held then perform meridian.refuse_duplicate(i.name); end if;
+  elsif can_claim and is_held and i.is_filled then
+    perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
+  else
+    perform meridian.refuse_duplicate(i.name) from meridian.claim
+      where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
+  end if;
+  -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
+  perform meridian.note_unclaimed(i.relation);
+end $$;
+
 CREATE FUNCTION meridian.at_burial() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -2477,6 +2515,26 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.missing_claim_triggers() RETURNS TABLE(schema name, name name, statement text)
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
+    AS $$
+#variable_conflict use_column
+begin
+  return query select nspname, relname, format('create or replace trigger "Meridian_claim" after insert or update or delete on %s
+      for each row execute function meridian.claim_row()', c.oid::regclass)
+    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
+      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
+end $$;
+
 CREATE FUNCTION meridian.mixed_obstacle(part regclass) RETURNS text
     LANGUAGE plpgsql STABLE SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -3234,10 +3292,7 @@ begin
     dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
-  return query select nspname, relname, format('create or replace trigger "Meridian_claim" after insert or update or delete on %s
-      for each row execute function meridian.claim_row()', c.oid::regclass)
-    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
+  return query select * from meridian.missing_claim_triggers();
 end $$;
 
 CREATE FUNCTION meridian.refuse(code text, detail text) RETURNS void
@@ -3588,49 +3643,18 @@ begin
   return true;
 end $$;
 
-CREATE TABLE meridian.claimed_index (
-    name text NOT NULL COLLATE pg_catalog."C",
-    relation regclass NOT NULL,
-    index regclass NOT NULL,
-    definition text NOT NULL,
-    value_sql text NOT NULL,
-    holders_sql text NOT NULL,
-    since xid8 DEFAULT pg_current_xact_id() NOT NULL,
-    is_filled boolean DEFAULT false NOT NULL
-);
-
 CREATE FUNCTION meridian.settle_claim(i meridian.claimed_index, value text, writer bigint, image anyelement) RETURNS void
     LANGUAGE plpgsql
     AS $_$
 declare
-  hashed uuid := meridian.claim_hash((select hash from meridian.claim where index_name = ''), i.name, value);
-  is_tentative boolean := (current_setting('meridian.tentative', true) <> '') is true;
-  -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
-  is_home boolean := not is_tentative and meridian.claims_for(null);
-  can_claim boolean;
   holder bigint;
   is_held boolean;
 begin
-  -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
-  -- does not count as another region's, because it may open again before the commit.
-  if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
   execute format($sql$select tenant, true from (%s offset 0) h
       where tenant::bigint is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::bigint)
       order by tenant::bigint is distinct from $2 limit 1$sql$, i.holders_sql)
-    into holder, is_held using image, writer, is_tentative;
-  is_held := is_held is true;
-  can_claim := is_home or meridian.can_claim(writer);
-  if can_claim and hashed is not null then
-    if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
-    if is_held then perform meridian.refuse_duplicate(i.name); end if;
-  elsif can_claim and is_held and i.is_filled then
-    perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
-  else
-    perform meridian.refuse_duplicate(i.name) from meridian.claim
-      where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
-  end if;
-  -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
-  perform meridian.note_unclaimed(i.relation);
+    into holder, is_held using image, writer, (current_setting('meridian.tentative', true) <> '') is true;
+  perform meridian.assign_claim(i, value, writer, is_held is true, holder);
 end $_$;
 
 CREATE FUNCTION meridian.signal_change(moment text, root regclass, was text, becomes text) RETURNS void

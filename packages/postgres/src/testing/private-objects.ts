@@ -8,7 +8,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   at_commit_turn at_freeze at_handover at_ids at_mixed at_signal await_deleter await_news await_tables await_vote
   awaited awaits_cascade
   bound
-  can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
+  assign_claim can_claim cascade catalog_digest change_claim change_of check_at_owners check_claim_doubts child_branch claim_hash
   claims_for commit_mixed compile_child compile_children continues copies_in coverage
   decision_for declare_unread doubt durable
   echoes end_blocker end_stream exempt_names
@@ -18,7 +18,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   id_sequences image_query image_sql index_keys insert_claim is_sound is_source
   keep_barrier key_condition
   leave_update_of look_for_changes
-  mark_cascade may_be_refused may_change_claim
+  mark_cascade may_be_refused may_change_claim missing_claim_triggers
   name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
   only_agent open_request outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet

@@ -3,12 +3,10 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { exactly } from '../fence/admit-sql.ts'
 import { IS_RUNNING } from '../fence/forced-sql.ts'
-import { IS_MIGRATING } from '../fence/migrating.ts'
 import { IS_RELAYED, IS_TENTATIVE } from '../mixed/protocol.ts'
 import { CLAIM_DOUBT_SQL } from './doubts.ts'
 import { CLAIMED_INDEX_SQL, indexNamed } from './index-sql.ts'
 import { SYNCHRONOUS_CLAIMS_SQL } from './synchronous.ts'
-import { SAME_TEXT } from './unique-index-sql.ts'
 import { claimWriteSql } from './write-sql.ts'
 
 // Keeps a unique value unique in all regions. Example: tenant 7 in us-east and tenant 8 in eu-west both insert the slug
@@ -25,7 +23,7 @@ export const HASH_KEY = `(select hash from meridian.claim where index_name = '')
 /** The most claims that one transaction writes away from the home, so that its commit stays within the limits of size and time. */
 const PENDING_MAX = 2_000
 
-/** The table of claims, and the trigger function that maintains it. The script is idempotent. */
+/** The table of claims, and the functions by which the trigger of `trigger-sql.ts` maintains it. The script is idempotent. */
 export const claimSql = (type: KeyType): string => `
 -- Each write changes the stamp, so the home detects a write that was based on an outdated copy of the claim.
 create table if not exists meridian.claim (
@@ -85,26 +83,19 @@ begin
   return (select commit_obstacle is null from meridian.claim_settings) and not exists (select from meridian.forced where ${IS_RUNNING});
 end $$;
 ${claimWriteSql(type)}
--- Gives the claim of one value to the tenant that has the value now, or deletes it. It reads the table, because nested triggers
--- and deferrable constraints can report the changes of a value out of order. "image" is a row of "writer" with that value.
-create or replace function meridian.settle_claim(i meridian.claimed_index, value text, writer ${type}, image anyelement) returns void language plpgsql as $$
+-- Gives the claim of one value to "holder", or deletes it unless "is_held". The transaction has written a row of "writer".
+create or replace function meridian.assign_claim(i meridian.claimed_index, value text, writer ${type}, is_held boolean, holder ${type})
+  returns void language plpgsql as $$
 declare
   hashed uuid := meridian.claim_hash(${HASH_KEY}, i.name, value);
   is_tentative boolean := (${IS_TENTATIVE}) is true;
   -- This is read only once. If the home has just moved, the fence refuses the claim, or the agent refuses the commit.
   is_home boolean := not is_tentative and meridian.claims_for(null);
   can_claim boolean;
-  holder ${type};
-  is_held boolean;
 begin
   -- The home tries the cascade of a deleted global row on other regions' tenants too, and rolls that back. A closed shard
   -- does not count as another region's, because it may open again before the commit.
   if not (meridian.owns(writer) or writer is null and is_tentative) then return; end if;
-  execute format($sql$select tenant, true from (%s offset 0) h
-      where tenant::${type} is not distinct from $2 or tenant is null and $3 or meridian.claims_for(tenant::${type})
-      order by tenant::${type} is distinct from $2 limit 1$sql$, i.holders_sql)
-    into holder, is_held using image, writer, is_tentative;
-  is_held := is_held is true;
   can_claim := is_home or meridian.can_claim(writer);
   if can_claim and hashed is not null then
     if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
@@ -130,35 +121,5 @@ begin
     where (index_name, hash) = (c.index_name, c.hash) and (tenant = c.tenant) is not true;
   -- The tenant's own earlier claim had not reached its database yet.
   perform meridian.raise_conflict('a unique value');
-end $$;
-
-create or replace function meridian.claim_row() returns trigger language plpgsql security definer ${SAME_TEXT}
-  set row_security = off set enable_seqscan = off as $$
-declare
-  root regclass := coalesce(pg_partition_root(tg_relid), tg_relid);
-  i meridian.claimed_index;
-  query text;
-  old_value text collate "C";
-  new_value text collate "C";
-  old_tenant ${type};
-  new_tenant ${type};
-begin
-  -- A migration runs in every database, and each may have other rows. The agents repair the claims afterwards.
-  if ${IS_MIGRATING} then return null; end if;
-  for i in select c.* from meridian.claimed_index c, meridian.installation where relation = root and complete order by name loop
-    select format('select %s, %I from (select ($1).*) %I', i.value_sql, attname, relname) into query
-      from meridian.listed_table join pg_attribute on attrelid = root and attname = tenant_column join pg_class c on c.oid = root
-      where relation = root and pg_get_indexdef(${indexNamed('i.name')}) = i.definition;
-    if not found or current_setting('meridian.rows', true) = 'unfenced' then
-      perform meridian.note_unclaimed(root);
-      continue;
-    end if;
-    if tg_op <> 'INSERT' then execute query into old_value, old_tenant using old; end if;
-    if tg_op <> 'DELETE' then execute query into new_value, new_tenant using new; end if;
-    continue when (old_value, old_tenant) is not distinct from (new_value, new_tenant);
-    if old_value is not null then perform meridian.settle_claim(i, old_value, old_tenant, old); end if;
-    if new_value is not null then perform meridian.settle_claim(i, new_value, new_tenant, new); end if;
-  end loop;
-  return null;
 end $$;
 `

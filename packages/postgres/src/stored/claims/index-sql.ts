@@ -3,9 +3,6 @@ import { LISTED_TABLES, SAME_TEXT, spanningIndexesSql } from './unique-index-sql
 
 // Keeps the list of the unique indexes whose values are claimed. `claim-sql.ts` explains claims.
 
-/** The name sorts before the triggers of foreign keys, so a duplicate is reported first, as by the index itself. */
-export const CLAIM_TRIGGER = 'Meridian_claim'
-
 /**
  * SQL for the OID of the index that has this name in `meridian.claimed_index`, or NULL. The name outlasts REINDEX CONCURRENTLY
  * and a restore, which change the OID.
@@ -67,10 +64,7 @@ begin
     dropped as (delete from meridian.claimed_index where name not in (select name from wanted))
   insert into meridian.claimed_index table wanted except select name, relation, index, definition, value_sql, holders_sql from meridian.claimed_index
     on conflict (name) do update set (name, relation, index, definition, value_sql, holders_sql, since, is_filled) = row(excluded.*);
-  return query select nspname, relname, format('create or replace trigger "${CLAIM_TRIGGER}" after insert or update or delete on %s
-      for each row execute function meridian.claim_row()', c.oid::regclass)
-    from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid in (select relation from meridian.claimed_index)
-      and not exists (select from pg_trigger where tgrelid = c.oid and tgfoid = 'meridian.claim_row'::regproc) order by 1, 2;
+  return query select * from meridian.missing_claim_triggers();
 end $$;
 `
 
