@@ -1,6 +1,7 @@
 // Constants, builders and parsers for the messages of PostgreSQL's wire protocol, version 3. A "whole" message includes its
 // header.
 
+import { reasonDetail, reasonIn } from '@meridian/postgres/routing'
 import { SqlError, SQLSTATE, violation } from './sql-error.ts'
 
 /** The type byte and the length. */
@@ -114,9 +115,11 @@ export const fatal = (error: SqlError): Buffer => errorResponse('FATAL', error)
 
 export function errorResponse(
   severity: 'ERROR' | 'FATAL' | 'WARNING',
-  { code, message: text, hint }: SqlError,
+  { code, message: text, hint, reason }: SqlError,
 ): Buffer {
-  const fields = [`S${severity}`, `V${severity}`, `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])]
+  const fields = [`S${severity}`, `V${severity}`, `C${code}`, `M${text}`]
+  if (reason !== undefined) fields.push(`D${reasonDetail(reason)}`)
+  if (hint !== undefined) fields.push(`H${hint}`)
   const type = severity === 'WARNING' ? SERVER.notice : SERVER.error
   return message(type, ...fields.map((field) => asBytes(field.replaceAll('\0', ''))), '')
 }
@@ -133,7 +136,12 @@ export function errorFields(whole: Buffer): Map<string | undefined, string> {
 /** Parses a whole ErrorResponse. */
 export function errorOf(whole: Buffer): SqlError {
   const found = errorFields(whole)
-  return new SqlError(found.get('C') ?? SQLSTATE.internal, found.get('M') ?? 'no message', found.get('H'))
+  return new SqlError(
+    found.get('C') ?? SQLSTATE.internal,
+    found.get('M') ?? 'no message',
+    found.get('H'),
+    reasonIn(found.get('D')),
+  )
 }
 
 /** Splits bytes into messages. Returns none at all if any is incomplete. */

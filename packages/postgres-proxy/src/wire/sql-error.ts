@@ -1,3 +1,5 @@
+import type { Refusal } from '@meridian/postgres/routing'
+
 /** The SQLSTATE codes of the proxy's own errors. */
 export const SQLSTATE = {
   warning: '01000',
@@ -25,14 +27,21 @@ export const SQLSTATE = {
 export class SqlError extends Error {
   readonly code: string
   readonly hint: string | undefined
+  /** The stable name of a refusal, which the client gets in the error's detail. */
+  readonly reason: string | undefined
 
-  constructor(code: string, message: string, hint?: string) {
+  constructor(code: string, message: string, hint?: string, reason?: string) {
     super(message)
     this.name = 'SqlError'
     this.code = code
     this.hint = hint
+    this.reason = reason
   }
 }
+
+/** Returns the error that a client gets for a refusal. */
+export const refusalError = ({ name, code, message, hint }: Refusal): SqlError =>
+  new SqlError(code, message, hint, name)
 
 /**
  * A connection has closed, or has not answered in time. It is no SqlError, because the other side has refused nothing and

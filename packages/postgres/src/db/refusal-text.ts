@@ -1,0 +1,36 @@
+/**
+ * The texts of one kind of error with which Meridian refuses a statement. `message` and `hint` may have placeholders, such
+ * as `{table}`.
+ *
+ * @internal
+ */
+export interface RefusalText {
+  /** The SQLSTATE. */
+  readonly code: string
+  /** For the reference page: when the error occurs, in Markdown. */
+  readonly when: string
+  readonly message: string
+  readonly hint?: string
+  /** For the reference page: what to do, in Markdown. It is needed if the hint is missing or has placeholders. */
+  readonly remedy?: string
+}
+
+type PlaceholderIn<Text> = Text extends `${string}{${infer Name}}${infer Rest}` ? Name | PlaceholderIn<Rest> : never
+
+/** The names of the placeholders in the message and the hint of a refusal. */
+export type Placeholder<Text> = PlaceholderIn<Text[keyof Text & ('message' | 'hint')]>
+
+/**
+ * Returns the detail of an error, which tells the stable name of its reason.
+ *
+ * @internal
+ */
+export const reasonDetail = (name: string): string => `Reason: ${name}.`
+
+/**
+ * Returns the name of the reason in the detail of an error, if there is one.
+ *
+ * @internal
+ */
+export const reasonIn = (detail: string | undefined): string | undefined =>
+  /\bReason: ([a-z-]+)\.$/.exec(detail ?? '')?.[1]
