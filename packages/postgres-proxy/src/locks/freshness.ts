@@ -75,6 +75,6 @@ export class Freshness {
 }
 
 function mayReadGlobalRows({ destinations, server }: SessionContext, statement: Statement): boolean {
-  const analysis = destinations.catalog.analyze(statement, server)?.verdict
+  const analysis = destinations.catalog.analyze(statement, server)?.analysis
   return analysis === undefined || analysis.isOpaque || analysis.touches.has('global')
 }

@@ -33,12 +33,12 @@ export class AnalysisCache {
     else if (analyzed.literals.length > 0) return
     if (sql === undefined || sql.length > INLINE_BYTES_MAX || DEPENDS_ON_SETTINGS.test(sql)) return
     // The age of an analysis with an unknown name decides whether its statement waits for a newer catalog.
-    if (analyzed.verdict.hasUnknownName === true) return
+    if (analyzed.analysis.hasUnknownName === true) return
     if (this.#bytes > BYTES_MAX) {
       this.#byText.clear()
       this.#bytes = 0
     }
     this.#byText.set(sql, analyzed)
-    this.#bytes += ENTRY_BYTES * (1 + analyzed.verdict.pins.length) + 2 * sql.length
+    this.#bytes += ENTRY_BYTES * (1 + analyzed.analysis.pins.length) + 2 * sql.length
   }
 }

@@ -96,7 +96,7 @@ export function renewSnapshot(state: CheckState, pending: Pending): Admission {
 function goHome(state: CheckState, pending: Pending): Admission {
   const session = state.session
   const route = { kind: 'route', key: session.destinations.homeKey, otherwise: cannotGo() } as const
-  const { searchesGlobal, insertsGlobalRow } = pending.analyzed?.verdict ?? {}
+  const { searchesGlobal, insertsGlobalRow } = pending.analyzed?.analysis ?? {}
   if (searchesGlobal !== true && insertsGlobalRow !== true) return route
   session.meter?.writesGlobalRows()
   state.transaction.wasSentHome = !session.exchange.isIdle

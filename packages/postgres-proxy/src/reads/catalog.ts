@@ -132,7 +132,7 @@ export class SharedCatalog {
   async scan(sql: string, context: ScanContext, signal: AbortSignal): Promise<Scan> {
     const scan = await this.scanPool.scan(sql, context, signal)
     if (sql.length <= INLINE_BYTES_MAX && scan.analyzed !== undefined && context.catalogJson === this.json)
-      this.#analyzer?.adopt(scan.analyzed.verdict)
+      this.#analyzer?.adopt(scan.analyzed.analysis)
     if (sql === this.#costlySql) this.#costlySql = undefined
     return scan
   }
@@ -205,7 +205,7 @@ export class SharedCatalog {
         this.#known = new AnalysisCache()
         for (const sql of this.#waiting.splice(0)) {
           const analyzed = analyzer.analyzeBriefly(decoded(sql))
-          if (analyzed !== undefined) this.seen.note(analyzed.verdict)
+          if (analyzed !== undefined) this.seen.note(analyzed.analysis)
         }
       } finally {
         server.close()

@@ -250,7 +250,7 @@ describe('what is announced', () => {
     { perDatabase: ['schema'], regional: 'changes the schema' },
     { perDatabase: ['roles'] },
   ]
-  const verdicts = ['none', 'pinned', 'keyed', 'open']
+  const analyses = ['none', 'pinned', 'keyed', 'open']
     .flatMap((reach) => sets.flatMap((writes) => sets.map((locks) => ({ reach, writes, locks }))))
     .filter(({ reach, writes, locks }) => reach !== 'none' || !writes.union(locks).has('tenant'))
     .flatMap(({ reach, ...held }) =>
@@ -262,7 +262,7 @@ describe('what is announced', () => {
   const shown = (...all): string => JSON.stringify(all, (_, each) => (each instanceof Set ? [...each] : each))
 
   it('has each statement that is refused', () => {
-    const unannounced = verdicts.flatMap((analysis) =>
+    const unannounced = analyses.flatMap((analysis) =>
       worlds
         .filter(
           (world) => isRefused(analysis, world) && needsOf(analysis).every(({ need }) => isMet(need, analysis, world)),
@@ -273,7 +273,7 @@ describe('what is announced', () => {
   })
 
   it('has no statement that runs everywhere, but for global writes, which the fence judges', () => {
-    const needless = verdicts.filter(
+    const needless = analyses.filter(
       (analysis) =>
         needsOf(analysis).length > 0 &&
         !analysis.writes.has('global') &&

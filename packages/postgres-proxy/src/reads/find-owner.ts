@@ -64,7 +64,7 @@ export function namedIn(
 ): Named | 'incomplete' | undefined {
   const { client, server } = state.session
   const { reader } = client
-  if (reader.type !== CLIENT.bind || analyzed.verdict.pins.length === 0)
+  if (reader.type !== CLIENT.bind || analyzed.analysis.pins.length === 0)
     return namedBy(analyzed, [], state.values.answers)
   const start = reader.peek(Math.min(reader.size, STATEMENT_BYTES_MAX))
   return start === undefined

@@ -31,10 +31,10 @@ export const settingChanged = (): SqlError =>
   )
 
 /** Returns the part of an analysis that settings confine, if there is one. */
-function settingsOf({ verdict, literals }: AnalyzedText): AnalyzedText | undefined {
-  const pins = (verdict.targetPins ?? verdict.pins).filter(({ setting }) => setting !== undefined)
+function settingsOf({ analysis, literals }: AnalyzedText): AnalyzedText | undefined {
+  const pins = (analysis.targetPins ?? analysis.pins).filter(({ setting }) => setting !== undefined)
   if (pins.length === 0) return undefined
-  return { verdict: { ...verdict, reach: 'open', bySettings: { reach: 'pinned', pins, why: undefined } }, literals }
+  return { analysis: { ...analysis, reach: 'open', bySettings: { reach: 'pinned', pins, why: undefined } }, literals }
 }
 
 /** The cursors and portals that a transaction may have open in its present database. */
@@ -97,9 +97,9 @@ export class OpenPortals {
   }
 
   #addCursor(reliance: Reliance): void {
-    const { verdict, literals } = reliance.analyzed
+    const { analysis, literals } = reliance.analyzed
     this.#cursors.set(
-      JSON.stringify(verdict.bySettings?.pins.map((pin) => [pin.type, settingQueries(pin, literals)])),
+      JSON.stringify(analysis.bySettings?.pins.map((pin) => [pin.type, settingQueries(pin, literals)])),
       reliance,
     )
   }

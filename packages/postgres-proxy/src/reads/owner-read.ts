@@ -18,7 +18,7 @@ import { isDown } from './outage.ts'
 export function leaveLateCopy(state: CheckState, key: Key | undefined, pending: Pending): Admission | undefined {
   const { session, settings, write } = state
   const { destinations, server, tenancy, upstream } = session
-  if (tenancy.current !== undefined || settings.allowsOld || !onlyReads(pending.analyzed?.verdict)) return undefined
+  if (tenancy.current !== undefined || settings.allowsOld || !onlyReads(pending.analyzed?.analysis)) return undefined
   if (server.address !== destinations.reading.address && !write.hasReadAtOwner) return undefined
   const owner = destinations.find(key)
   if (typeof owner === 'string' || owner.clientAddress === destinations.reading.address) return undefined

@@ -44,5 +44,5 @@ export function mayBePipelined({ session, transaction }: CheckState): boolean {
   if (statement === undefined || analyzed === undefined) return false
   const bind = batch.find(([type]) => type === CLIENT.bind)
   const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
-  return isAcceptedHere(session, analyzed.verdict, namedBy(analyzed, bound))
+  return isAcceptedHere(session, analyzed.analysis, namedBy(analyzed, bound))
 }

@@ -51,5 +51,5 @@ export function notePortals(
   const { portals } = transaction
   if (portals === undefined) return
   if (shape.rewinds) portals.changes++
-  portals.sent(analyzed?.verdict ?? { changesSettings: true }, narrowed, portal)
+  portals.sent(analyzed?.analysis ?? { changesSettings: true }, narrowed, portal)
 }

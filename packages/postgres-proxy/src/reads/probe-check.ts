@@ -47,7 +47,7 @@ export function probedOwner(
   facts: Facts,
 ): Owned | Admission | undefined {
   const [{ session }, { pending, statement }] = [state, facts]
-  const extent = extentOf(state, analyzed.verdict, at, decision, facts)
+  const extent = extentOf(state, analyzed.analysis, at, decision, facts)
   if (extent === undefined) return undefined
   if (!session.exchange.isAnswered) return AGAIN
   if (pending.probed?.[extent] !== undefined) {
@@ -58,7 +58,7 @@ export function probedOwner(
       return AGAIN
     }
     if (owned.owner === 'here' || owned.owner === 'frozen') pending.confirmation = confirmation
-    else if (owned.owner !== 'elsewhere' || !mayGo(state, analyzed.verdict, at)) return undefined
+    else if (owned.owner !== 'elsewhere' || !mayGo(state, analyzed.analysis, at)) return undefined
     // A complete copy can serve the later reads of the transaction too.
     else if (decision.kind === 'forward' && extent === 'local') return undefined
     return owned
@@ -147,7 +147,7 @@ async function probe(
   { view }: Facts,
   signal: AbortSignal,
 ): Promise<Probed> {
-  const [{ session, settings }, { verdict: analysis }] = [state, analyzed]
+  const [{ session, settings }, { analysis }] = [state, analyzed]
   let role: string | undefined
   const askHere = async (queries: readonly string[]): Promise<Results> => {
     const list = lookUpList([...queries, 'select current_user'])

@@ -49,7 +49,7 @@ export class ReadCheck {
     const { statement, bind } = firstStatement(reader, watch)
     const analyzed = statement && destinations.catalog.analyze(statement, server)
     if (statement === undefined || analyzed === undefined) return false
-    const { verdict: analysis } = analyzed
+    const { analysis } = analyzed
     if (usesOf(analysis, true).some((use) => use !== 'ids') || analysis.localNames?.length) return false
     if (analysis.homeOnly !== undefined || analysis.searchesGlobal === true) return false
     const bound = bind && boundOf(bind, statement.types, isUtf8(server.parameters))
@@ -81,7 +81,7 @@ export class ReadCheck {
     const isPlaced = transaction.permit !== undefined || upstream.isSettled
     const admission = judgeRows(this.#state, statement, isPlaced)
     if (admission.kind !== 'run' || !isPlaced) return admission
-    const analysis = this.#state.pending?.analyzed?.verdict
+    const analysis = this.#state.pending?.analyzed?.analysis
     const ofCursors = recheckPortals(this.#state, analysis && this.#state.transaction.portals?.due(analysis))
     return ofCursors.kind === 'run' ? judgeUses(this.#state, statement) : ofCursors
   }
@@ -104,7 +104,7 @@ export class ReadCheck {
   sent(statement: Statement, isRefused: boolean): void {
     const [session, transaction, pending] = [this.#state.session, this.#state.transaction, this.#state.pending]
     this.#state.pending = undefined
-    const analysis = pending?.analyzed?.verdict
+    const analysis = pending?.analyzed?.analysis
     transaction.onlyReads &&= onlyReads(analysis)
     transaction.isAcceptedHere &&= isAcceptedHere(session, analysis, pending?.named)
     transaction.search?.end(pending?.named)
@@ -121,7 +121,7 @@ export class ReadCheck {
     const { regional } = this.#state.settings
     if (pending?.isUnchecked === true && !isRefused) destinations.copyAt(server.address)?.countUnchecked()
     if (!session.isReplaying && !this.#state.settings.keepsToOwned) {
-      const counted = analysis ?? pending?.perDatabase?.verdict
+      const counted = analysis ?? pending?.perDatabase?.analysis
       if (counted === undefined) transaction.counter.sample(session, this.#prepared.expand(statement), regional)
       else transaction.counter.count(session, counted, regional)
     }

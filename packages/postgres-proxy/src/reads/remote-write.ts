@@ -58,7 +58,7 @@ export class RemoteWrite {
     const isOn = destinations.copyAt(server.address)?.view?.isOn
     if (this.#mayHaveWritten || prepared.shape.isBegin || isOn === false) return
     if (isOn === true && upstream.isSettled) isCatalogFresh(session)
-    this.note(destinations.catalog.analyze(prepared, server)?.verdict)
+    this.note(destinations.catalog.analyze(prepared, server)?.analysis)
   }
 
   /** Notes each response of the database. @param detail the response's command tag, SQLSTATE or transaction status */

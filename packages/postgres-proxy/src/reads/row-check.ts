@@ -54,13 +54,13 @@ function prepare(state: CheckState, statement: Statement, copy: CopyWatch): Admi
   if (analyzed === undefined && destinations.catalog.needsWorker(statement)) return awaitWorker(state, statement)
   const isOff = view !== undefined && !areChecksOn(state, view)
   if (isOff && analyzed === undefined && session.tenancy.current !== undefined) return RUN
-  const hasUnknownName = analyzed?.verdict.hasUnknownName === true
+  const hasUnknownName = analyzed?.analysis.hasUnknownName === true
   const isFresh = isCatalogFresh(session, hasUnknownName ? pending.sinceMs : undefined)
   const own = analyzed && runIfOwn(state, statement, analyzed, pending, view)
   if (own !== undefined) return own
   destinations.unused.usedAll()
   if (view !== undefined && analyzed !== undefined) {
-    const hasRows = statement.shape.isAtomic || analyzed.verdict.reach !== 'none'
+    const hasRows = statement.shape.isAtomic || analyzed.analysis.reach !== 'none'
     const needsFresh = !isOff && hasRows && server.address === destinations.reading.address
     const facts = { statement, copy, view, pending }
     if (isFresh || !needsFresh) return checkParts(state, analyzed, facts)
@@ -70,7 +70,7 @@ function prepare(state: CheckState, statement: Statement, copy: CopyWatch): Admi
       if (!hasUnknownName || session.hasFailed) return checkParts(state, analyzed, facts)
       const narrowed = state.values.apply(analyzed, copy.fingerprint(nowMs)?.text)
       if (Array.isArray(narrowed)) return askValues(state, view, narrowed)
-      if (narrowed.verdict.reach !== 'open') return checkParts(state, analyzed, facts)
+      if (narrowed.analysis.reach !== 'open') return checkParts(state, analyzed, facts)
     }
   }
   if (isOff || (session.watch.ending() !== undefined && statement.shape.afterEnd !== 'work')) return RUN
@@ -96,7 +96,7 @@ function runIfOwn(
   if (tenancy.current === undefined || mayNeedHome(state, analyzed, view)) return undefined
   if (tenancy.isVisiting) {
     // A global write has waited until the home had its tenant's rows, and `meridian.check_visit` checks its reads at the commit.
-    const { reach, writes, locks, ownerOnly, unproven } = analyzed.verdict
+    const { reach, writes, locks, ownerOnly, unproven } = analyzed.analysis
     const wasRerouted = (recorder.reroutes > 0 || state.transaction.wasSentHome) && isAtHome(state)
     const isWriting = isReplaying || state.session.transaction.globalWrite.table !== undefined
     if (!wasRerouted || !isWriting || writes.has('tenant') || (ownerOnly ?? unproven) !== undefined) return undefined
@@ -118,15 +118,15 @@ function checkParts(state: CheckState, given: AnalyzedText, facts: Facts): Admis
   const [session, { statement, copy, view, pending }] = [state.session, facts]
   // The statement's Parse may have taken the snapshot.
   if (session.client.reader.type === CLIENT.bind && statement.shape.isAtomic) noteSnapshot(state, view)
-  const maySettingsConfine = given.verdict.bySettings !== undefined && view.isOn && !session.hasFailed
+  const maySettingsConfine = given.analysis.bySettings !== undefined && view.isOn && !session.hasFailed
   const analyzed = maySettingsConfine ? state.values.apply(given, copy.fingerprint(systemClock.nowMs())?.text) : given
   if (Array.isArray(analyzed)) return askValues(state, view, analyzed)
   const isReadLater =
-    analyzed !== given && areChecksOn(state, view) && (pending.portal ?? given.verdict.opensCursor) !== undefined
+    analyzed !== given && areChecksOn(state, view) && (pending.portal ?? given.analysis.opensCursor) !== undefined
   pending.narrowed = isReadLater && !runsForAnyTenant(state, given, facts) ? analyzed : undefined
-  for (const analysis of partsOf(analyzed.verdict)) {
-    const part = analysis === analyzed.verdict ? analyzed : { ...analyzed, verdict: analysis }
-    const own = analysis === given.verdict ? undefined : runIfOwn(state, statement, part, pending, view)
+  for (const analysis of partsOf(analyzed.analysis)) {
+    const part = analysis === analyzed.analysis ? analyzed : { ...analyzed, analysis }
+    const own = analysis === given.analysis ? undefined : runIfOwn(state, statement, part, pending, view)
     const outcome = own ?? checkPart(state, part, facts)
     if (outcome.kind !== 'run') return outcome
   }
@@ -137,7 +137,7 @@ function checkParts(state: CheckState, given: AnalyzedText, facts: Facts): Admis
 function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Admission {
   const session = state.session
   const { exchange } = session
-  const [{ verdict: analysis }, { statement, view, pending }] = [analyzed, facts]
+  const [{ analysis }, { statement, view, pending }] = [analyzed, facts]
   const isOn = areChecksOn(state, view)
   const needsSettings =
     analysis.reach !== 'none' || analysis.unproven !== undefined || mayNeedHome(state, analyzed, view)
@@ -221,7 +221,7 @@ function checkPart(state: CheckState, analyzed: AnalyzedText, facts: Facts): Adm
 /** Recognizes the usual write, which names tenants that this database owns. Its decision needs no further facts. */
 function isLocalWrite(state: CheckState, analyzed: AnalyzedText, { statement, pending }: Facts): boolean {
   const { server, destinations } = state.session
-  if (!isPlainWrite(analyzed.verdict) || analyzed.verdict.reach === 'keyed') return false
+  if (!isPlainWrite(analyzed.analysis) || analyzed.analysis.reach === 'keyed') return false
   const named = namedIn(state, statement, analyzed)
   if (named === 'incomplete' || ownerOf(named, NONE, server.address, destinations).owner !== 'here') return false
   pending.named = named
@@ -248,7 +248,7 @@ function mayLeaveOut(state: CheckState, analysis: StatementAnalysis, { statement
 
 /** Whether this database can serve the statement whichever tenant its settings name. */
 function runsForAnyTenant(state: CheckState, analyzed: AnalyzedText, facts: Facts): boolean {
-  const { verdict: analysis } = analyzed
+  const { analysis } = analyzed
   return (
     state.settings.isKnown &&
     !analysis.writes.has('tenant') &&

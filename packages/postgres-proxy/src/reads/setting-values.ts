@@ -22,7 +22,7 @@ export class SettingValues {
    * @param catalogFingerprint changes with the policies
    */
   apply(analyzed: AnalyzedText, catalogFingerprint: string | undefined): AnalyzedText | string[] {
-    const { verdict: analysis, literals } = analyzed
+    const { analysis, literals } = analyzed
     const { bySettings } = analysis
     if (bySettings === undefined) return analyzed
     const pins = bySettings.targetPins ?? bySettings.pins
@@ -31,7 +31,7 @@ export class SettingValues {
     this.#catalogFingerprint = catalogFingerprint ?? this.#catalogFingerprint
     if (queries.some((sql) => !this.answers.has(sql))) return queries
     const holds = queries.every((sql) => this.answers.get(sql) !== undefined)
-    return holds ? { verdict: { ...analysis, ...bySettings }, literals } : analyzed
+    return holds ? { analysis: { ...analysis, ...bySettings }, literals } : analyzed
   }
 
   /** Notes a statement that goes to the database. @param analysis undefined if the statement was not analyzed */

@@ -17,7 +17,7 @@ const HOPS_MAX = 3
 /** Returns the situation of a statement as long as the owner of its rows is not known. */
 export function situationOf(
   state: CheckState,
-  { verdict: analysis }: AnalyzedText,
+  { analysis }: AnalyzedText,
   { statement, view, pending: { sinceMs } }: Facts,
 ): Situation {
   const { destinations, server, tenancy, recorder, isReplaying } = state.session
@@ -81,11 +81,7 @@ export function isAtHome(state: CheckState): boolean {
 }
 
 /** Whether a statement may have to go to the home, although it locks nothing. */
-export function mayNeedHome(
-  state: CheckState,
-  { verdict: analysis }: AnalyzedText,
-  view: CopyView | undefined,
-): boolean {
+export function mayNeedHome(state: CheckState, { analysis }: AnalyzedText, view: CopyView | undefined): boolean {
   if (view !== undefined && wouldBeRefused(state, analysis, view)) return true
   return (
     (analysis.homeOnly !== undefined || (analysis.searchesGlobal === true && !hasCopyLease(view))) && !isAtHome(state)

@@ -38,11 +38,11 @@ export class StatementCounter {
     if (!catalog.takesSample(systemClock.nowMs())) return
     if (!hasTenant) isCatalogFresh(session)
     const sampled = hasTenant ? catalog.analyze(statement, server) : catalog.analyzeSample(statement, server)
-    if (sampled !== undefined) return this.count(session, sampled.verdict, regional)
+    if (sampled !== undefined) return this.count(session, sampled.analysis, regional)
     if (!catalog.needsWorker(statement)) return
     void catalog
       .sampleInWorker(statement.sql ?? '', longTexts.context())
-      .then((analyzed) => analyzed && catalog.seen.note(analyzed.verdict, hasTenant, regional))
+      .then((analyzed) => analyzed && catalog.seen.note(analyzed.analysis, hasTenant, regional))
   }
 
   /** Follows BEGIN and COMMIT. Returns whether the session's current statement belongs to a block that stays open. */

@@ -31,10 +31,10 @@ export function judgeUses(state: CheckState, statement: Statement): Admission {
   if (analyzed === undefined && !hasOtherTables && !catalog.mayNeedHome(statement)) return RUN
   analyzed ??= catalog.analyze(statement, server)
   if (analyzed === undefined && catalog.needsWorker(statement)) return awaitWorker(state, statement)
-  let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.verdict, tenancy.current !== undefined)
-  if (hasOtherTables && analyzed?.verdict.localNames?.some((name) => localTables.has(asBytes(name))))
+  let uses: readonly PerDatabase[] | undefined = analyzed && usesOf(analyzed.analysis, tenancy.current !== undefined)
+  if (hasOtherTables && analyzed?.analysis.localNames?.some((name) => localTables.has(asBytes(name))))
     uses = [...(uses ?? []), 'tables']
-  const possibleUses = analyzed?.verdict.possibleUses ?? []
+  const possibleUses = analyzed?.analysis.possibleUses ?? []
   if (uses?.length === 0 && possibleUses.length === 0) return RUN
   // A failed transaction runs nothing, unless the text first ends it or returns to a savepoint.
   const { rewinds, afterEnd } = statement.shape
@@ -73,7 +73,7 @@ export function judgeUses(state: CheckState, statement: Statement): Admission {
     uses = uses.filter((use) => use !== 'tables')
   }
   // Once the database has answered, there is no doubt about what the statement's names mean.
-  const { shadowableName, shadowedSql } = (pending.isShadowed === undefined ? analyzed?.verdict : undefined) ?? {}
+  const { shadowableName, shadowedSql } = (pending.isShadowed === undefined ? analyzed?.analysis : undefined) ?? {}
   const decision = decideUses(uses, { ...place, regional, shadowableName })
   if (!view.isOn) pending.isUnchecked ||= decision !== 'run'
   else if (decision === 'wait') return awaitPoll(copy, pending)

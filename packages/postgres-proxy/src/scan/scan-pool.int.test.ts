@@ -32,7 +32,7 @@ test('large texts that do not fold are parsed one at a time, and their workers e
   const scans = await Promise.all(
     ['a', 'b'].map((name) => pool.scan(`select ${`${name.repeat(60)},`.repeat(3_000)} 1`, CONTEXT, NEVER)),
   )
-  expect(scans.map(({ analyzed }) => analyzed?.verdict.reach)).toEqual(['none', 'none'])
+  expect(scans.map(({ analyzed }) => analyzed?.analysis.reach)).toEqual(['none', 'none'])
   expect(events).toEqual(['begins', 'ends', 'begins', 'ends'])
   expect(parsers.map(({ threadId }) => threadId)).toEqual([-1, -1])
 })

@@ -62,7 +62,7 @@ export class ScanPool {
       if (job.isLarge) await setImmediate().then(() => setImmediate())
       const run = (shapeCharsMax?: number): Promise<Scan> => this.#run({ ...context, sql, shapeCharsMax }, signal)
       const scan = await run(job.isLarge ? LARGE_BYTES : undefined).catch(() => run(0))
-      if (!job.isLarge || scan.analyzed?.verdict.isUnparsed !== true) return scan
+      if (!job.isLarge || scan.analyzed?.analysis.isUnparsed !== true) return scan
       const parsed = this.#largeParses.then(() => run()).catch(() => scan)
       this.#largeParses = parsed.then(() => undefined)
       return await parsed

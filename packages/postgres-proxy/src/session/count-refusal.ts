@@ -24,7 +24,7 @@ export function countRefusal(
   const analyzed = statement && code !== SQLSTATE.limitExceeded ? catalog.analyze(statement, server) : undefined
   const cause = message.slice(PREFIX.length).replace(TENANTS, message.includes('cannot pass from') ? '? to ?' : '?')
   catalog.seen.refused.note({
-    text: shownText(analyzed?.verdict.shape ?? '').replace(ADDED_BY_REPLAY, ''),
+    text: shownText(analyzed?.analysis.shape ?? '').replace(ADDED_BY_REPLAY, ''),
     sqlstate: code,
     cause: cutText(cause, CAUSE_CHARS_MAX),
   })

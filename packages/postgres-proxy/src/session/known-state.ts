@@ -61,7 +61,7 @@ function changesNamedStatement(whole: Buffer): boolean {
 }
 
 function keepsState(session: SessionContext, state: SessionState, statement: Statement, start: Buffer): boolean {
-  const analysis = session.destinations.catalog.analyze(statement, session.server)?.verdict
+  const analysis = session.destinations.catalog.analyze(statement, session.server)?.analysis
   if (analysis?.keepsSession !== true || MAY_SHOW_TYPES.test(analysis.shape)) return false
   if (analysis.changesSettings !== true) return true
   // The first SET LOCAL of a custom setting defines it for the whole session. Its name may be a parameter of the Bind.

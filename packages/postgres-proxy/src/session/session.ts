@@ -292,7 +292,7 @@ function lastError(error: unknown, phase: string): SqlError {
 /** Replaces 08007 if the client's statements cannot have committed a change. */
 function unlessHarmless({ transaction, exchange, destinations, server }: SessionContext, error: SqlError): SqlError {
   if (error.code !== SQLSTATE.outcomeUnknown) return error
-  const analyze = (statement: Statement) => destinations.catalog.analyze(statement, server)?.verdict
+  const analyze = (statement: Statement) => destinations.catalog.analyze(statement, server)?.analysis
   if (transaction.commitRisk.mayHaveCommitted(exchange.status !== IDLE, analyze)) return error
   return new SqlError(
     SQLSTATE.connectionFailure,

@@ -425,7 +425,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
 
   function outcome(sql: string, parameters?: Bound[]): string {
     const analyzed = analyzer.analyze(sql)
-    const { reach } = analyzed.verdict
+    const { reach } = analyzed.analysis
     const named = namedBy(analyzed, parameters)
     if (named === undefined) return reach === 'open' ? reach : `${reach} unreadable`
     const keys = named.lookUps.map((each) => each.replace(/.*"(\w+)" where "(\w+)".*'(.*)'.*/, '$1.$2=$3'))
@@ -447,22 +447,22 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
   ])('leaves a short text with many %s to another thread, and adopts the result', (_, sql) => {
     const brief = new Analyzer(catalog)
     expect(brief.analyzeBriefly(sql)).toBeUndefined()
-    expect(brief.analyzeBriefly(`select ${repeat(500, () => 'a.x', ',')} from a where t = 1`)?.verdict.reach).toBe(
+    expect(brief.analyzeBriefly(`select ${repeat(500, () => 'a.x', ',')} from a where t = 1`)?.analysis.reach).toBe(
       'pinned',
     )
     const whole = analyzer.analyze(sql)
-    brief.adopt(structuredClone(whole.verdict))
+    brief.adopt(structuredClone(whole.analysis))
     expect(brief.analyzeBriefly(sql)).toEqual(whole)
   })
 
   it('takes as open what it cannot read for sure', () => {
     expect(outcome(`select * from a where t = '1'\n'2'`)).toBe('pinned 12')
     expect(outcome(`select 1${'+1'.repeat(8_000)}`)).toBe('open')
-    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).verdict.why).toContain(
+    expect(analyzer.analyze(`select ${'now(), '.repeat(150_000)} 1`).analysis.why).toContain(
       'more than 1048576 characters',
     )
     expect(outcome(`select '${'x'.repeat(100_000)}' from a where t = 1`)).toBe('pinned 1')
-    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).verdict.reach).toBe(
+    expect(analyzer.analyze(String.raw`select * from a where x::text = '\' and t = 1 --'`, false).analysis.reach).toBe(
       'open',
     )
     expect(outcome('-- nothing')).toBe('none')
@@ -526,7 +526,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['insert into compared default values', 'writes local, uses the local table compared, complete-copy'],
     [`select x, '###' from a where t = 1`, ''],
   ])('knows what else this does: %s', (sql, expected) => {
-    const { verdict: analysis } = analyzer.analyze(sql)
+    const { analysis } = analyzer.analyze(sql)
     const facts = [
       ...[...analysis.writes].map((kind) => `writes ${kind}`),
       ...[...analysis.locks].map((kind) => `locks ${kind}`),
@@ -585,7 +585,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
       `do language plperl ''`,
     ].map((sql) => [sql, 'unproven']),
   ])('allows on a copy only what is listed: %s', (sql, expected) => {
-    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).verdict
+    const { locks, ownerOnly, homeOnly, unproven } = analyzer.analyze(sql).analysis
     const found = [
       locks.size > 0 && `locks ${[...locks].join()}`,
       ownerOnly && 'owner',
@@ -640,14 +640,14 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ['postgres', `select from a where t = current_setting('app.tenant')::int + 1`, undefined],
     ['postgres', `select from a where t = current_setting('app.tenant')::int or x = 1`, undefined],
   ])('finds the tenant in a setting, for the role %s: %s', async (role, sql, expected) => {
-    const { verdict: analysis, literals } = analyzer.analyze(sql)
+    const { analysis, literals } = analyzer.analyze(sql)
     const narrowed = { ...analysis, ...analysis.bySettings }
     const settings = new Map<string, string | undefined>()
     await owner.query(`begin; set local role ${role}; set local app.tenant = 7; set local application_name = 7`)
     for (const query of narrowed.pins.flatMap((pin) => settingQueries(pin, literals)))
       settings.set(query, await value<string>(owner, query))
     await owner.query('rollback')
-    expect(namedBy({ verdict: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
+    expect(namedBy({ analysis: narrowed, literals }, [], settings)?.tenants.join()).toBe(expected)
   })
 
   /** Runs checks against a changed schema, and rolls the change back. */
@@ -672,7 +672,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
         `select similarity(unaccent(name), 'a'), set_limit(0.5), x <-> 3, sort(array[x]) from c where t = 1 and name % 'a' for update`,
         `select max(email), uuid_generate_v1mc() from contacts where t = 1`,
       ])
-        expect([outcome(sql).split(' ')[1], needsOf(analyzer.analyze(sql).verdict)], sql).toEqual(['1', []])
+        expect([outcome(sql).split(' ')[1], needsOf(analyzer.analyze(sql).analysis)], sql).toEqual(['1', []])
     }))
 
   it('distrusts only the comparisons that an operator of the application may take over', async () => {
@@ -687,7 +687,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     })
     await withSchema(operator('int', 'bigint'), () => expect(outcome('select from a where t = 1')).toBe('open'))
     await withSchema(operator('json', 'json', 'take(1) > 0'), () =>
-      expect([...analyzer.analyze('select $1::json = $2').verdict.locks]).toEqual(['tenant']),
+      expect([...analyzer.analyze('select $1::json = $2').analysis.locks]).toEqual(['tenant']),
     )
   })
 
@@ -706,8 +706,8 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     ))
 
   it('finds the writes that a stale copy would skip', () => {
-    expect(analyzer.analyze('insert into g values (1) on conflict do nothing').verdict.searchesGlobal).toBe(true)
-    expect(analyzer.analyze('delete from temporary_view').verdict).toMatchObject({
+    expect(analyzer.analyze('insert into g values (1) on conflict do nothing').analysis.searchesGlobal).toBe(true)
+    expect(analyzer.analyze('delete from temporary_view').analysis).toMatchObject({
       needsLatest: true,
       bySettings: { needsLatest: false },
     })
@@ -720,16 +720,16 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
 
   it('keeps one analysis for a shape, until newer ones need the room', () => {
     const small = new Analyzer(catalog, 10_000)
-    const { verdict: analysis } = small.analyze(`select 'a' from a where t = 1 /* one */`)
-    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).verdict).toBe(analysis)
+    const { analysis } = small.analyze(`select 'a' from a where t = 1 /* one */`)
+    expect(small.analyze(`select 'b' from a where t = 22 /* two */`).analysis).toBe(analysis)
     for (let n = 0; n < 10; n += 1) small.analyze(`select x${n}`)
-    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).verdict).not.toBe(analysis)
+    expect(small.analyze(`select 'a' from a where t = 1 /* one */`).analysis).not.toBe(analysis)
   })
 
   it('counts statements without their literals and comments, and no flood hides a row lock', () => {
     let nowMs = 0
     const seen = new SeenStatements(() => nowMs)
-    const note = (sql: string): void => seen.note(analyzer.analyze(sql).verdict)
+    const note = (sql: string): void => seen.note(analyzer.analyze(sql).analysis)
     note(`select from a where x in (7, 8) /* secret */ for update`)
     note(`select from a where x in ('9')  for update`)
     note('select from a where t = 1')
@@ -759,10 +759,10 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     }
     expect(stamps.map((stamp) => stamps.indexOf(stamp))).toEqual([0, 0, 2, 3, 4])
     const doubting = new Analyzer(await read())
-    expect(doubting.analyze('select 1').verdict.why).toBe('may run the domain checked, which may use a')
+    expect(doubting.analyze('select 1').analysis.why).toBe('may run the domain checked, which may use a')
     await owner.query('create domain locking as int check (take(value) > 0)')
-    expect([...new Analyzer(await read()).analyze('select 1::locking').verdict.locks]).toEqual(['tenant'])
-    expect(doubting.analyze('commit').verdict.reach).toBe('none')
+    expect([...new Analyzer(await read()).analyze('select 1::locking').analysis.locks]).toEqual(['tenant'])
+    expect(doubting.analyze('commit').analysis.reach).toBe('none')
   })
 
   it('confines only statements whose answer and effect stay when the rows of other tenants are gone', async () => {
@@ -806,7 +806,7 @@ describe.each(findPostgres())('the analyzer on PostgreSQL $major', (programs) =>
     while (local.length < 200) {
       const sql = randomStatement(random, random.int(4) === 0)
       const analyzed = analyzer.analyze(sql)
-      const tenants = analyzed.verdict.reach === 'open' && (await new Probing(analyzed, [], databases).findTenants())
+      const tenants = analyzed.analysis.reach === 'open' && (await new Probing(analyzed, [], databases).findTenants())
       if (tenants && areHere(tenants)) local.push(sql)
     }
     const answers = () => value(owner, `select array[${local.map((sql) => `pg_temp.answer($q$${sql}$q$)`).join()}]`)

@@ -39,7 +39,7 @@ const analyzer = new Analyzer(
 
 function outcome(sql: string, hasStandardStrings = true): string {
   const analyzed = analyzer.analyze(sql, hasStandardStrings)
-  return [analyzed.verdict.reach, ...(namedBy(analyzed)?.tenants.toSorted() ?? ['?'])].join(' ')
+  return [analyzed.analysis.reach, ...(namedBy(analyzed)?.tenants.toSorted() ?? ['?'])].join(' ')
 }
 
 /** Joins 5,000 items, of which only one in the middle is `odd`. */
@@ -112,7 +112,7 @@ describe('a statement that is not parsed', () => {
       ['1 from jobs', { regional: 'uses the local table jobs' }],
       ['1', { perDatabase: [], writes: new Set(), locks: new Set() }],
     ] as const)
-      expect(analyzer.analyze(form(rest)).verdict).toMatchObject({ why: expect.stringContaining(why), ...expected })
+      expect(analyzer.analyze(form(rest)).analysis).toMatchObject({ why: expect.stringContaining(why), ...expected })
   })
 
   it('does not reach the parser if it would overflow the stack', () => {
@@ -121,7 +121,7 @@ describe('a statement that is not parsed', () => {
       `select 1${' union select 1, 1'.repeat(9_000)}`,
       `select ${'not '.repeat(9_000)}x`,
     ])
-      expect(analyzer.analyze(sql).verdict.why).toBe('is nested too deeply')
+      expect(analyzer.analyze(sql).analysis.why).toBe('is nested too deeply')
   })
 })
 
@@ -144,7 +144,7 @@ describe('unusual valid SQL', () => {
   it('hides no lock', () => {
     const escaped = String.raw`select U&"pg_advisory_l\006fck"(1)`
     for (const sql of [escaped, `select json_value(1, '')`, `select ${many('now()', 'pg_advisory_lock(1)')}`])
-      expect(analyzer.analyze(sql).verdict.perDatabase).toEqual(['locks'])
+      expect(analyzer.analyze(sql).analysis.perDatabase).toEqual(['locks'])
     for (const sql of [escaped, 'select from g for /* all */ update']) expect(sql).toMatch(MAY_NEED_HOME)
   })
 })

@@ -17,7 +17,7 @@ import { spend, withinSteps } from './work-limit.ts'
 
 export interface AnalyzedText {
   /** The analysis of the shape. All short statements of one shape share this object while it is cached. */
-  readonly verdict: StatementAnalysis
+  readonly analysis: StatementAnalysis
   readonly literals: readonly (string | undefined)[]
 }
 
@@ -96,7 +96,7 @@ export class Analyzer {
         analysis = this.#withCodeInLiterals(analysis, sql, hasStandardStrings, shapeCharsMax)
       else if (shape.length <= shapeCharsMax) this.#addToCache(analysis)
     }
-    if (folded === undefined) return { verdict: analysis, literals }
+    if (folded === undefined) return { analysis, literals }
     if (shape.length > SHORT_CHARS_MAX) analysis = { ...analysis, shape: structuredClone(shape.slice(0, SHOWN_CHARS)) }
     // A plan refers to the literals of the folded shape, and one row of that may stand for many.
     // Likewise, one statement of it may stand for several, of which only the first finds a temporary table.
@@ -115,7 +115,7 @@ export class Analyzer {
   }
 
   #withoutShape(sql: string, why: string): AnalyzedText {
-    return { verdict: judgeByWords(sql, '', why, this.#catalog), literals: [] }
+    return { analysis: judgeByWords(sql, '', why, this.#catalog), literals: [] }
   }
 
   #judge(shaped: Shaped, shapeCharsMax: number): StatementAnalysis {

@@ -129,11 +129,11 @@ export function unfold(
   { representatives }: Folded,
   sql: string,
   hasStandardStrings: boolean,
-): { verdict: StatementAnalysis; literals: (string | undefined)[] } {
+): { analysis: StatementAnalysis; literals: (string | undefined)[] } {
   const values = new Map<number | undefined, Set<string | undefined>>()
   const pins = [analysis, analysis.bySettings].flatMap((each) => each?.targetPins ?? each?.pins ?? [])
   for (const { slots } of pins) for (const slot of slots) if ('literal' in slot) values.set(slot.literal, new Set())
-  if (values.size === 0) return { verdict: analysis, literals: [] }
+  if (values.size === 0) return { analysis, literals: [] }
   let index = 0
   scanLiterals(sql, hasStandardStrings, (value) => {
     const found = values.get(representatives[index++])
@@ -156,7 +156,7 @@ export function unfold(
   }
   const unfolded = new Map([...new Set(pins.map(({ slots }) => slots))].map((slots) => [slots, slotsOf(slots)]))
   return {
-    verdict: mapPins(analysis, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
+    analysis: mapPins(analysis, (pin) => ({ ...pin, slots: unfolded.get(pin.slots) ?? slotsOf(pin.slots) })),
     literals,
   }
 }

@@ -208,7 +208,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
     const catalog = parseCatalog((await value<string>(db, UNLISTED_CATALOG_SQL)) ?? '', tables)
     const analyzer = new Analyzer(catalog)
     for (const { query, calls } of statements) {
-      const { verdict: analysis } = analyzer.analyze(query.replace(NAMED_BY_PARAMETER, `''`))
+      const { analysis } = analyzer.analyze(query.replace(NAMED_BY_PARAMETER, `''`))
       if (CONTROL.test(analysis.shape) || KEY_CHECK.test(query) || isPlainLock(analysis)) continue
       // The proxy sends statements of its own in the application's sessions, and a script of a command may lack the mark.
       if (OWN_OBJECT.test(query) && (analysis.touches.size === 0 || DDL.test(analysis.shape))) continue
@@ -220,7 +220,7 @@ export async function forecast(db: Database, tables: Parameters<typeof parseCata
       const prepared = PREPARED.exec(analysis.shape)?.[1]
       const run = prepared
         ? {
-            ...analyzer.analyze(`${analysis.shape}; execute ${prepared}`).verdict,
+            ...analyzer.analyze(`${analysis.shape}; execute ${prepared}`).analysis,
             shape: analysis.shape,
             perDatabase: analysis.perDatabase,
           }

@@ -38,7 +38,7 @@ it.each([
   'select set_config($1, $2, true)',
   'declare c cursor for table t; fetch c; close c',
 ])('knows that this leaves its session unchanged: %s', (sql) => {
-  expect(analyzer.analyze(sql).verdict.keepsSession).toBe(true)
+  expect(analyzer.analyze(sql).analysis.keepsSession).toBe(true)
 })
 
 it.each([
@@ -66,5 +66,5 @@ it.each([
   'select missing()',
   'selec',
 ])('assumes that this changes its session: %s', (sql) => {
-  expect(analyzer.analyze(sql).verdict.keepsSession).not.toBe(true)
+  expect(analyzer.analyze(sql).analysis.keepsSession).not.toBe(true)
 })

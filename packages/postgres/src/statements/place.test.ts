@@ -47,7 +47,7 @@ const analyzer = new Analyzer(
     }),
   ),
 )
-const analysisOf = (sql: string) => analyzer.analyze(sql).verdict
+const analysisOf = (sql: string) => analyzer.analyze(sql).analysis
 
 /** `home` or `here`, and what the statement uses. A use with `?` is one that the database may rule out. */
 function outcome(sql: string): string {

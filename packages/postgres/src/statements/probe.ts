@@ -77,7 +77,7 @@ export class Probing implements Known {
     this.#analyzed = analyzed
     this.#parameters = parameters
     this.#databases = databases
-    this.#uses = analyzed.verdict.probePlan?.uses ?? []
+    this.#uses = analyzed.analysis.probePlan?.uses ?? []
     this.#tenantColumns = this.#uses.flatMap(({ tenant }, use) => (tenant ? { use, column: tenant.column } : []))
   }
 
@@ -152,7 +152,7 @@ export class Probing implements Known {
    * owner of that check even if it has no pings, because the transaction cannot leave afterwards.
    */
   async #findDistantKeys(): Promise<Values> {
-    const [{ writes, locks }, { askOthers, areHere, canGoTo }] = [this.#analyzed.verdict, this.#databases]
+    const [{ writes, locks }, { askOthers, areHere, canGoTo }] = [this.#analyzed.analysis, this.#databases]
     if (!askOthers || !(writes.has('tenant') || locks.has('tenant')) || !canGoTo([])) return undefined
     const named = namedBy(this.#analyzed, this.#parameters)
     if (named === undefined || named.lookUps.length > LOOK_UPS_MAX) return undefined
@@ -174,9 +174,9 @@ export class Probing implements Known {
 
   /** Notes the tenants that the statement names itself, or by the keys of rows that this database has. */
   async #readPins(): Promise<void> {
-    const { verdict, literals } = this.#analyzed
+    const { analysis, literals } = this.#analyzed
     const named = this.#uses.map(
-      ({ pins }) => pins && namedBy({ verdict: { ...verdict, reach: 'keyed', pins }, literals }, this.#parameters),
+      ({ pins }) => pins && namedBy({ analysis: { ...analysis, reach: 'keyed', pins }, literals }, this.#parameters),
     )
     const lookUps = [...new Set(named.flatMap((each) => each?.lookUps ?? []))].slice(0, LOOK_UPS_MAX)
     const results = lookUps.length === 0 ? [] : await this.#databases.askHere(lookUps)

@@ -174,7 +174,7 @@ export function settingQueries({ setting, slots }: Pin, literals: AnalyzedText['
  * @param settings the results of {@link settingQueries}, by query
  */
 export function namedBy(
-  { verdict: analysis, literals }: AnalyzedText,
+  { analysis, literals }: AnalyzedText,
   parameters: readonly Bound[] = [],
   settings?: ReadonlyMap<string, string | undefined>,
 ): Named | undefined {

@@ -250,7 +250,7 @@ const mayChooseMode = (given: Statement | undefined): boolean =>
 
 /** Whether only a concurrent write can make a replay of these statements differ, so that a retry can always succeed. */
 const isRepeatable = ({ destinations, server }: SessionContext, statements: readonly Statement[]): boolean =>
-  statements.every((each) => !each.shape.rewinds && destinations.catalog.analyze(each, server)?.verdict.isRepeatable)
+  statements.every((each) => !each.shape.rewinds && destinations.catalog.analyze(each, server)?.analysis.isRepeatable)
 
 /** The named statements of a transaction that is not replayed after all are prepared again at their next use. */
 function keepPrepared({ upstream }: SessionContext, { sent }: Recording): void {

@@ -29,7 +29,7 @@ export function shouldStay(session: SessionContext, sent: readonly Buffer[], isR
   if (typeof home === 'string' || !upstream.isOwnedElsewhere(destinations.homeKey)) return false
   const current = isRefused || watch.statement === undefined ? [] : [watch.statement]
   const statements = [...statementsRunBy(session, sent), ...current]
-  const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.verdict ?? [])
+  const analyses = statements.flatMap((each) => destinations.catalog.analyze(each, server)?.analysis ?? [])
   if (analyses.some(({ locks, homeOnly }) => locks.has('global') || homeOnly !== undefined)) return false
   // The database does not know of a lock that was undone, or is pipelined behind the global write.
   if (analyses.some(({ locks }) => locks.has('tenant'))) return true
