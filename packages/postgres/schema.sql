@@ -31,20 +31,18 @@ begin
   if cardinality(owned) = 1 then
     -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
-    raise exception using errcode = '0A000', table = root::text,
-      message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
-        coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
-      hint = case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end
-        || ' Or insert a new row and delete the old one, in two transactions.';
+    raise exception using errcode = '0A000', detail = 'Reason: tenant-change.',
+      message = pg_catalog.format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root, coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
+      hint = pg_catalog.format('%s Or insert a new row and delete the old one, in two transactions.', case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end), table = root::text;
   end if;
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
-    raise exception using errcode = '0A000', table = root::text, constraint = reference,
-      message = format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %I', root, reference),
-      hint = 'Insert a new row, and delete the old one.';
+    raise exception using errcode = '0A000', detail = 'Reason: global-row-to-tenant.',
+      message = pg_catalog.format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %s', root, quote_ident(reference)),
+      hint = 'Insert a new row, and delete the old one.', table = root::text, constraint = reference;
   end if;
   insert into meridian.tenant_change values (pg_current_xact_id(), meridian.now_ms(), root, tags);
   perform set_config('meridian.changed', change, true);
@@ -74,9 +72,9 @@ begin
   end if;
   if current_setting('meridian.tentative', true) <> '' then obstacle := meridian.mixed_obstacle(relation); end if;
   if obstacle is not null then
-    raise exception using errcode = '0A000', table = relation::text,
-      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.';
+    raise exception using errcode = '0A000', detail = 'Reason: cannot-be-mixed.',
+      message = pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.', table = relation::text;
   end if;
   if not is_first then return false; end if;
   if current_setting('meridian.watched', true) = 'on' then
@@ -1030,6 +1028,10 @@ begin
     raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
       message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
   elsif answer ? 'code' then
+    if answer ->> 'reason' is not null then
+      raise exception using errcode = answer ->> 'code', detail = pg_catalog.format('Reason: %s.', answer ->> 'reason'),
+        message = answer ->> 'message', hint = answer ->> 'hint';
+    end if;
     raise exception using errcode = answer ->> 'code', message = answer ->> 'message', hint = answer ->> 'hint',
       schema = concat(answer ->> 'schema'), table = concat(answer ->> 'table'), constraint = concat(answer ->> 'constraint');
   end if;
@@ -1104,8 +1106,9 @@ begin
     from pg_locks l left join meridian.local_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '0A000', message = 'meridian: this transaction has to run in another region, and ' || why,
-    hint = 'Do that in a transaction of its own.';
+  raise exception using errcode = '0A000', detail = 'Reason: regional-use-elsewhere.',
+      message = pg_catalog.format('meridian: this transaction has to run in another region, and %s', why),
+      hint = 'Do that in a transaction of its own.';
 end $$;
 
 CREATE FUNCTION meridian.check_visit() RETURNS void
@@ -1136,9 +1139,9 @@ begin
     from pg_locks l left join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation) and tenant_column <> ''
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '0A000', table = current_setting('meridian.global'),
-    message = format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
-    hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
+  raise exception using errcode = '0A000', detail = 'Reason: tenant-use-at-home.',
+      message = pg_catalog.format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
+      hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.', table = current_setting('meridian.global');
 end $$;
 
 CREATE FUNCTION meridian.child_branch(target regclass) RETURNS text
@@ -1809,8 +1812,9 @@ CREATE FUNCTION meridian.forbid() RETURNS trigger
     AS $$
 begin
   if current_setting('meridian.migrating', true) = 'on' then return null; end if;
-  raise exception using errcode = '0A000', hint = tg_argv[1],
-    message = format('meridian: %s is not allowed on the sharded table %I', tg_argv[0], tg_table_name);
+  raise exception using errcode = '0A000', detail = 'Reason: truncate.',
+      message = pg_catalog.format('meridian: %s is not allowed on the sharded table %s', tg_argv[0], quote_ident(tg_table_name)),
+      hint = tg_argv[1];
 end $$;
 
 CREATE FUNCTION meridian.gauge(kind text, gate integer) RETURNS bigint
@@ -1889,9 +1893,9 @@ begin
   for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
     if r.action <> 'p' then
       continue when meridian.holds_all(tg_relid);
-      raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
-        message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
-        hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
+      raise exception using errcode = '0A000', detail = 'Reason: global-key-change.',
+      message = pg_catalog.format('meridian: a key of the global rows of %s cannot change, because tenants of other regions can refer to it', quote_ident(tg_table_name)),
+      hint = 'Insert a new row, let the tenants refer to that, and delete the old one.', schema = tg_table_schema, table = tg_table_name;
     end if;
     perform meridian.guard_period(tg_relid, old, new, false);
     -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.
@@ -1935,9 +1939,9 @@ begin
         and exists (select from pg_index where indexrelid = c.conindid and indisexclusion) and exists (select from pg_trigger where tgconstraint = c.oid) and not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(conrelid), conrelid) and tenant_column = '') group by c.oid, conname loop
     if not is_deleted then execute 'select ' || fk.keeps into is_kept using old_row, new_row; end if;
     continue when is_kept;
-    raise exception using errcode = '0A000', constraint = fk.conname,
-      message = format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part),
-      hint = 'Move the home to a region that has a copy of every tenant.';
+    raise exception using errcode = '0A000', detail = 'Reason: global-period-change.',
+      message = pg_catalog.format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part),
+      hint = 'Move the home to a region that has a copy of every tenant.', constraint = fk.conname;
   end loop;
 end $_$;
 
@@ -3337,9 +3341,8 @@ begin
   perform pg_current_xact_id();
   if current_setting('server_version_num')::integer >= 160000 and exists (select from pg_catalog.pg_replication_slots
       where database = current_database() and slot_name ~ '^meridian_[0-9a-f]{12}_[0-9a-f]{12}$') then
-    raise exception using errcode = '0A000',
+    raise exception using errcode = '0A000', detail = 'Reason: replication-origin.',
       message = 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
-      detail = 'Its rows would not reach the other regions.',
       hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
   end if;
 end $_$;
@@ -3372,12 +3375,13 @@ begin
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
   elsif has_written and code = 'NOT_LEADER' and relation <> '' then
-    raise exception using errcode = '0A000', table = relation,
-      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting);
+    raise exception using errcode = '0A000', detail = 'Reason: cannot-be-mixed.',
+      message = pg_catalog.format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
+      hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting), table = relation;
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('meridian.visitor', true) <> '' then
-    raise exception using errcode = '0A000', hint = 'Write them in two transactions, or move the tenant to the home.',
-      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
+    raise exception using errcode = '0A000', detail = 'Reason: tenant-write-at-home.',
+      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there',
+      hint = 'Write them in two transactions, or move the tenant to the home.';
   elsif has_written and code = 'NOT_LEADER' then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
@@ -3982,10 +3986,10 @@ begin
           perform meridian.cascade(graves, tenant);
           perform meridian.write_as_application('set constraints all immediate', null, null);
           if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-            raise exception using errcode = '0A000',
-              message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
-                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
-              hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+            raise exception using errcode = '0A000', detail = 'Reason: cascade-leaves-region.',
+      message = pg_catalog.format('meridian: the cascade of this delete %s', format('writes global rows of %s for tenant %s, which is not at the home',
+                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant)),
+      hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
           end if;
           select f.name, f.child, fk.confdeltype, not (fk.condeferrable and fk.confdeltype = 'a') and not exists (select from pg_constraint other
   where (other.conrelid, other.confrelid) = (fk.conrelid, fk.confrelid) and other.confdeltype in ('c', 'n', 'd') and other.oid < fk.oid) as is_first into obstacle

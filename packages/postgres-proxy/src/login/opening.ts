@@ -4,9 +4,10 @@
 
 import { TLSSocket } from 'node:tls'
 import type { SecureContext } from 'node:tls'
+import { refusal } from '@meridian/postgres/routing'
 import { asText, CLIENT, Fields, message, OPENING, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
-import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
+import { refusalError, SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
 import { KEY_SETTING } from './key-names.ts'
 
 /** The size limit of a startup packet, as in PostgreSQL. */
@@ -91,10 +92,7 @@ export function letGo(client: Peer, signal: AbortSignal): Promise<never> {
 
 function startupOf(version: number, fields: Fields, client: Peer, keyNames: readonly string[]): Startup {
   if (version >>> 16 !== 3)
-    throw new SqlError(
-      SQLSTATE.notSupported,
-      `the proxy speaks protocol 3.0, not ${version >>> 16}.${version & 0xffff}`,
-    )
+    throw refusalError(refusal('protocol-version', { version: `${version >>> 16}.${version & 0xffff}` }))
   const parameters = new Map<string, string>()
   for (let name = fields.string(); name !== ''; name = fields.string()) parameters.set(name, fields.string())
   const extensions = [...parameters.keys()].filter((name) => name.startsWith('_pq_.'))
@@ -112,7 +110,7 @@ export function whoAndWhere(
   const user = asText(parameters.get('user') ?? '', 'the user')
   if (user === '') throw new SqlError(SQLSTATE.loginRefused, 'the startup packet names no user')
   if (!/^(false|off|no|0)$/i.test(parameters.get('replication') ?? 'off'))
-    throw new SqlError(SQLSTATE.notSupported, 'the proxy takes no replication connection', 'Connect to the database.')
+    throw refusalError(refusal('replication-connection'))
   const [keyspace = '', ...afterSlash] = (parameters.get('database') ?? '').split('/')
   const options = [...(parameters.get('options') ?? '').matchAll(OPTION)]
   const [tenant, other] = new Set(

@@ -1,11 +1,12 @@
 import { splitStatements } from '@meridian/postgres/migrations'
 import type { Parsed, ToolSession } from '@meridian/postgres/migrations'
+import { refusal } from '@meridian/postgres/routing'
 import { messageOf } from '@meridian/topology'
 import { parseStatement, SYNC } from '../server-connection.ts'
 import { splitBind } from '../wire/bind.ts'
 import { asBytes, asText, CLIENT, Fields, int16, message, ready, SERVER } from '../wire/messages.ts'
 import type { Peer } from '../wire/peer.ts'
-import { SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
+import { refusalError, SqlError, SQLSTATE, violation } from '../wire/sql-error.ts'
 
 /** The size limit for one message, and for the data of one `COPY`. */
 const BYTES_MAX = 64 * 2 ** 20
@@ -171,8 +172,7 @@ export class Conversation {
     const { parsed } = portal
     const isDescribed = this.#described === portal
     this.#described = undefined
-    if (parsed !== undefined && takesData(parsed))
-      throw new SqlError(SQLSTATE.notSupported, 'meridian: send COPY FROM STDIN as a simple query')
+    if (parsed !== undefined && takesData(parsed)) throw refusalError(refusal('migration-copy'))
     const encode = (sql: string): Buffer => bound(portal, sql, message(CLIENT.execute, '', 0))
     // The first Execute runs the statement to its end. Later ones fetch from the stored rows; a `rowsMax` of 0 fetches all.
     portal.rest ??=
@@ -238,8 +238,7 @@ export class Conversation {
       throw session.lost
     }
     this.#add(failure)
-    if (session.parameters.get('client_encoding') !== 'UTF8')
-      throw new SqlError(SQLSTATE.notSupported, 'meridian: the migration login needs the client_encoding UTF8')
+    if (session.parameters.get('client_encoding') !== 'UTF8') throw refusalError(refusal('migration-encoding'))
     for (const [name, text] of session.parameters) {
       if (this.#reported.get(name) !== text) this.#add([message(SERVER.parameter, asBytes(name), asBytes(text))])
       this.#reported.set(name, text)

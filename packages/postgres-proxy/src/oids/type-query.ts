@@ -2,11 +2,13 @@
 // another database, where user-defined types have other OIDs, the proxy must translate the OIDs in such a query, or refuse
 // it.
 
+import { refusal } from '@meridian/postgres/routing'
 import { readTypeQuery } from '@meridian/postgres/type-query'
 import type { TypeQuery } from '@meridian/postgres/type-query'
 import type { Scan } from '../scan/scan.ts'
 import { sqlTokens } from '../sql/tokens.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError } from '../wire/sql-error.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 
 /** Nearly all statements fail this test, and are not read further. */
 export const MAY_BE_ABOUT_TYPES: RegExp = /pg_(?:type|enum|range|attribute)|regtype|format_type/i
@@ -17,12 +19,7 @@ const ABOUT_TYPES = /(?:^|\.)(?:pg_(?:type|enum|range|attribute|typeof)|(?:to_)?
  */
 export const SQL_BYTES_MAX: number = 16 * 1024
 
-export const untranslatable = (why: string): SqlError =>
-  new SqlError(
-    SQLSTATE.notSupported,
-    `meridian: the session has left the database of its login, where types have other OIDs, and ${why}`,
-    "Name the type, as in 'mood'::regtype. Or ask the catalog in a statement of its own, with each OID as a parameter.",
-  )
+export const untranslatable = (why: string): SqlError => refusalError(refusal('type-oid', { cause: why }))
 
 /** Returns whether a statement names the catalog of types. A word in a string or a comment does not count. */
 export const isAboutTypes = (sql: string): boolean =>

@@ -1,10 +1,11 @@
-import { GLOBAL_WRITES } from '@meridian/postgres'
+import { refusal } from '@meridian/postgres/routing'
 import type { Key } from '@meridian/topology'
 import type { Destinations } from '../destinations.ts'
 import { KEY_SETTING } from '../login/key-names.ts'
 import { KEY_HINT } from '../sql/statement-watch.ts'
 import type { Naming } from '../sql/statement-watch.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError } from '../wire/sql-error.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 import type { Upstream } from './upstream.ts'
 
 /**
@@ -233,13 +234,5 @@ export class Tenancy {
  */
 export const namedTooLate = (globalTable: string | undefined): SqlError =>
   globalTable === undefined
-    ? new SqlError(
-        SQLSTATE.inTransaction,
-        'meridian: the transaction has named a tenant of another region too late',
-        KEY_HINT,
-      )
-    : new SqlError(
-        GLOBAL_WRITES.mixed,
-        `meridian: this transaction writes global rows of ${globalTable}, and names a tenant that is not at the home`,
-        'Use two transactions, or move the tenant to the home.',
-      )
+    ? refusalError(refusal('tenant-named-late', { remedy: KEY_HINT }))
+    : refusalError(refusal('tenant-named-after-global-write', { table: globalTable }))

@@ -1,16 +1,13 @@
 import { systemClock } from '@meridian/loop'
+import { refusal } from '@meridian/postgres/routing'
 import { RUN } from '../reads/admission.ts'
 import type { Admission } from '../reads/admission.ts'
 import { COPY_EVERY_MS } from '../reads/copy-watch.ts'
 import { KEY_HINT } from '../sql/statement-watch.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
 
-const CANNOT_FOLLOW = new SqlError(
-  SQLSTATE.notSupported,
-  'meridian: the proxy cannot tell for which tenant this query runs, and the tenants have different owners',
-  KEY_HINT,
-)
+const CANNOT_FOLLOW = refusalError(refusal('unclear-tenant', { remedy: KEY_HINT }))
 
 /**
  * Judges a text that changes the tenant and uses rows before the proxy can ask for the new value, such as

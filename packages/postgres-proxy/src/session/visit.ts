@@ -1,6 +1,8 @@
+import { refusal } from '@meridian/postgres/routing'
 import { localUse } from '../sql/local-use.ts'
 import type { Statement } from '../sql/statements.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError } from '../wire/sql-error.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 import type { SessionContext } from './context.ts'
 
 // Refuses what a transaction must not do while the proxy runs it in another database than its session's. For example, a
@@ -8,12 +10,7 @@ import type { SessionContext } from './context.ts'
 // Only SQL texts are read here. At the commit, `meridian.check_relocated` in the database checks what functions, views and
 // triggers have done.
 
-export const usesLocal = (use: string): SqlError =>
-  new SqlError(
-    SQLSTATE.notSupported,
-    `meridian: this transaction has to run in another region, and ${use}`,
-    'Do that in a transaction of its own.',
-  )
+export const usesLocal = (use: string): SqlError => refusalError(refusal('regional-use-elsewhere', { use }))
 
 /** Returns the error for a statement that must not run where its transaction is, or undefined if it may. */
 export function refusalAway(
@@ -23,18 +20,9 @@ export function refusalAway(
   // A transaction is diverted if it is routed apart from its session, and visiting if the application has not asked for that.
   if (!tenancy.isDiverted) return undefined
   const hasLeftOwner = (): boolean => tenancy.hasChangedOwner || tenancy.isAwayFrom(tenancy.key)
-  if (statement.shape.afterEnd === 'work' && hasLeftOwner())
-    return new SqlError(
-      SQLSTATE.notSupported,
-      'meridian: this text goes on after the end of a transaction that runs in another region',
-      'Send what follows COMMIT or ROLLBACK as a query of its own.',
-    )
+  if (statement.shape.afterEnd === 'work' && hasLeftOwner()) return refusalError(refusal('text-after-end'))
   if (transaction.boundaries.hidesUndoing(statement) && hasLeftOwner())
-    return new SqlError(
-      SQLSTATE.notSupported,
-      'meridian: this text rolls back to a savepoint from before its tenant was named, and goes on in another region',
-      'Name the tenant before the savepoint.',
-    )
+    return refusalError(refusal('text-after-savepoint'))
   const use =
     tenancy.isVisiting && !locks.isPortable(statement)
       ? localUse(statement, destinations.catalog.forSessions.localTables)

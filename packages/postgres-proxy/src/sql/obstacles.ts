@@ -1,8 +1,10 @@
 // An obstacle is session state that the proxy cannot recreate in another database, such as a temporary table. The proxy asks
 // for obstacles before it moves a session, and fails instead of losing them silently.
 
+import { refusal } from '@meridian/postgres/routing'
 import type { Row } from '../server-connection.ts'
-import { SqlError, SQLSTATE } from '../wire/sql-error.ts'
+import { refusalError } from '../wire/sql-error.ts'
+import type { SqlError } from '../wire/sql-error.ts'
 import type { StatementWatch } from './statement-watch.ts'
 
 /** The obstacles that work only at the home, the one database in which sessions of all regions share locks and notifications. */
@@ -25,8 +27,4 @@ export const obstaclesOf = (rows: readonly Row[], watch: StatementWatch): string
 
 /** Returns the error for a transaction that needs another database, while these obstacles keep its session here. */
 export const cannotLeave = (obstacles: readonly string[]): SqlError =>
-  new SqlError(
-    SQLSTATE.notSupported,
-    `meridian: this transaction has to run in another region, and its session cannot go there: it has ${obstacles.join(' and ')}`,
-    'Use another connection for this transaction: one without such state, or one whose login names the tenant.',
-  )
+  refusalError(refusal('session-cannot-leave', { state: obstacles.join(' and ') }))

@@ -18,7 +18,14 @@ export interface RefusalText {
 type PlaceholderIn<Text> = Text extends `${string}{${infer Name}}${infer Rest}` ? Name | PlaceholderIn<Rest> : never
 
 /** The names of the placeholders in the message and the hint of a refusal. */
-export type Placeholder<Text> = PlaceholderIn<Text[keyof Text & ('message' | 'hint')]>
+type Placeholder<Text> = PlaceholderIn<Text[keyof Text & ('message' | 'hint')]>
+
+/** The argument that gives each placeholder of a refusal its value. A refusal without placeholders takes none. */
+export type Values<Text> = [Placeholder<Text>] extends [never]
+  ? []
+  : [values: Readonly<Record<Placeholder<Text>, string>>]
+
+export const PLACEHOLDER = /\{(\w+)\}/g
 
 /**
  * Returns the detail of an error, which tells the stable name of its reason.

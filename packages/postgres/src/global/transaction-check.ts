@@ -5,6 +5,7 @@ import pg from 'pg'
 import { rows, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { holds, union } from '../db/key-sets.ts'
+import { refusal as namedRefusal } from '../routing/reasons.ts'
 import type { DeleterState } from '../stored/global/reference-check-sql.ts'
 import { WITHOUT_VALUES } from '../stored/global/stuck-cascades.ts'
 import { HOME_NODE } from '../stored/mixed/protocol.ts'
@@ -28,7 +29,9 @@ const ALL_TENANTS: KeyRange = { start: EMPTY_KEY, end: EMPTY_KEY }
 export interface Refusal {
   readonly code: string
   readonly message: string
-  readonly hint: string
+  readonly hint: string | undefined
+  /** The stable name of a refusal with SQLSTATE 0A000. */
+  readonly reason?: string
   readonly schema?: string | undefined
   readonly table?: string | undefined
   readonly constraint?: string | undefined
@@ -220,12 +223,11 @@ function refusalOf(error: unknown, node: string): Refusal | undefined {
       message: `meridian: a transaction in ${node} holds a lock on a deleted global row, or on a row that refers to it`,
       hint: 'Run the transaction again.',
     }
-  if (/^meridian: NOT_(?:HOME|LEADER)$/.test(message) || code === '0A000')
-    return {
-      code: '0A000',
-      message: `meridian: the cascade of this delete in ${node} writes global rows, or a tenant of another region`,
-      hint: 'Move the tenant to the home, or change the trigger or foreign key that writes them.',
-    }
+  if (/^meridian: NOT_(?:HOME|LEADER)$/.test(message) || code === '0A000') {
+    const action = `in ${node} writes global rows, or a tenant of another region`
+    const { name: reason, ...fields } = namedRefusal('cascade-leaves-region', { action })
+    return { ...fields, reason }
+  }
   if (code === NOT_READY || /^(?:08|40|53|57|25)/.test(code)) return undefined
   // The message of an application's trigger may have a tenant's data, which must not reach the log of another region.
   const shown = WITHOUT_VALUES.test(code) ? message : 'meridian: the cascade of this delete fails in another region'

@@ -2,7 +2,9 @@
 // its name in the detail, and `docs/reference/refusals.md` is generated from these tables. A released name never changes.
 // The refusals that a database raises itself are in `stored/refusals.ts`.
 
-import type { Placeholder, RefusalText } from '../db/refusal-text.ts'
+import { PLACEHOLDER } from '../db/refusal-text.ts'
+import type { RefusalText, Values } from '../db/refusal-text.ts'
+import { STORED_REFUSALS } from '../stored/refusals.ts'
 
 const NAME_TENANT = 'Confine each tenant table to one tenant in WHERE'
 const IN_EACH_REGION = `Or run it in each region, after SET meridian.rows = 'owned', and with WHERE meridian.owns(tenant).`
@@ -203,12 +205,6 @@ export const REFUSALS = {
     message: 'meridian: this statement needs another database, and its transaction cannot be replayed there',
     hint: 'Begin the transaction with SET LOCAL meridian.key, or use two transactions.',
   },
-  'regional-use-elsewhere': {
-    code: '0A000',
-    when: 'The proxy has to run the transaction in another region, and it uses a local table, `NOTIFY` or an advisory lock outside a lock statement. If a function, view or trigger does that, the commit fails.',
-    message: 'meridian: this transaction has to run in another region, and {use}',
-    hint: 'Do that in a transaction of its own.',
-  },
   'text-after-end': {
     code: '0A000',
     when: 'One query string ends a transaction that runs in another region, and has further statements.',
@@ -254,6 +250,8 @@ export const REFUSALS = {
     message: 'meridian: the session has left the database of its login, where types have other OIDs, and {cause}',
     hint: "Name the type, as in 'mood'::regtype. Or ask the catalog in a statement of its own, with each OID as a parameter.",
   },
+
+  ...STORED_REFUSALS,
 
   // The proxy does not speak this part of the protocol.
   'protocol-version': {
@@ -394,19 +392,14 @@ export interface Refusal {
   readonly hint: string | undefined
 }
 
-type Placeholders<Name extends RefusalName> = Placeholder<(typeof REFUSALS)[Name]>
-type Values<Name extends RefusalName> = [Placeholders<Name>] extends [never]
-  ? []
-  : [values: Readonly<Record<Placeholders<Name>, string>>]
-
 /**
  * Returns a refusal, with a value for each `{placeholder}` of its message and hint.
  *
  * @internal
  */
-export function refusal<Name extends RefusalName>(name: Name, ...[values]: Values<Name>): Refusal {
+export function refusal<Name extends RefusalName>(name: Name, ...[values]: Values<(typeof REFUSALS)[Name]>): Refusal {
   const { code, message, hint }: RefusalText = REFUSALS[name]
   const given: Readonly<Partial<Record<string, string>>> = values ?? {}
-  const fill = (text: string): string => text.replaceAll(/\{(\w+)\}/g, (_, key: string) => given[key] ?? '')
+  const fill = (text: string): string => text.replaceAll(PLACEHOLDER, (_, key: string) => given[key] ?? '')
   return { name, code, message: fill(message), hint: hint === undefined ? undefined : fill(hint) }
 }

@@ -4,6 +4,7 @@
 // recorded messages there. A write to a global table goes to the home, the region that owns those tables, in the same way.
 
 import { GLOBAL_WRITES, MIXED } from '@meridian/postgres'
+import { refusal as namedRefusal } from '@meridian/postgres/routing'
 import { keyBytes } from '@meridian/topology'
 import type { Key } from '@meridian/topology'
 import { HOME_IS_BEHIND } from '../../reads/admission.ts'
@@ -15,7 +16,7 @@ import { cannotLeave } from '../../sql/obstacles.ts'
 import { NAME_BYTES } from '../../sql/statements.ts'
 import type { Statement } from '../../sql/statements.ts'
 import { CLIENT, errorOf, errorResponse, FAILED, Fields, IDLE, SERVER } from '../../wire/messages.ts'
-import { SqlError, SQLSTATE, unlessRefused } from '../../wire/sql-error.ts'
+import { refusalError, SqlError, SQLSTATE, unlessRefused } from '../../wire/sql-error.ts'
 import { abort } from '../abort.ts'
 import { AbortedTransaction } from '../aborted-transaction.ts'
 import { CANCELED, unlessCanceled } from '../cancel.ts'
@@ -52,12 +53,7 @@ const TENANT_IS_MOVING = new SqlError(
   'Run the transaction again.',
 )
 
-const cannotReplay = (why: string): SqlError =>
-  new SqlError(
-    SQLSTATE.notSupported,
-    `meridian: this transaction has to run in another region, and cannot be replayed there: ${why}`,
-    'Begin it with SET LOCAL meridian.key, and the tenant that it writes. For global rows, name the lowest tenant, such as 0.',
-  )
+const cannotReplay = (why: string): SqlError => refusalError(namedRefusal('cannot-replay', { cause: why }))
 
 /** Puts the recorded messages back into the client's input, as if the client had only just sent them. */
 export function play(session: SessionContext, { sent, received }: Recording): void {
@@ -301,11 +297,7 @@ export function giveUp(session: SessionContext, replay: Replay, wasChecking: boo
 export const permanentRefusal = (neededReplay: boolean): SqlError =>
   neededReplay
     ? cannotReplay('it is larger than 1 MiB, uses COPY FROM, or a part of it has committed')
-    : new SqlError(
-        SQLSTATE.notSupported,
-        'meridian: this transaction needs two tenants that have different owners',
-        'Use a transaction for each tenant, or move both to one region. To delete a global row, delete only that, and give the foreign keys to it an ON DELETE action.',
-      )
+    : refusalError(namedRefusal('two-owners'))
 
 /**
  * Adds the setting that tells the fence what to check at the commit.

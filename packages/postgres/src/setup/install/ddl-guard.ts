@@ -2,6 +2,7 @@ import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { ROW_TRIGGERS } from '../../stored/fence/fence-sql.ts'
+import { raiseSql } from '../../stored/refusals.ts'
 import { END_BLOCKER_SQL } from '../../stored/sql/blocker-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import type { Step } from './steps.ts'
@@ -119,10 +120,7 @@ begin
     end loop;
   end if;
   if changed is null or not ${HAS_STREAMS} then return; end if;
-  raise exception using errcode = '0A000',
-    message = format('meridian: this %s changes %s in one region only, which could stop its streams or its updates, or let the regions differ', tg_tag, changed),
-    hint = format('Run it in all regions at once: meridian schema run %s -- COMMAND. '
-      'To change each region by hand, first run: SET meridian.ddl = ''on''', ${quoteText(keyspace)});
+  ${raiseSql('schema-change-in-one-database', { command: 'tg_tag', object: 'changed', keyspace: quoteText(keyspace) })};
 end $guard$;
 create event trigger meridian_ddl_start on ddl_command_start when tag in (${ALTERS})
   execute function meridian.guard_ddl();

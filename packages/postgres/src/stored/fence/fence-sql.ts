@@ -3,6 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
+import { raiseSql } from '../refusals.ts'
 import { HAS_CAUGHT_UP } from '../sql/unread-sql.ts'
 import { admitIntegerSql, entrancesSql, exactly, lookUpSql } from './admit-sql.ts'
 import { endsSql } from './endless.ts'
@@ -127,8 +128,7 @@ ${admitIntegerSql(type)}
 create or replace function meridian.forbid() returns trigger language plpgsql as $$
 begin
   if ${IS_MIGRATING} then return null; end if;
-  raise exception using errcode = '0A000', hint = tg_argv[1],
-    message = format('meridian: %s is not allowed on the sharded table %I', tg_argv[0], tg_table_name);
+  ${raiseSql('truncate', { action: 'tg_argv[0]', table: 'quote_ident(tg_table_name)', remedy: 'tg_argv[1]' })};
 end $$;
 
 -- The token under which writes of a tenant are admitted now, or NULL.

@@ -3,6 +3,7 @@ import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { MIXED_ADMISSION_SQL } from '../mixed/admission-sql.ts'
 import { IS_TENTATIVE, MIXED, TENTATIVE } from '../mixed/protocol.ts'
+import { raiseSql } from '../refusals.ts'
 import { hintSql } from './forced-sql.ts'
 import { BASE_LOCKS, TENANT_LOCKS } from './locks.ts'
 import { IS_NOTING } from './migrating.ts'
@@ -29,6 +30,8 @@ export const GLOBAL_WRITES = {
   /** The SQLSTATE that refuses a transaction that writes global rows and a tenant that the home does not own. */
   mixed: '0A000',
 } as const
+
+const SPLIT = 'Write them in two transactions, or move the tenant to the home.'
 
 /**
  * The fence of global rows: that of the lowest tenant. The setting `meridian.global` names the first global table that the
@@ -93,12 +96,9 @@ begin
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', column = tenant, constraint = replay, detail = detail,
       hint = ${hintSql('code')};
   elsif has_written and code = 'NOT_LEADER' and relation <> '' then
-    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation,
-      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = concat(meridian.transaction_obstacle() || ' Or: ', 'Write them in two transactions, or move the tenant to the home.', deleting);
+    ${raiseSql('cannot-be-mixed', { table: 'relation', remedy: `concat(meridian.transaction_obstacle() || ' Or: ', '${SPLIT}', deleting)` })}, table = relation;
   elsif code = 'NOT_LEADER' and relation = '' and current_setting('${GLOBAL_WRITES.visitor}', true) <> '' then
-    raise exception using errcode = '${GLOBAL_WRITES.mixed}', hint = 'Write them in two transactions, or move the tenant to the home.',
-      message = 'meridian: this transaction has gone to the home for global rows, and writes a tenant that is not there';
+    ${raiseSql('tenant-write-at-home')};
   elsif has_written and code = 'NOT_LEADER' then
     raise exception using errcode = '40001', message = 'meridian: NOT_LEADER', detail = detail, datatype = coalesce(tenant, ''),
       hint = 'Run the transaction again, in the region that owns the tenant.'
@@ -137,9 +137,7 @@ begin
   end if;
   if ${IS_TENTATIVE} then obstacle := meridian.mixed_obstacle(relation); end if;
   if obstacle is not null then
-    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = relation::text,
-      message = format('meridian: this transaction writes global rows of %s and rows of a tenant that is not at the home', relation),
-      hint = obstacle || ' Or: Write them in two transactions, or move the tenant to the home.';
+    ${raiseSql('cannot-be-mixed', { table: 'relation', remedy: `obstacle || ' Or: ${SPLIT}'` })}, table = relation::text;
   end if;
   if not is_first then return false; end if;
   if current_setting('${GLOBAL_WRITES.watched}', true) = 'on' then
@@ -183,7 +181,6 @@ begin
     from pg_locks l left join meridian.local_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '${GLOBAL_WRITES.mixed}', message = 'meridian: this transaction has to run in another region, and ' || why,
-    hint = 'Do that in a transaction of its own.';
+  ${raiseSql('regional-use-elsewhere', { use: 'why' })};
 end $$;
 `

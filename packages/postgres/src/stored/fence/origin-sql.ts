@@ -1,4 +1,5 @@
 import { STREAM_NAME_PATTERN } from '../names.ts'
+import { raiseSql } from '../refusals.ts'
 
 // From PostgreSQL 16 on, Meridian's subscriptions between regions (streams) have `origin = none`, so that no row returns to
 // its sender. They therefore skip every transaction with a replication origin. The rows of a user's own subscription, for
@@ -40,9 +41,6 @@ begin
   perform pg_current_xact_id();
   if ${SKIPS_ORIGINS} and exists (select from pg_catalog.pg_replication_slots
       where database = current_database() and slot_name ~ '${STREAM_NAME_PATTERN}') then
-    raise exception using errcode = '0A000',
-      message = 'meridian: a subscription or a session with a replication origin cannot write to a replicated table',
-      detail = 'Its rows would not reach the other regions.',
-      hint = 'Write to a local table, and copy the rows from there in a session without a replication origin.';
+    ${raiseSql('replication-origin')};
   end if;
 end $$;`

@@ -2,9 +2,9 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteName, quoteTable, quoteText } from '../../db/quoting.ts'
 import type { ShardedTable } from '../../db/tables-file.ts'
+import { raiseSql } from '../refusals.ts'
 import { recordedColumn } from '../sql/child-sql.ts'
 import { tagSql } from './admit-sql.ts'
-import { GLOBAL_WRITES } from './global-sql.ts'
 import { FENCE_LOCKS } from './locks.ts'
 import { IS_MIGRATING } from './migrating.ts'
 
@@ -111,20 +111,19 @@ begin
   if cardinality(owned) = 1 then
     -- If this database has lost that tenant too, it knows nothing about the owners, and admit raises the right error.
     perform meridian.admit(owned[1]);
-    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text,
-      message = format('meridian: a row of %s cannot pass from %s to %s, because they have different owners', root,
-        coalesce('tenant ' || was, 'the global rows'), coalesce('tenant ' || becomes, 'the global rows')),
-      hint = case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end
-        || ' Or insert a new row and delete the old one, in two transactions.';
+    ${raiseSql('tenant-change', {
+      table: 'root',
+      from: `coalesce('tenant ' || was, 'the global rows')`,
+      to: `coalesce('tenant ' || becomes, 'the global rows')`,
+      remedy: `case when was is null or becomes is null then 'Move the tenant to the home.' else 'Move both tenants to one region.' end`,
+    })}, table = root::text;
   end if;
   foreach tenant in array array[becomes, was] loop
     if tenant is null then perform meridian.admit_global(part); else perform meridian.admit(tenant); end if;
   end loop;
   if was is null then reference := meridian.key_of_any_tenant(part); end if;
   if reference is not null and not meridian.holds_all(part) then
-    raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = root::text, constraint = reference,
-      message = format('meridian: a global row of %s cannot pass to a tenant, because tenants of other regions can refer to it by %I', root, reference),
-      hint = 'Insert a new row, and delete the old one.';
+    ${raiseSql('global-row-to-tenant', { table: 'root', constraint: 'quote_ident(reference)' })}, table = root::text, constraint = reference;
   end if;
   insert into meridian.tenant_change values (pg_current_xact_id(), meridian.now_ms(), root, tags);
   perform set_config('meridian.changed', change, true);

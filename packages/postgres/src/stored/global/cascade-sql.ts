@@ -1,5 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { tagSql } from '../fence/admit-sql.ts'
+import { raiseSql } from '../refusals.ts'
 import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 
 // Carries out ON DELETE actions across regions. Global rows belong to no tenant: the home region writes them, and all
@@ -46,10 +47,10 @@ export function trialSql(type: KeyType, condition = 'true'): string {
           perform meridian.cascade(graves, tenant);
           perform meridian.write_as_application('set constraints all immediate', null, null);
           if current_setting('meridian.globals') <> '' and not meridian.owns(tenant) then
-            raise exception using errcode = '0A000',
-              message = format('meridian: the cascade of this delete writes global rows of %s for tenant %s, which is not at the home',
-                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant),
-              hint = 'Move the tenant to the home, or change the trigger or foreign key that writes them.';
+            ${raiseSql('cascade-leaves-region', {
+              action: `format('writes global rows of %s for tenant %s, which is not at the home',
+                substring(current_setting('meridian.globals') from '[0-9]+')::oid::regclass, tenant)`,
+            })};
           end if;
           ${findObstacle};
           raise sqlstate 'MD010';

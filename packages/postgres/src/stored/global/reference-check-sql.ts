@@ -1,4 +1,5 @@
 import { NO_TENANT } from '../../db/keys.ts'
+import { raiseNamedSql, raiseSql } from '../refusals.ts'
 import { hasPeriodSql, isEnforcedSql } from './key-sql.ts'
 import { ticketLock } from './mailbox-sql.ts'
 
@@ -105,6 +106,7 @@ begin
     raise exception using errcode = '57P03', hint = 'Nothing has committed. See: meridian status',
       message = 'meridian: the agent of this database has not checked in time whether other regions refer to the deleted global rows';
   elsif answer ? 'code' then
+    ${raiseNamedSql('answer')};
     raise exception using errcode = answer ->> 'code', message = answer ->> 'message', hint = answer ->> 'hint',
       schema = concat(answer ->> 'schema'), table = concat(answer ->> 'table'), constraint = concat(answer ->> 'constraint');
   end if;
@@ -138,9 +140,7 @@ begin
         and ${hasPeriodSql('c')} and ${isEnforcedSql('c')} and not ${isGlobal('conrelid')} group by c.oid, conname loop
     if not is_deleted then execute 'select ' || fk.keeps into is_kept using old_row, new_row; end if;
     continue when is_kept;
-    raise exception using errcode = '0A000', constraint = fk.conname,
-      message = format('meridian: a period of the global rows of %s cannot be removed or shortened, because this database lacks tenants that can refer to it', part),
-      hint = 'Move the home to a region that has a copy of every tenant.';
+    ${raiseSql('global-period-change', { table: 'part' })}, constraint = fk.conname;
   end loop;
 end $$;
 `

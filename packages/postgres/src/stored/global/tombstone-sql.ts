@@ -1,4 +1,5 @@
 import { NO_TENANT } from '../../db/keys.ts'
+import { raiseSql } from '../refusals.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 
@@ -167,9 +168,7 @@ begin
   for r in select * from meridian.referable_keys(tg_relid, old_image) except select * from meridian.referable_keys(tg_relid, new_image) loop
     if r.action <> 'p' then
       continue when meridian.holds_all(tg_relid);
-      raise exception using errcode = '0A000', schema = tg_table_schema, table = tg_table_name,
-        message = format('meridian: a key of the global rows of %I cannot change, because tenants of other regions can refer to it', tg_table_name),
-        hint = 'Insert a new row, let the tenants refer to that, and delete the old one.';
+      ${raiseSql('global-key-change', { table: 'quote_ident(tg_table_name)' })}, schema = tg_table_schema, table = tg_table_name;
     end if;
     perform meridian.guard_period(tg_relid, old, new, false);
     -- PostgreSQL checks that the rows of this database stay covered. The tombstone makes the other databases check theirs.

@@ -1,4 +1,5 @@
 import { GLOBAL_WRITES } from '../fence/global-sql.ts'
+import { raiseSql } from '../refusals.ts'
 import { READERS_SQL } from './readers-sql.ts'
 
 // Global rows belong to no tenant. Only the home region writes them, and the other regions (readers) replicate them. So a
@@ -37,8 +38,6 @@ begin
     from pg_locks l left join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation) and tenant_column <> ''
     where pid = pg_backend_pid();
   if why is null then return; end if;
-  raise exception using errcode = '${GLOBAL_WRITES.mixed}', table = current_setting('meridian.global'),
-    message = format('meridian: this transaction writes global rows of %s and %s', current_setting('meridian.global'), why),
-    hint = 'Its tenant is not at the home. Write the global rows in a transaction of their own.';
+  ${raiseSql('tenant-use-at-home', { table: `current_setting('meridian.global')`, use: 'why' })}, table = current_setting('meridian.global');
 end $$;
 `
