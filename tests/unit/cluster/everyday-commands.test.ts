@@ -210,6 +210,8 @@ test('a dry run tells the result or the refusal, and only reads', async () => {
     ['range assign k/a --to mars', refused('REGION_UNKNOWN')],
     [`${assign} --expect-generation 9`, refused('GENERATION_MISMATCH')],
     [set, { exit: 0, changed: [{ replicas: 5, standbys: [EAST] }] }],
+    [`replication set wide --replacements ${EAST}`, { exit: 0, changed: [{ spares: [EAST] }] }],
+    [`replication set wide --spares ${EAST}`, { exit: 0, changed: [{ spares: [EAST] }] }],
     ['replication set wide', refused('INVALID_ARGUMENT')],
     [`node drain ${A}`, { exit: 0, duty: 'serving', shardsLed: 2, shardsHeld: 2 }],
     ['node drain nobody', refused('NODE_UNKNOWN')],

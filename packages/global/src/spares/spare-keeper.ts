@@ -14,7 +14,7 @@ export interface SpareKeeperOptions {
   readonly view: Pick<GlobalView, 'ranges' | 'regions' | 'revision'>
   readonly ownership: Pick<OwnershipService, 'mutate'>
   readonly authority: Pick<Authority, 'regions'>
-  /** How long a standby region may be away before a spare replaces it, ms. */
+  /** How long a standby region may be away before it is replaced, ms. */
   readonly replaceAfterMs: number
   /** Absent: no pools are checked. */
   readonly nodesOf?: NodesOf
@@ -22,7 +22,7 @@ export interface SpareKeeperOptions {
   readonly log: Logger
 }
 
-/** Replaces lost standby regions by the spares that their ranges name. Runs until `signal` aborts. */
+/** Replaces lost standby regions by the replacement regions (`spares`) of their ranges. Runs until `signal` aborts. */
 export async function keepSpares(options: SpareKeeperOptions, leadership: Leadership, signal: AbortSignal) {
   const { clock, log } = options
   while (!signal.aborted) {
@@ -71,5 +71,5 @@ async function replaceNext(
       refusal: () => new MeridianError('LEADERSHIP_LOST', 'This process is no longer the failover controller.'),
     },
   )
-  log.warn({ keyspace, ranges: ranges.length }, 'spares replace a standby region that is lost')
+  log.warn({ keyspace, ranges: ranges.length }, 'replacement regions take the place of a lost standby region')
 }

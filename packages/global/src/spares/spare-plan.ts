@@ -21,7 +21,7 @@ export interface Replacement {
   readonly assignments: readonly Assignment[]
 }
 
-/** The next ranges whose lost standby regions spares replace. Undefined: there are none. Pure. */
+/** The next ranges whose lost standby regions can be replaced. Undefined: there are none. Pure. */
 export function nextReplacement({
   ranges,
   isLost,

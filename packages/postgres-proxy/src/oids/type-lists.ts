@@ -22,17 +22,17 @@ const ENTRY = `pg_catalog.concat_ws(' ', t.oid, pg_catalog.md5(typnamespace::pg_
   case typtype when 'd' then typbasetype
     when 'r' then (select rngsubtype from pg_catalog.pg_range where rngtypid = t.oid)
     when 'm' then (select rngtypid from pg_catalog.pg_range where rngmultitypid = t.oid) else typelem end)`
-/** Lists the user-defined types. It returns no row if their checksum (`stamp`) still equals $1. */
-const READ = `select 'types', stamp, (select pg_catalog.string_agg(${ENTRY}, ',') from ${OF_USERS})
-  from (select pg_catalog.concat(pg_catalog.sum(t.oid::pg_catalog.int8), ' ', pg_catalog.sum(t.xmin::text::pg_catalog.int8)) from ${OF_USERS}) now (stamp)
-  where stamp <> $1`
+/** Lists the user-defined types. It returns no row if their checksum still equals $1. */
+const READ = `select 'types', checksum, (select pg_catalog.string_agg(${ENTRY}, ',') from ${OF_USERS})
+  from (select pg_catalog.concat(pg_catalog.sum(t.oid::pg_catalog.int8), ' ', pg_catalog.sum(t.xmin::text::pg_catalog.int8)) from ${OF_USERS}) now (checksum)
+  where checksum <> $1`
 
 /**
  * Caches the user-defined types of each database, by address. A session refreshes the lists when it leaves or enters a
  * database, and matches them by name to translate the OIDs that its client has cached.
  */
 export class TypeLists {
-  readonly #known = new Map<string, { readonly stamp: string; readonly list: TypeList }>()
+  readonly #known = new Map<string, { readonly checksum: string; readonly list: TypeList }>()
   /** The databases that were asked since a list last changed. */
   readonly #current = new Set<string>()
 
@@ -47,14 +47,14 @@ export class TypeLists {
 
   /** Builds the query that refreshes a database's list. Give its rows to {@link note}. */
   question(address: string): Buffer {
-    return statement(READ, [this.#known.get(address)?.stamp ?? ''])
+    return statement(READ, [this.#known.get(address)?.checksum ?? ''])
   }
 
   note(address: string, rows: readonly Row[]): void {
-    const [, stamp, entries] = rows.find(([kind]) => kind === 'types') ?? []
-    if (stamp !== undefined) {
+    const [, checksum, entries] = rows.find(([kind]) => kind === 'types') ?? []
+    if (checksum !== undefined) {
       if (this.#known.has(address)) this.#current.clear()
-      this.#known.set(address, { stamp, list: new Map(entries?.split(',').map(entryOf)) })
+      this.#known.set(address, { checksum, list: new Map(entries?.split(',').map(entryOf)) })
     }
     this.#current.add(address)
   }

@@ -52,7 +52,10 @@ export function statusOf(run: AgentRun, nowMs: number): AgentStatus {
   const positions = positionsOf(reported)
   const nodeLeaseMs = Math.max(0, run.nodeLease.validUntil - nowMs)
   const streams = local.slots.filter(({ name }) => isStreamName(name)).length
-  const slotBytes = Math.max(local.spare?.retainedBytes ?? 0, ...local.slots.map(({ retainedBytes }) => retainedBytes))
+  const slotBytes = Math.max(
+    local.retentionSlot?.retainedBytes ?? 0,
+    ...local.slots.map(({ retainedBytes }) => retainedBytes),
+  )
   /** Whether the shard's commits wait for the standby. `alone` records that the agent may have stopped that wait. */
   const waitsForStandby = ({ replicas }: ShardPosition): boolean =>
     isSynchronous(local) &&

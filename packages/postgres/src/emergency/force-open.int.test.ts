@@ -11,7 +11,7 @@ import { install } from '../setup/install/install.ts'
 import { closeShard, fencedShards, freezeShard, openShards, renewLeases } from '../stored/fence/fence.ts'
 import { forcedOrders, releaseForced } from '../stored/fence/forced.ts'
 import { CHANGE_LOCK } from '../stored/fence/locks.ts'
-import { signatureOf, SPARE_SQL } from '../stored/names.ts'
+import { signatureOf, RETENTION_SLOT_SQL } from '../stored/names.ts'
 import { observe } from '../stored/observe.ts'
 import { pauseSql } from '../stored/pause.ts'
 import { rejoin, setStanding } from '../streams/proof/boots.ts'
@@ -58,7 +58,7 @@ describe.each(findPostgres())('force-open on PostgreSQL $major', (programs) => {
     await Session.open(database.address(), nodeId(node), agent.signal)
     agent.abort()
     await setStanding(db, 'resumed')
-    await db.query(`select pg_create_physical_replication_slot(${SPARE_SQL})`)
+    await db.query(`select pg_create_physical_replication_slot(${RETENTION_SLOT_SQL})`)
     await putCopy(db, { start: EMPTY_KEY, end: EMPTY_KEY }, 'leading', { node })
     await openShards(db, [HOME, MIDDLE, LAST], () => 0)
     const writes = (session = app) =>
@@ -177,7 +177,7 @@ describe.each(findPostgres())('force-open on PostgreSQL $major', (programs) => {
   it('has to be repeated after a crash, and refuses a restored database until its loss is accepted', async () => {
     const [crashed, restored] = [await abandoned(), await abandoned()]
     await forceOpen(crashed.db, ORDER)
-    await restored.db.query(`select pg_drop_replication_slot(${SPARE_SQL})`)
+    await restored.db.query(`select pg_drop_replication_slot(${RETENTION_SLOT_SQL})`)
     await server.kill()
     await server.start()
     const [db, app] = [await crashed.database.connect(), await crashed.database.session()]

@@ -60,7 +60,7 @@ export function parseCopySlotName(name: string): { readonly oid: number; readonl
 }
 
 /**
- * SQL for the name of the spare slot, which only retains WAL. Slot names are server-wide, so it includes the database's
+ * SQL for the name of the retention slot, which only retains WAL. Slot names are server-wide, so it includes the database's
  * OID.
  */
-export const SPARE_SQL = `('meridian_spare_' || (select oid from pg_database where datname = current_database()))`
+export const RETENTION_SLOT_SQL = `('meridian_spare_' || (select oid from pg_database where datname = current_database()))`

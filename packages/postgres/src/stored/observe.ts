@@ -9,7 +9,7 @@ import { TRUNCATE_TRIGGER } from './fence/fence-sql.ts'
 import { fenceRowsOf, readFenceRows } from './fence/fence.ts'
 import type { FenceRow } from './fence/fence.ts'
 import { IS_RUNNING } from './fence/forced-sql.ts'
-import { SPARE_SQL } from './names.ts'
+import { RETENTION_SLOT_SQL } from './names.ts'
 import { errorCountSql } from './sql/error-count.ts'
 import { GUARD_TRIGGERS } from './sql/guard-sql.ts'
 import { WRITES_PAUSED } from './sql/migration-sql.ts'
@@ -25,7 +25,7 @@ import { assertConverted } from './upgrade/old-state.ts'
 //
 // Polls are frequent, so two parts are cached for each connection. Copies (the state of the rows of each range of tenants)
 // and filters (the ranges that each publication sends) are fetched only if their version is new. The digests of the tables
-// and columns are computed only if a cheap fingerprint of the catalog, the stamp, has changed.
+// and columns are computed only if a cheap fingerprint of the catalog has changed.
 
 const all = (select: string): string => `(select coalesce(json_agg(each), '[]') from (${select}) each)`
 
@@ -47,7 +47,7 @@ const versionsOf = (from: string): string => `hash_array_extended(array(select x
  * A fingerprint that changes with each catalog row that {@link TABLE_DIGESTS} reads, at a third of its cost. `format_type` reads a
  * cache instead, which learns of a commit a moment late, so the fingerprint also changes every ten seconds.
  */
-const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search_path'), ${[
+const FINGERPRINT = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search_path'), ${[
   'listed',
   'pg_attribute where attrelid = any(array(select oid from listed)) and attnum > 0',
   'pg_type where oid > 16383',
@@ -61,11 +61,11 @@ const STAMP = `concat_ws(' ', meridian.now_ms() / 10000, current_setting('search
   .join(', ')})`
 
 /**
- * The digests of the tables and their columns. A transaction that has written gives no stamp: all its changes have one
+ * The digests of the tables and their columns. A transaction that has written gives no fingerprint: all its changes have one
  * xmin.
  */
 const TABLE_DIGESTS = `json_build_object(
-  'stamp', case when pg_current_xact_id_if_assigned() is null then stamp end,
+  'fingerprint', case when pg_current_xact_id_if_assigned() is null then fingerprint end,
   'hasGlobalRows', exists (select from listed left join pg_attribute on attrelid = listed.oid and attname = tenant_column where attnotnull is not true),
   'tables', (select left(encode(sha256(convert_to(string_agg(name || ' ' || tenant_column, ',' order by name), 'UTF8')), 'hex'), 16) from named),
   'columns', case when exists (select from meridian.listed_table where tenant_column is not null and relation not in (select oid from listed))
@@ -81,7 +81,7 @@ const BOOTS = `select id, system, ended_ms as "endedMs", ended_lsn as "endedLsn"
 
 /**
  * One statement, so that the tables of the agent and of the catalog come from one snapshot. $1 is the version that is known;
- * an upper bound makes PostgreSQL use its index. $2 is the stamp that is known.
+ * an upper bound makes PostgreSQL use its index. $2 is the fingerprint that is known.
  */
 const stateSql = (forced: string, successors: string, roles = 'null', idsChecked = 'null'): string => `
 with recursive listed as (
@@ -89,8 +89,8 @@ with recursive listed as (
   where tenant_column is not null
 ), named as (
   select listed.oid, format('%I.%I', nspname, relname) collate "C" as name, tenant_column from listed join pg_namespace n on n.oid = relnamespace
-), stamped as materialized (
-  select ${STAMP} as stamp
+), catalog_state as materialized (
+  select ${FINGERPRINT} as fingerprint
 ), parts as (
   select oid from listed union all select inhrelid from parts join pg_inherits on inhparent = parts.oid
 ), streamed as (
@@ -110,7 +110,7 @@ select json_build_object(
   'timeline', meridian.timeline(),
   'nowMs', meridian.now_ms(),
   'lsn', pg_current_wal_flush_lsn() - '0/0',
-  'form', (select case when stamp is distinct from $2 then ${TABLE_DIGESTS} end from stamped),
+  'form', (select case when fingerprint is distinct from $2 then ${TABLE_DIGESTS} end from catalog_state),
   'schema', (select json_build_object('version', expanded, 'digest', coalesce(digest, ''), 'level', expanded + completed, 'freezes', freezes,
                'isPaused', ${WRITES_PAUSED})
              from meridian.schema left join meridian.schema_version on version = expanded),
@@ -138,8 +138,8 @@ select json_build_object(
       frozen_at as "frozenAt", handover, has_hole as "hasHole", compared,
       ${OLD_TERM}
     from meridian.mark left join meridian.proof on id = term`)},
-  'slots', ${all(`select * from slots where name <> ${SPARE_SQL}`)},
-  'spare', (select to_json(slots) from slots where name = ${SPARE_SQL}),
+  'slots', ${all(`select * from slots where name <> ${RETENTION_SLOT_SQL}`)},
+  'retentionSlot', (select to_json(slots) from slots where name = ${RETENTION_SLOT_SQL}),
   'writers', ${all(OLDEST_WRITERS_SQL)},
   'subscriptions', ${all(`
     select subname as name, s.oid::bigint, subenabled as enabled, subsynccommit <> 'off' as flushes,
@@ -195,7 +195,7 @@ type Known = Pick<DatabaseState, 'version' | 'copies' | 'filters' | 'writers' | 
 const known = new WeakMap<Database, Known>()
 
 interface TableDigests extends Pick<Overview, 'tables' | 'columns' | 'hasGlobalRows'> {
-  readonly stamp: string | null
+  readonly fingerprint: string | null
 }
 
 const cachedDigests = new WeakMap<Database, TableDigests>()
@@ -205,14 +205,14 @@ async function read(db: Database, version: number): Promise<Reading> {
   const before = cachedDigests.get(db)
   const { rows } = await db.query<{ state: Omit<Reading, keyof TableDigests> & { form: TableDigests | null } }>({
     ...statement,
-    values: [version, before?.stamp],
+    values: [version, before?.fingerprint],
   })
   if (rows[0] === undefined) throw new MeridianError('CONFIG_INVALID', 'the fence is not installed in this database')
   const { form: changed, ...state } = rows[0].state
   const form = changed ?? before
   if (form === undefined) throw new Error('assertion: a first reading lacks the tables')
-  if (form.stamp !== null) cachedDigests.set(db, form)
-  const { stamp: _stamp, ...tables } = form
+  if (form.fingerprint !== null) cachedDigests.set(db, form)
+  const { fingerprint: _fingerprint, ...tables } = form
   const forced = state.forced && {
     ...state.forced,
     shards: state.forced.shards.map((each) => ({ ...each, ...rangeOfHex(each) })),

@@ -95,7 +95,10 @@ export const firstMissingLsn = ({ lsn = 0, restarts }: Pick<Position, 'lsn' | 'r
 export function slotReaching(state: Overview, position: Position): Slot | undefined {
   const [lsn, { boot }] = [firstMissingLsn(position), position]
   if ((state.boots.find(({ id }) => id === boot)?.system ?? state.system) !== state.system) return undefined
-  const own = [...(state.spare ? [state.spare] : []), ...state.slots.filter(({ name }) => name.startsWith('meridian_'))]
+  const own = [
+    ...(state.retentionSlot ? [state.retentionSlot] : []),
+    ...state.slots.filter(({ name }) => name.startsWith('meridian_')),
+  ]
   return own.find(({ lost, confirmed }) => !lost && confirmed !== null && confirmed <= lsn)
 }
 

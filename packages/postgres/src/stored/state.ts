@@ -375,13 +375,13 @@ export interface Overview {
   readonly saved: readonly { readonly shard: ShardId; readonly at: string }[]
   readonly streams: readonly Stream[]
   readonly marks: readonly Mark[]
-  /** Logical slots of this database, without the spare one. */
+  /** Logical slots of this database, without the retention slot. */
   readonly slots: readonly Slot[]
   /**
    * A slot that nobody reads. It keeps the WAL for listing lost transactions, because a stream also confirms rows that it
    * skips.
    */
-  readonly spare: Slot | null
+  readonly retentionSlot: Slot | null
   /** The oldest writer of this database, and the oldest of the server's other databases. The older one comes first. */
   readonly writers: readonly Writer[]
   readonly subscriptions: readonly Subscription[]

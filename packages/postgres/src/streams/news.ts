@@ -112,7 +112,7 @@ export function frozen(
 }
 
 /**
- * Announces an ownership to a standby that has just copied it. A barrier gets the LSN of this mark, because the spare
+ * Announces an ownership to a standby that has just copied it. A barrier gets the LSN of this mark, because the retention
  * slot may have passed the LSN of the freeze while the standby had no copy. No row has changed in between.
  */
 export function handedOver({ lsn, boot }: Moment, ownership: Ownership): OwnershipChange {

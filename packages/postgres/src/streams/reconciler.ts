@@ -33,7 +33,7 @@ const REFUSAL_KEPT_MS = 60_000
 const FORBIDDEN_KEPT_MS = 15_000
 /** Steps that run so often that they are logged only at debug level. */
 const ROUTINE: ReadonlySet<Step['kind']> = new Set([
-  'advance-spare',
+  'advance-retention-slot',
   'remove-fence-row',
   'unfollow-owner',
   'release-copy',

@@ -8,7 +8,11 @@ import { Schedule } from './schedule.ts'
 const LOW = { start: EMPTY_KEY, end: keyOfText('m') }
 const HIGH = { start: keyOfText('m'), end: EMPTY_KEY }
 const claim = (keys: KeyRange): Step => ({ kind: 'claim-keys', on: keys, keys, shard: parseShardId('1.0') })
-const spare = (more: Partial<Step> = {}): Step => ({ ...more, kind: 'create-spare', on: 'spare' })
+const retentionSlot = (more: Partial<Step> = {}): Step => ({
+  ...more,
+  kind: 'create-retention-slot',
+  on: 'retentionSlot',
+})
 
 it('starts no step on keys that another has changed since the state was read', () => {
   const schedule = new Schedule(() => 0)
@@ -23,7 +27,7 @@ it('starts no step on keys that another has changed since the state was read', (
 it('counts a delay anew after a break or progress', () => {
   const schedule = new Schedule(() => 0)
   const take = (nowMs: number, progress: number): number =>
-    schedule.take([spare({ afterMs: 10, progress })], [], nowMs).length
+    schedule.take([retentionSlot({ afterMs: 10, progress })], [], nowMs).length
   expect([take(0, 1), take(10, 2), schedule.take([], [], 15).length, take(20, 2), take(30, 2)]).toEqual([0, 0, 0, 0, 1])
 })
 
@@ -40,32 +44,38 @@ it('begins one first copy for many ranges that come in pages, and at once for a 
   expect(sizesOf(new Schedule(() => 0), 3, 0)).toEqual([3])
 })
 
-it('advances the spare slot only to the lowest LSN that was planned during its delay', () => {
+it('advances the retention slot only to the lowest LSN that was planned during its delay', () => {
   const schedule = new Schedule(() => 0)
   const take = (nowMs: number, lsn: number): Step[] =>
-    schedule.take([{ kind: 'advance-spare', on: 'spare', lsn, afterMs: 10 }], [], nowMs).flat()
+    schedule.take([{ kind: 'advance-retention-slot', on: 'retentionSlot', lsn, afterMs: 10 }], [], nowMs).flat()
   expect([take(0, 200), take(5, 100), take(10, 300)]).toMatchObject([[], [], [{ lsn: 100 }]])
 })
 
 it('cuts a delay short without counting it anew', () => {
   const schedule = new Schedule(() => 0)
-  const take = (nowMs: number, more = {}): number => schedule.take([spare({ afterMs: 50, ...more })], [], nowMs).length
+  const take = (nowMs: number, more = {}): number =>
+    schedule.take([retentionSlot({ afterMs: 50, ...more })], [], nowMs).length
   expect([take(0), take(9, { soonerMs: 10 }), take(10), take(11, { soonerMs: 10 })]).toEqual([0, 0, 0, 1])
 })
 
 it('reports a failure for as long as its step is planned, and pauses before the next try', () => {
   const schedule = new Schedule(() => 0.5)
-  schedule.ended(schedule.take([spare()], [], 0)[0] ?? expect.unreachable(), 0, 'no slot is free')
+  schedule.ended(schedule.take([retentionSlot()], [], 0)[0] ?? expect.unreachable(), 0, 'no slot is free')
   schedule.take([], [], 1)
-  expect(schedule.take([spare()], [], 2)).toEqual([])
-  expect(schedule.failures).toEqual([{ on: 'spare', obstacle: 'the step "create-spare" fails: no slot is free' }])
-  expect(schedule.take([spare()], [], 1_000)).toHaveLength(1)
+  expect(schedule.take([retentionSlot()], [], 2)).toEqual([])
+  expect(schedule.failures).toEqual([
+    { on: 'retentionSlot', obstacle: 'the step "create-retention-slot" fails: no slot is free' },
+  ])
+  expect(schedule.take([retentionSlot()], [], 1_000)).toHaveLength(1)
   schedule.take([], [], 9_000)
   expect(schedule.failures).toEqual([])
 })
 
 it('lets no long step hold a short one up', () => {
-  const long = Array.from({ length: 7 }, (_, at): Step => ({ kind: 'create-spare', on: `spare ${at}` }))
+  const long = Array.from({ length: 7 }, (_, at): Step => ({
+    kind: 'create-retention-slot',
+    on: `retentionSlot ${at}`,
+  }))
   const short: Step = { kind: 'set-synchronous', on: 'names', names: '' }
   expect(new Schedule(() => 0).take([...long, short], [], 0).flat()).toEqual([...long.slice(0, 6), short])
 })

@@ -24,8 +24,8 @@ const LONG: ReadonlySet<Step['kind']> = new Set([
   'delete-rows',
   'list-lost',
   'save-rows',
-  'create-spare',
-  'advance-spare',
+  'create-retention-slot',
+  'advance-retention-slot',
 ])
 /** How long a failure is remembered for a step that is missing from the plan, as it is while a peer is read again. */
 const FAILURE_KEPT_MS = 2_000
@@ -35,7 +35,7 @@ const BATCH_MAX = 4_096
  * For each kind of step, the kinds of running steps that keep it from starting.
  *
  * - The fence, the database's check of writes, must not open while another step is pausing or stopping all writes.
- * - The spare slot keeps WAL for listing the transactions that a failover loses. It must not advance while this database
+ * - The retention slot keeps WAL for listing the transactions that a failover loses. It must not advance while this database
  *   begins to own a range, because the plan does not know yet at which LSN that happens.
  * - No subscription starts during a takeover (failover), because it could confirm the former owner's lost commits.
  */
@@ -45,7 +45,7 @@ const WAITS_FOR: Partial<Record<Step['kind'], readonly Step['kind'][]>> = {
   'begin-ownership': ['pause-writes', 'stop-writes', 'start-stream'],
   'start-stream': ['begin-ownership'],
   'open-fence': ['pause-writes', 'stop-writes'],
-  'advance-spare': ['begin-ownership'],
+  'advance-retention-slot': ['begin-ownership'],
 }
 
 interface Pending {
@@ -81,11 +81,13 @@ const sizeMax = (step: Step, failures: number): number =>
   'peer' in step && step.kind !== 'delete-rows' ? BATCH_MAX : Math.ceil(BATCH_MAX / 16 ** failures)
 
 /**
- * The spare slot advances only as far as every plan has allowed since its delay began. So it always keeps the last
+ * The retention slot advances only as far as every plan has allowed since its delay began. So it always keeps the last
  * seconds of WAL, which have the transactions that an owner may lose in a promotion.
  */
 const laggingStep = (earlier: Step, step: Step): Step =>
-  earlier.kind === 'advance-spare' && step.kind === 'advance-spare' && earlier.lsn < step.lsn ? earlier : step
+  earlier.kind === 'advance-retention-slot' && step.kind === 'advance-retention-slot' && earlier.lsn < step.lsn
+    ? earlier
+    : step
 
 /** The keys, names and kinds that running steps occupy. */
 class Claims {

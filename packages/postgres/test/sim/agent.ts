@@ -33,8 +33,9 @@ const NONE: ReadonlyMap<never, never> = new Map<never, never>()
 const leaseKeyOf = memo(({ shard, generation }: Assignment): string => `${shard} ${generation}`)
 const textOf = memo((assignments: readonly Assignment[]): string => JSON.stringify(assignments))
 
-/** Makes the spare slot, which retains WAL for listing lost transactions, advance as often as under a heavy load. */
-const withFastSpare = (step: Step): Step => (step.kind === 'advance-spare' ? { ...step, afterMs: 2_000 } : step)
+/** Makes the retention slot, which retains WAL for listing lost transactions, advance as often as under a heavy load. */
+const withFastRetentionSlot = (step: Step): Step =>
+  step.kind === 'advance-retention-slot' ? { ...step, afterMs: 2_000 } : step
 
 /**
  * One simulated run of a database's agent, from its start until it is killed. It models `AgentRun`, `Reconciler` and
@@ -162,7 +163,7 @@ export class Agent {
     if (this.assignments === undefined) return
     const [world, db, facts] = [this.#world, this.#db, this.facts()]
     this.planned = (world.mutant.plan ?? plan)(facts)
-    const steps = this.planned.filter((each) => each.kind !== 'wait').map(withFastSpare)
+    const steps = this.planned.filter((each) => each.kind !== 'wait').map(withFastRetentionSlot)
     world.ledger.checkPlan(db, facts, steps)
     const leaseEnd = (assignment: Assignment) => this.#leaseEnd(assignment, assignment) ?? 0
     const context = { world, db, local: facts.local, leaseEnd, record: this.#record }

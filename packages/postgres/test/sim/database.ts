@@ -86,7 +86,7 @@ export interface Subscription {
   /** The restarts of the apply worker since the last mark. */
   restarts?: readonly WorkerRestart[]
   mark?: MarkRow
-  /** The applied marks that the spare slot can still decode. They take no place in the model's WAL. */
+  /** The applied marks that the retention slot can still decode. They take no place in the model's WAL. */
   applied?: readonly AppliedMark[]
 }
 
@@ -102,7 +102,7 @@ export interface Entry {
 }
 
 /** The name of the slot that has no subscriber, and retains the WAL from which lost transactions are listed. */
-export const SPARE = 'spare'
+export const RETENTION_SLOT = 'retention'
 const NO_ROWS: readonly Row[] = []
 const FORM = { tables: 't', columns: 'c' }
 const SCHEMA = { version: 0, digest: '', level: 0, freezes: 0, isPaused: false }
@@ -300,14 +300,14 @@ export class Database {
   }
 
   /**
-   * Records a new start of the server, as `proof/boots.ts` does. A missing spare slot is the sign of a restore. A promoted
+   * Records a new start of the server, as `proof/boots.ts` does. A missing retention slot is the sign of a restore. A promoted
    * server counts as restored too, unless it was already running when an agent last wrote to the database.
    */
   recordBoot(): void {
     const { boot, slots, mark, probedMs, ended } = this.disk
     const { id, replayed, wasStandby } = this.#start
     if (boot.id === id) return
-    const lostSlots = this.copies.length > 0 && !slots.has(SPARE)
+    const lostSlots = this.copies.length > 0 && !slots.has(RETENTION_SLOT)
     const endedMs = Math.max(probedMs, mark.wallMs)
     const isPromoted = wasStandby && endedMs > this.physicalStandbysSinceMs
     const endedLsn = lostSlots || isPromoted ? replayed : null
@@ -331,10 +331,10 @@ export class Database {
       subscriptions.push(this.#stateOf(subscription))
     }
     for (const stream of disk.filling) streams.push(stream)
-    let spare: Slot | null = null
+    let retentionSlot: Slot | null = null
     for (const [name, confirmed] of disk.slots) {
       const slot = { name, confirmed, active: this.activeSlots.has(name), lost: false, retainedBytes: 0 }
-      if (name === SPARE) spare = slot
+      if (name === RETENTION_SLOT) retentionSlot = slot
       else slots.push(slot)
     }
     const saved: { shard: ShardId; at: string }[] = []
@@ -366,7 +366,7 @@ export class Database {
       streams,
       marks,
       slots,
-      spare,
+      retentionSlot,
       writers: this.#writers(),
       subscriptions,
       publications: publicationsOf(disk.publications),

@@ -93,13 +93,17 @@ export const MUTANTS: readonly (readonly [name: string, rule: Rule, mutant: Muta
   [
     'confirms lost transactions away',
     'exact list',
-    withChangedSteps((step, { local }) => (step.kind === 'advance-spare' ? { ...step, lsn: local.lsn } : step)),
+    withChangedSteps((step, { local }) =>
+      step.kind === 'advance-retention-slot' ? { ...step, lsn: local.lsn } : step,
+    ),
   ],
   [
     'lists all that its slot has',
     'exact list',
-    withChangedSteps((step, { local: { spare } }) =>
-      step.kind === 'list-lost' && spare ? { ...step, from: { slot: spare.name, lsn: spare.confirmed ?? 0 } } : step,
+    withChangedSteps((step, { local: { retentionSlot } }) =>
+      step.kind === 'list-lost' && retentionSlot
+        ? { ...step, from: { slot: retentionSlot.name, lsn: retentionSlot.confirmed ?? 0 } }
+        : step,
     ),
   ],
   [

@@ -1,6 +1,6 @@
 import { publicationOf } from '../../src/stored/names.ts'
 import { hasStream } from '../../src/stored/state-queries.ts'
-import { isIn, SPARE } from './database.ts'
+import { isIn, RETENTION_SLOT } from './database.ts'
 import type { Commit, Database, Row, Subscription } from './database.ts'
 import { atSignal } from './receiver.ts'
 import type { World } from './world.ts'
@@ -53,7 +53,7 @@ function apply(world: World, db: Database, subscription: Subscription, commit: C
   if (commit.mark) {
     if (!atSignal({ db, subscription, flaw: world.mutant.flaw }, commit.mark, commit.news)) return false
     const { n, wallMs, handover } = commit.mark
-    const oldest = db.disk.slots.get(SPARE) ?? Infinity
+    const oldest = db.disk.slots.get(RETENTION_SLOT) ?? Infinity
     const decodable = (subscription.applied ?? []).filter(({ localLsn }) => localLsn >= oldest)
     subscription.applied = [...decodable, { n, wallMs, handover, sourceLsn: end, localLsn: db.disk.wal.length }]
   } else {

@@ -17,7 +17,8 @@ const ROUNDS_MAX = 40
 
 /** Whether a step is periodic or a pending timeout, and so is planned even when all is well. */
 const isAlwaysPlanned = (step: Planned): boolean =>
-  step.kind === 'advance-spare' || (step.kind !== 'wait' && step.on === 'synchronous_standby_names' && !!step.afterMs)
+  step.kind === 'advance-retention-slot' ||
+  (step.kind !== 'wait' && step.on === 'synchronous_standby_names' && !!step.afterMs)
 
 /**
  * The first sign that recovery is unfinished. Undefined if all ranges are open, all standbys are in sync, and nothing
@@ -32,7 +33,7 @@ function whyNotRecovered(world: World): string | undefined {
     const { disk, transactions } = world.database(node)
     if (transactions.size > 0) return `a commit of ${node} waits`
     if (disk.slots.size > world.databases.length)
-      return `${node} has more slots than one for each reader, and the spare`
+      return `${node} has more slots than one for each reader, and the retention slot`
   }
   for (const range of world.ranges.all) {
     if (world.transfers.has(range) || world.position(range.owner, range)?.role !== 'serving')

@@ -119,7 +119,7 @@ const FORGOTTEN_STORIES: readonly (readonly Event[])[] = [
 /** Stories in which `us` loses commits in a promotion. Its standbys list them, and follow again without an operator. */
 const PROMOTION_STORIES: readonly (readonly Event[])[] = [
   ['promote-behind us', 'start us', REST, 'lists eu', 'lists ap'],
-  // The spare slots of the standbys must wait for as long as the promotion takes.
+  // The retention slots of the standbys must wait for as long as the promotion takes.
   ['promote-behind us', REST, REST, 'start us', REST, 'lists eu', 'lists ap'],
   // A promoted standby goes on with its stream, and copies nothing again.
   ['keeps eu', 'promote-behind eu', 'start eu'],

@@ -167,8 +167,8 @@ export function replicationComplaint(policy: ReplicationPolicy): string | undefi
   if (leaderZones.length > LEADER_ZONES_MAX)
     return `leaders are wanted in ${leaderZones.length} zones of at most ${LEADER_ZONES_MAX}`
   if (hasRepeats(leaderZones)) return 'it names a zone twice'
-  if (spares.length > STANDBYS_MAX) return `it names ${spares.length} spares of at most ${STANDBYS_MAX}`
-  if (hasRepeats(spares)) return 'it names a spare twice'
+  if (spares.length > STANDBYS_MAX) return `it names ${spares.length} replacement regions of at most ${STANDBYS_MAX}`
+  if (hasRepeats(spares)) return 'it names a replacement region twice'
   return (policy.spread && spreadComplaint(policy.spread)) ?? loadPolicyComplaint(policy)
 }
 

@@ -98,7 +98,7 @@ function Details({
               Failover: range.failover === 'manual' ? 'by hand' : 'automatic',
               'Largest lag for a takeover': range.maxLagMs !== undefined && duration(range.maxLagMs),
               'Replicas in each region': range.replicas || 'default',
-              'Spare regions': range.spares.join(', '),
+              'Replacement regions': range.spares.join(', '),
               'Leader zones': range.leaderZones.join(', '),
               'Node pool': range.pool,
             }}

@@ -106,7 +106,7 @@ create unlogged sequence if not exists meridian.purges;
 create unlogged sequence if not exists meridian.copy_leased_until minvalue 0;
 create unlogged sequence if not exists meridian.copy_outdated_at minvalue 0;
 alter table meridian.proof add if not exists receipt numeric;
--- The last stamp of this database that each source has sent back.
+-- The last wall time of this database that each source has sent back.
 create unlogged table if not exists meridian.echo (source text primary key, wall_ms bigint);
 
 -- The timestamps to echo. NULL while a range here has no write lease: another database may write it, unknown to these

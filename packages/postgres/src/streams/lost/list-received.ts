@@ -28,7 +28,7 @@ import type { Relation } from './pgoutput.ts'
 // decodes its own WAL, and stores those after 700 in the quarantine. A comparison of rows could not do that: it cannot
 // tell a lost write from one that the promoted server has made since.
 //
-// The spare slot keeps this WAL. A mark is a numbered heartbeat row in a stream (a subscription), and a copy is this
+// The retention slot keeps this WAL. A mark is a numbered heartbeat row in a stream (a subscription), and a copy is this
 // database's record of its rows of a key range.
 
 /** A mark as this database has applied it. */
@@ -86,10 +86,10 @@ export async function listReceived(context: StepContext, stream: Stream, promoti
 
   /** Returns the number of entries, or undefined if no exact list is possible. */
   const list = async (): Promise<number | undefined> => {
-    const { spare } = state
-    if (parts.length === 0 || spare === null || spare.confirmed === null) return undefined
+    const { retentionSlot } = state
+    if (parts.length === 0 || retentionSlot === null || retentionSlot.confirmed === null) return undefined
     // The marks alone are decoded first, because most of the slot's WAL precedes the loss.
-    await copySlot(db, slots[0], { slot: spare.name, lsn: spare.confirmed })
+    await copySlot(db, slots[0], { slot: retentionSlot.name, lsn: retentionSlot.confirmed })
     const { start, mixed } = await transaction(db, () => findLoss(context, slots[0], origin, promotion))
     if (start === undefined) return undefined
     const { source } = stream

@@ -248,9 +248,9 @@ it.each<[string, Change, Peer, boolean | undefined]>([
 
 it('keeps WAL up to the limit for a database that has no slot and does not answer', () => {
   const steps = [owner.lsn + 1, owner.lsn + 1 + AGENT_LIMITS.slotBytesMax].map((lsn) =>
-    stepsOn(factsOf(US, { slots: [], lsn }, 'down'), 'spare slot'),
+    stepsOn(factsOf(US, { slots: [], lsn }, 'down'), 'retention slot'),
   )
-  expect(steps).toEqual(['', 'advance-spare later'])
+  expect(steps).toEqual(['', 'advance-retention-slot later'])
 })
 
 describe('a stream', () => {
@@ -317,8 +317,8 @@ it.each([
   [4_000, 2 ** 30, undefined],
   [5_000, 2 ** 30, /keeps its WAL \(1 GiB so far\)/],
 ])('a transaction that is open for %i ms, and holds %i bytes, is named: %s', (ageMs, retainedBytes, expected) => {
-  const spare = owner.spare && { ...owner.spare, retainedBytes }
-  const text = forgottenWriter(factsOf(US, { ...writing(ageMs), spare, slots: [] }, {}))
+  const retentionSlot = owner.retentionSlot && { ...owner.retentionSlot, retainedBytes }
+  const text = forgottenWriter(factsOf(US, { ...writing(ageMs), retentionSlot, slots: [] }, {}))
   expect(text).toEqual(expected && expect.stringMatching(expected))
 })
 

@@ -22,7 +22,7 @@ import { forgottenWriter } from './writers.ts'
 // the removal of WAL that is needed to list the transactions that a takeover has lost.
 //
 // Example: eu-west takes over one range at LSN 700 of us-east, and goes on replicating other ranges from us-east. Its
-// subscription skips the later rows of that range, but confirms them, so its slot moves to 900. The spare slot, which
+// subscription skips the later rows of that range, but confirms them, so its slot moves to 900. The retention slot, which
 // no subscription reads, stays at 700, and us-east can still decode the lost transactions from it.
 //
 // The pool is the set of databases that share the sharded tables. A stream is a subscription between two of them, with
@@ -31,17 +31,17 @@ import { forgottenWriter } from './writers.ts'
 
 /** The logged reason for dropping a slot that no subscription uses. */
 export const UNREAD = 'nobody will read it'
-/** All steps on the spare slot lock this name, so they never overlap. */
-const SPARE = 'spare slot'
+/** All steps on the retention slot lock this name, so they never overlap. */
+const RETENTION_SLOT = 'retention slot'
 /**
- * How long the spare slot waits before it advances, if it retains more or less WAL than `bytes`. Each advance writes to
+ * How long the retention slot waits before it advances, if it retains more or less WAL than `bytes`. Each advance writes to
  * PostgreSQL's log, so it should be rare.
  */
 const ADVANCE = { bytes: 16 * 2 ** 20, aboveMs: 10_000, belowMs: 60_000 }
 
-/** Drops slots that no subscription will read or that retain too much WAL, and creates or advances the spare slot. */
+/** Drops slots that no subscription will read or that retain too much WAL, and creates or advances the retention slot. */
 export function planSlots(facts: Facts): Step[] {
-  return [...facts.local.slots.flatMap((slot) => planSlot(facts, slot)), ...planSpare(facts)]
+  return [...facts.local.slots.flatMap((slot) => planSlot(facts, slot)), ...planRetentionSlot(facts)]
 }
 
 const drop = ({ name }: Slot, why: string, overLimit = false): Step => ({
@@ -124,15 +124,16 @@ function isOrphan(facts: Facts, { system, oid }: { readonly system: string; read
 }
 
 /**
- * Advances the spare slot to the oldest position from which another database could take over. Positions that the slot
+ * Advances the retention slot to the oldest position from which another database could take over. Positions that the slot
  * has passed, or that are more than `slotBytesMax` behind, are ignored.
  */
-function planSpare(facts: Facts): Step[] {
+function planRetentionSlot(facts: Facts): Step[] {
   const { local, limits } = facts
-  const { spare } = local
-  if (spare === null) return [{ kind: 'create-spare', on: SPARE }]
-  if (spare.lost) return [{ ...drop(spare, 'PostgreSQL has removed its WAL', true), on: SPARE }]
-  const { confirmed } = spare
+  const { retentionSlot } = local
+  if (retentionSlot === null) return [{ kind: 'create-retention-slot', on: RETENTION_SLOT }]
+  if (retentionSlot.lost)
+    return [{ ...drop(retentionSlot, 'PostgreSQL has removed its WAL', true), on: RETENTION_SLOT }]
+  const { confirmed } = retentionSlot
   if (confirmed === null) return []
   const lsn = [...facts.peers.keys()]
     .flatMap((node) => neededBy(facts, node, confirmed))
@@ -141,9 +142,10 @@ function planSpare(facts: Facts): Step[] {
     .reduce((a, b) => Math.min(a, b), local.lsn)
   if (lsn <= confirmed) return []
   // While a long transaction is open, each advance reads all WAL since its start, and frees none.
-  const isLarge = spare.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16 && !forgottenWriter(facts)
+  const isLarge =
+    retentionSlot.retainedBytes > ADVANCE.bytes && lsn - confirmed > ADVANCE.bytes / 16 && !forgottenWriter(facts)
   const afterMs = local.lsn - confirmed > limits.slotBytesMax ? 0 : isLarge ? ADVANCE.aboveMs : ADVANCE.belowMs
-  return [{ kind: 'advance-spare', on: SPARE, lsn, afterMs }]
+  return [{ kind: 'advance-retention-slot', on: RETENTION_SLOT, lsn, afterMs }]
 }
 
 /**
@@ -160,7 +162,7 @@ const fetchableLsns = memo((ownerships: readonly Ownership[], assignments: Facts
  * The LSNs of this database at which the lost transactions would begin if `node` took over its ranges, or was
  * promoted.
  *
- * @param oldest the confirmed LSN of the spare slot
+ * @param oldest the confirmed LSN of the retention slot
  */
 function neededBy(facts: Facts, node: NodeId, oldest: number): readonly number[] {
   const { local, self } = facts

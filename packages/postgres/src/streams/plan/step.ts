@@ -284,9 +284,9 @@ export type Action =
     }
   | { readonly kind: 'narrow-filter'; readonly reader: NodeId; readonly keys: KeyRange }
   | { readonly kind: 'await-old-transactions' | 'drop-publication'; readonly name: string }
-  // The spare slot has no subscriber. It retains the WAL from which lost transactions are decoded.
-  | { readonly kind: 'create-spare' }
-  | { readonly kind: 'advance-spare'; readonly lsn: number }
+  // The retention slot has no subscriber. It retains the WAL from which lost transactions are decoded.
+  | { readonly kind: 'create-retention-slot' }
+  | { readonly kind: 'advance-retention-slot'; readonly lsn: number }
   | { readonly kind: 'drop-slot'; readonly name: string; readonly why: string; readonly overLimit: boolean }
   // Steps of synchronous mode. They change `synchronous_standby_names`, and its record in the global tier.
   | {

@@ -44,9 +44,11 @@ export function blockingWriter({ node, writers: [oldest] }: Overview): string | 
  */
 export function forgottenWriter({ local, limits }: Pick<Facts, 'local' | 'limits'>): string | undefined {
   const [oldest] = local.writers
-  if (oldest === undefined || oldest.ageMs < FORGOTTEN.withWalMs || local.spare === null) return undefined
+  if (oldest === undefined || oldest.ageMs < FORGOTTEN.withWalMs || local.retentionSlot === null) return undefined
   // The transaction holds back every slot, so the slot that retains the least WAL shows how much is due to it.
-  const slots = [local.spare, ...local.slots.filter(({ name }) => isStreamName(name))].filter(({ lost }) => !lost)
+  const slots = [local.retentionSlot, ...local.slots.filter(({ name }) => isStreamName(name))].filter(
+    ({ lost }) => !lost,
+  )
   const bytes = slots.length === 0 ? 0 : Math.min(...slots.map(({ retainedBytes }) => retainedBytes))
   if (oldest.ageMs < FORGOTTEN.ms && bytes < limits.slotBytesMax * FORGOTTEN.share) return undefined
   const { what, remedy } = describe(oldest)

@@ -2,7 +2,7 @@ import { rows, value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { ADAPT_TO_RESTORED_CATALOG } from '../../stored/catalog-references.ts'
 import { durably } from '../../stored/durably.ts'
-import { SPARE_SQL } from '../../stored/names.ts'
+import { RETENTION_SLOT_SQL } from '../../stored/names.ts'
 import { BOOT_ID_SQL } from '../../stored/sql/proof-sql.ts'
 import type { Standing } from '../../stored/state.ts'
 
@@ -39,7 +39,7 @@ const SYSTEM = '(select system_identifier::text from pg_control_system())'
 const SIGNS = `
   select id, standing, last_ms as "lastMs", to_jsonb(boot) ? 'ended_by_promotion' as "recordsPromotions",
     id = '' and exists (select from meridian.shard where gate is not null and meridian.gauge('meridian.until_', gate) > meridian.now_ms()) as "isUpgraded",
-    exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${SPARE_SQL}) as "lostSlots",
+    exists (select from meridian.copy where document is not null) and not exists (select from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL}) as "lostSlots",
     (system <> ${SYSTEM}) is true as "isOtherSystem",
     id <> '' and split_part(id, ' ', 2) <> split_part(${BOOT_ID_SQL}, ' ', 2) as "hasNewOids",
     (timeline <> meridian.timeline() and last_ms > extract(epoch from pg_postmaster_start_time()) * 1000) is true as "isPromoted",

@@ -1,6 +1,6 @@
 import { value } from '../../db/connection.ts'
 import { durably } from '../../stored/durably.ts'
-import { newId, SPARE_SQL, streamName } from '../../stored/names.ts'
+import { newId, RETENTION_SLOT_SQL, streamName } from '../../stored/names.ts'
 import { dropSlot, stopSubscription } from '../../stored/remove-streams.ts'
 import type { Stream } from '../../stored/state.ts'
 import type { StepContext } from './context.ts'
@@ -11,7 +11,7 @@ import { storeStream, unsubscribe } from './streams.ts'
 // its rows. Until the home has current copies again, no other region can write global rows.
 //
 // Example: the former primary of eu-west has confirmed LSN 900 of us-east, and the promoted server has applied up to 700.
-// The slot would skip 700 to 900, so `meridian.own_stream` has kept the apply worker from applying anything. But the spare
+// The slot would skip 700 to 900, so `meridian.own_stream` has kept the apply worker from applying anything. But the retention
 // slot of us-east lags behind, at 400. A copy of it takes the place of the stream's slot, and PostgreSQL continues at the
 // subscriber's own position.
 
@@ -27,10 +27,10 @@ export async function rewindStream({ db, self, local, connectTo }: StepContext, 
     // global write go to a home that lacks the source's latest rows. This temporary slot ends with the connection.
     const interim = streamName(newId(), self)
     await source.query(
-      `select pg_copy_logical_replication_slot(slot_name, $2, true) from pg_replication_slots where slot_name = ${SPARE_SQL} and ${REACHES}`,
+      `select pg_copy_logical_replication_slot(slot_name, $2, true) from pg_replication_slots where slot_name = ${RETENTION_SLOT_SQL} and ${REACHES}`,
       [lsn, interim],
     )
-    // The spare slot may have advanced while it was copied.
+    // The retention slot may have advanced while it was copied.
     const reaches = `select true from pg_replication_slots where slot_name = $2 and ${REACHES}`
     if (!(await value(source, reaches, [lsn, interim]))) return undefined
     // Without a slot, the next plan drops the stream. So an interruption does no harm.

@@ -20,7 +20,7 @@ import { freeze, handOver, lead, merge, pause, retire } from './ownerships.ts'
 import { narrow, awaitOldTransactions, unpublish, widen } from './publications.ts'
 import { rewindStream } from './rewind-stream.ts'
 import { claim, forget, released } from './rows.ts'
-import { advanceSpare, createSpare } from './slots.ts'
+import { advanceRetentionSlot, createRetentionSlot } from './slots.ts'
 import { fetched, makeStream, refresh, start, unsubscribe } from './streams.ts'
 import { recordInStep, setSynchronous, stopWaitingWrites } from './synchronize.ts'
 import { tryCopy } from './trial-copy.ts'
@@ -30,7 +30,7 @@ import { tryCopy } from './trial-copy.ts'
 //
 // In the names, an ownership is the time for which this database writes a range of tenant keys, and the fence is the
 // check that refuses other writes. A copy is the local rows of a range, a stream is a subscription with its slot, and a
-// filter is a publication's row filter. The spare is an unread slot that keeps WAL for listing the transactions that a
+// filter is a publication's row filter. The retention slot has no reader, and keeps WAL for listing the transactions that a
 // failover loses.
 
 type Runner<Kind extends Action['kind']> = (context: StepContext, steps: Batch<ActionOf<Kind>>) => Promise<unknown>
@@ -119,8 +119,8 @@ const RUNNERS: { readonly [Kind in Action['kind']]: Runner<Kind> } = {
   'narrow-filter': ({ db }, steps) => narrow(db, each(steps, 'keys'), steps[0].reader),
   'await-old-transactions': (context, [{ name }]) => awaitOldTransactions(context, name),
   'drop-publication': ({ db }, [{ name }]) => unpublish(db, name),
-  'create-spare': ({ db }) => createSpare(db),
-  'advance-spare': ({ db }, [{ lsn }]) => advanceSpare(db, lsn),
+  'create-retention-slot': ({ db }) => createRetentionSlot(db),
+  'advance-retention-slot': ({ db }, [{ lsn }]) => advanceRetentionSlot(db, lsn),
   'drop-slot': ({ db }, [{ name }]) => dropSlot(db, name),
 
   'set-synchronous': (context, [step]) => setSynchronous(context, step),

@@ -1,11 +1,11 @@
 import { MeridianError } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
-import { APPLIED_MARKS, SPARE_SQL } from '../../stored/names.ts'
+import { APPLIED_MARKS, RETENTION_SLOT_SQL } from '../../stored/names.ts'
 import { dropSlot } from '../../stored/remove-streams.ts'
 import type { LostFrom } from '../plan/step.ts'
 
-// The agent's operations on logical replication slots. The spare slot has no subscriber. It keeps the WAL that standbys
+// The agent's operations on logical replication slots. The retention slot has no subscriber. It keeps the WAL that standbys
 // may not have applied, so that after a failover this database can list its lost transactions from a copy of that slot.
 // It also keeps what this database has lately applied as a standby, which the owner may lose in a promotion.
 
@@ -18,7 +18,7 @@ export async function createSlot(db: Database, name: string): Promise<number> {
   )
 }
 
-/** A slot can decode with a publication only from the point at which that was created, so this comes before the spare slot. */
+/** A slot can decode with a publication only from the point at which that was created, so this comes before the retention slot. */
 async function publishAppliedMarks(db: Database): Promise<void> {
   if (await value(db, 'select true from pg_publication where pubname = $1', [APPLIED_MARKS])) return
   await db.query(
@@ -26,15 +26,15 @@ async function publishAppliedMarks(db: Database): Promise<void> {
   )
 }
 
-export async function createSpare(db: Database): Promise<void> {
+export async function createRetentionSlot(db: Database): Promise<void> {
   await publishAppliedMarks(db)
-  await db.query(`select pg_create_logical_replication_slot(${SPARE_SQL}, 'pgoutput')`)
+  await db.query(`select pg_create_logical_replication_slot(${RETENTION_SLOT_SQL}, 'pgoutput')`)
 }
 
-export async function advanceSpare(db: Database, lsn: number): Promise<void> {
+export async function advanceRetentionSlot(db: Database, lsn: number): Promise<void> {
   // A release before 0.8.0 may have created the slot.
   await publishAppliedMarks(db)
-  await db.query(`select pg_replication_slot_advance(${SPARE_SQL}, ${lsnOf('$1')})`, [lsn])
+  await db.query(`select pg_replication_slot_advance(${RETENTION_SLOT_SQL}, ${lsnOf('$1')})`, [lsn])
 }
 
 /** Makes a temporary slot that begins at `lsn`. @throws MeridianError UNAVAILABLE if `slot` has passed it. */

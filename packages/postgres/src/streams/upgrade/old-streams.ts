@@ -48,7 +48,7 @@ export function whyOldStreamEnds(facts: Facts, stream: Stream): string | undefin
 }
 
 /**
- * Whether this old slot may be needed to list the transactions that a failover has lost. The spare slot normally keeps
+ * Whether this old slot may be needed to list the transactions that a failover has lost. The retention slot normally keeps
  * that WAL, but 0.4.0 advanced it past the standbys.
  */
 export function isKeptForList(facts: Facts, slot: Slot): boolean {

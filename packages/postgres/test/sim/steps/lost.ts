@@ -6,7 +6,7 @@ import { sealedAsListed, startOfList } from '../../../src/streams/lost/list-rece
 import type { AppliedMark } from '../../../src/streams/lost/list-received.ts'
 import type { ActionOf, Promotion } from '../../../src/streams/plan/step.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
-import { isIn, SPARE } from '../database.ts'
+import { isIn, RETENTION_SLOT } from '../database.ts'
 import type { Database, Entry, Row } from '../database.ts'
 import { connectTo, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -50,7 +50,7 @@ export function* listReceived(context: Context, { name, source }: Stream, promot
   const { origin = 0, applied = [] } = db.disk.subscriptions.get(name) ?? {}
   if (origin <= promotion.endedLsn) return
   const start = applied
-    .filter(({ localLsn }) => localLsn >= (db.disk.slots.get(SPARE) ?? Infinity))
+    .filter(({ localLsn }) => localLsn >= (db.disk.slots.get(RETENTION_SLOT) ?? Infinity))
     .reduce<AppliedMark | undefined>((found, mark) => startOfList(found, mark, promotion, db.node), undefined)
   if (start !== undefined) {
     const copies = promotion.copies.filter((copy) => !reached(db, copy).doubted)

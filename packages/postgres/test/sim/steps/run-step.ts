@@ -6,7 +6,7 @@ import type { Action, ActionOf } from '../../../src/streams/plan/step.ts'
 import { mayRelease } from '../../../src/streams/plan/synchronous.ts'
 import type { Batch } from '../../../src/streams/schedule.ts'
 import { voided } from '../../../src/streams/steps/copies.ts'
-import { SPARE } from '../database.ts'
+import { RETENTION_SLOT } from '../database.ts'
 import { awaitCopyStart, StepFailure, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
 import { list, listReceived, save, settle, unlisted } from './lost.ts'
@@ -111,10 +111,10 @@ const RUNNERS: { readonly [Kind in Action['kind']]?: Runner<Kind> } = {
     ),
   'await-old-transactions': (context, [{ name }]) => awaitOldTransactions(context, name),
   'drop-publication': ({ db }, [{ name }]) => unpublish(db, name),
-  'create-spare': ({ db: { disk } }) => void disk.slots.set(SPARE, disk.wal.length),
-  'advance-spare'({ db: { disk } }, [{ lsn }]) {
-    if ((disk.slots.get(SPARE) ?? Infinity) > lsn) throw new StepFailure('the spare slot has passed')
-    disk.slots.set(SPARE, lsn)
+  'create-retention-slot': ({ db: { disk } }) => void disk.slots.set(RETENTION_SLOT, disk.wal.length),
+  'advance-retention-slot'({ db: { disk } }, [{ lsn }]) {
+    if ((disk.slots.get(RETENTION_SLOT) ?? Infinity) > lsn) throw new StepFailure('the retention slot has passed')
+    disk.slots.set(RETENTION_SLOT, lsn)
   },
   'drop-slot': ({ db }, [{ name }]) => void db.disk.slots.delete(name),
   'release-forced': () => {

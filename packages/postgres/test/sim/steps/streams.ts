@@ -13,7 +13,7 @@ import {
   sealedAsPlanned,
   stillGivenUp,
 } from '../../../src/streams/steps/detach.ts'
-import { SPARE } from '../database.ts'
+import { RETENTION_SLOT } from '../database.ts'
 import type { Database } from '../database.ts'
 import { awaitCopyStart, connectTo, newId, awaitServerTransactions, storeCopies } from './context.ts'
 import type { Context, Work } from './context.ts'
@@ -121,7 +121,7 @@ export function* unsubscribe(db: Database, { name }: Stream, next = detached): W
   forgetFilling(db, name)
 }
 
-/** Replaces the slot of a promoted subscriber by a copy of the source's spare slot, or else drops the stream. */
+/** Replaces the slot of a promoted subscriber by a copy of the source's retention slot, or else drops the stream. */
 export function* rewind(context: Context, stream: Stream): Work {
   const { db, local } = context
   db.enable(stream.name, false)
@@ -129,9 +129,9 @@ export function* rewind(context: Context, stream: Stream): Work {
   connectTo(context, stream.source).disk.slots.delete(stream.name)
   yield
   const [{ slots }, subscription] = [connectTo(context, stream.source).disk, db.disk.subscriptions.get(stream.name)]
-  const spare = slots.get(SPARE) ?? Infinity
-  if (subscription?.origin === undefined || spare > subscription.origin) return yield* unsubscribe(db, stream)
-  slots.set(stream.name, spare)
+  const retentionSlot = slots.get(RETENTION_SLOT) ?? Infinity
+  if (subscription?.origin === undefined || retentionSlot > subscription.origin) return yield* unsubscribe(db, stream)
+  slots.set(stream.name, retentionSlot)
   yield
   subscription.stream = { ...stream, timeline: local.timeline, madeMs: db.clock.nowMs }
 }

@@ -17,7 +17,7 @@ const guardName = (number: number): string => `meridian_hidden_${number}`
 
 /**
  * SQL that makes Meridian's publications list the table's columns that are not hidden. It keeps their row filters, and
- * updates their stamps: the fingerprints by which Meridian detects that someone else has changed a publication.
+ * updates the fingerprints by which Meridian detects that someone else has changed a publication.
  */
 export const republishSql = (oid: number): string => `
 do $$
