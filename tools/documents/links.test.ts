@@ -59,10 +59,15 @@ it('every link in a page leads to an existing file and heading', () => {
   expect(broken.map(({ page, link }) => `${page}: ${link}`)).toEqual([])
 })
 
-it('the index lists every page of the manual', () => {
-  const listed = ['README.md', ...(proseOf('docs/README.md').match(/(?<=^\|.*\]\()[^()#]+/gm) ?? [])]
-  const manual = pages.filter((page) => page.startsWith('docs/'))
-  expect(listed.map((page) => `docs/${page}`)).toEqual(expect.arrayContaining(manual))
+it.each([
+  ['docs', /^docs\/(?!internals\/)/],
+  ['docs/internals', /^docs\/internals\//],
+])('the index of %s lists every page', (folder, ownPages) => {
+  const links = proseOf(`${folder}/README.md`).match(/(?<=\]\()[^()#]+/g) ?? []
+  const listed = new Set(['README.md', ...links].map((link) => join(folder, link)))
+  const own = pages.filter((page) => ownPages.test(page))
+  expect(own.length).toBeGreaterThan(20)
+  expect(own.filter((page) => !listed.has(page))).toEqual([])
 })
 
 it('every path in CONTRIBUTING.md exists', () => {
