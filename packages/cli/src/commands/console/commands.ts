@@ -37,8 +37,11 @@ async function openConsole(context: CommandContext, options: ConsoleOptions): Pr
   const all = context.options.servers.length > 0 ? [places[0], await othersOf(context, places[0])] : places
   let isFirst = true
   await using _ = await startRelay({
-    servers: all.flatMap(({ servers, dialling }) => servers.map((server) => new ApiServer(server, dialling))),
+    servers: all.flatMap(({ servers, dialling }) =>
+      servers.map((server) => new ApiServer(server, dialling, context.clock)),
+    ),
     port,
+    clock: context.clock,
     signal,
     onLink: (url) => {
       if (terminal.json) terminal.documentLine({ url })

@@ -2,12 +2,26 @@ import { once } from 'node:events'
 import { createServer, get } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
+import { ManualClock } from '@meridian/loop/testing'
 import { HTTP_PORT_OFFSET } from '@meridian/topology'
 import { expect, it } from 'vitest'
 import { startRelay } from './relay.ts'
 import { ApiServer, firstAnswering } from './servers.ts'
 
-/** Answers with its name and with what it got. */
+/** Both the time limit of a probe and the pause between probes. */
+const PROBE_MS = 3000
+
+/** Advances the clocks until `promise` has settled. */
+async function whileTimePasses(clocks, promise) {
+  const settled = promise.then(
+    () => true,
+    () => true,
+  )
+  while (!(await Promise.race([settled, delay(10)]))) for (const clock of clocks) await clock.advance(PROBE_MS)
+  return promise
+}
+
+/** Answers with its name and with what it got. The time limits of its probes expire only when its `clock` advances. */
 async function startServer(stack, name) {
   const state = { seen: [], isSilent: false, dropsChanges: false, reachable: true, overviews: 0, identities: 0 }
   const answer = async (request, response) => {
@@ -30,21 +44,21 @@ async function startServer(stack, name) {
   await once(server, 'listening')
   const stop = () => server.close().closeAllConnections()
   stack.defer(stop)
-  return Object.assign(state, { stop, api: new ApiServer(`127.0.0.1:${server.address().port - HTTP_PORT_OFFSET}`, {}) })
+  const clock = new ManualClock()
+  const api = new ApiServer(`127.0.0.1:${server.address().port - HTTP_PORT_OFFSET}`, {}, clock)
+  return Object.assign(state, { stop, clock, api })
 }
 
 async function open(stack) {
   const [a, b] = [await startServer(stack, 'a'), await startServer(stack, 'b')]
   const links = []
   const signal = new AbortController().signal
-  // b is silent at first, so that a is chosen however busy the machine is.
-  b.isSilent = true
+  const clock = new ManualClock()
   const onLink = (link) => links.push(link)
-  stack.use(await startRelay({ servers: [a.api, b.api], port: 0, signal, onLink, onServer: () => {} }))
-  b.isSilent = false
+  stack.use(await startRelay({ servers: [a.api, b.api], port: 0, clock, signal, onLink, onServer: () => {} }))
   const [cookie] = (await fetch(links[0], { redirect: 'manual' })).headers.get('set-cookie').split(';')
   const call = (path, init = {}) => fetch(new URL(path, links[0]), { ...init, headers: { cookie, ...init.headers } })
-  return { a, b, links, cookie, call }
+  return { a, b, clock, links, cookie, call }
 }
 
 it('admits a browser once for each link, and no page of another origin', async () => {
@@ -75,11 +89,21 @@ it('takes the preferred server although the next one answers sooner', async () =
 it('asks a second time at its start, and then says that the server is silent', async () => {
   await using stack = new AsyncDisposableStack()
   const a = await startServer(stack, 'a')
-  const start = () => startRelay({ servers: [a.api], port: 0, signal: new AbortController().signal, onLink: () => {} })
+  const start = () =>
+    startRelay({
+      servers: [a.api],
+      port: 0,
+      clock: new ManualClock(),
+      signal: new AbortController().signal,
+      onLink: () => {},
+    })
   a.isSlow = () => a.identities < 2
-  stack.use(await start())
+  const starting = start()
+  await expect.poll(() => a.identities).toBe(1)
+  await a.clock.advance(PROBE_MS)
+  stack.use(await starting)
   a.isSilent = true
-  await expect(start()).rejects.toThrow(`${a.api.address}: no answer within 3 s`)
+  await expect(whileTimePasses([a.clock], start())).rejects.toThrow(`${a.api.address}: no answer within 3 s`)
 })
 
 it('repeats a read at another server, and never a change', async () => {
@@ -95,21 +119,21 @@ it('repeats a read at another server, and never a change', async () => {
 
 it('ends the stream of a server that has become silent', async () => {
   await using stack = new AsyncDisposableStack()
-  const { a, call } = await open(stack)
+  const { a, clock, call } = await open(stack)
   const stream = await call('/v1/stream')
   a.isSilent = true
-  await expect(stream.text()).rejects.toThrow()
-  expect(await (await call('/v1/x')).text()).toBe('b')
+  await expect(whileTimePasses([clock, a.clock], stream.text())).rejects.toThrow()
+  expect(await (await whileTimePasses([a.clock], call('/v1/x'))).text()).toBe('b')
 })
 
-it('leaves a server that is cut off, but only for one that is not', { timeout: 60_000 }, async () => {
+it('leaves a server that is cut off, but only for one that is not', async () => {
   await using stack = new AsyncDisposableStack()
-  const { a, b, call } = await open(stack)
+  const { a, b, clock, call } = await open(stack)
   const stream = await call('/v1/stream')
   a.reachable = b.reachable = false
-  await expect.poll(() => b.overviews, { timeout: 30_000 }).toBeGreaterThan(0)
+  await expect.poll(() => clock.advance(PROBE_MS).then(() => b.overviews)).toBeGreaterThan(0)
   expect(await (await call('/v1/x')).text()).toBe('a')
   b.reachable = true
-  await expect(stream.text()).rejects.toThrow()
+  await expect(whileTimePasses([clock], stream.text())).rejects.toThrow()
   expect(await (await call('/v1/x')).text()).toBe('b')
 })

@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import type { Clock } from '@meridian/loop'
 import { isMeridianError, MeridianError, messageOf } from '@meridian/topology'
 import { Admission } from './admission.ts'
 import { answerOf, firstAnswering } from './servers.ts'
@@ -25,6 +26,7 @@ export interface RelayOptions {
   readonly servers: readonly ApiServer[]
   /** 0: any. */
   readonly port: number
+  readonly clock: Clock
   readonly signal: AbortSignal
   /** Called with the first link, and with a new one whenever one was used. */
   readonly onLink: (link: string) => void
@@ -66,11 +68,18 @@ export async function startRelay(options: RelayOptions): Promise<AsyncDisposable
       else refuse(request, response, isMeridianError(error, 'FORBIDDEN') ? 401 : 503, messageOf(error))
     })
   })
-  const probes = setInterval(() => void upstream.probe(), PROBE_EVERY_MS)
+  const closed = new AbortController()
+  const keepProbing = async (): Promise<never> => {
+    for (;;) {
+      await options.clock.sleep(PROBE_EVERY_MS, closed.signal)
+      void upstream.probe()
+    }
+  }
+  keepProbing().catch(() => {})
   options.onLink(admission.link)
   return {
     [Symbol.asyncDispose]: async () => {
-      clearInterval(probes)
+      closed.abort()
       listener.closeAllConnections()
       await once(listener.close(), 'close')
     },

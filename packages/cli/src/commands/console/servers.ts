@@ -4,7 +4,8 @@ import { request as secureRequest } from 'node:https'
 import { json } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { PeerCertificate } from 'node:tls'
-import { certificateComplaint } from '@meridian/loop'
+import { certificateComplaint, withTimeLimit } from '@meridian/loop'
+import type { Clock } from '@meridian/loop'
 import type { GetOverviewResponse } from '@meridian/protocol'
 import { ACCESS_TOKEN_HEADER } from '@meridian/rpc'
 import { hasRole, hostOf, httpAddressOf, MeridianError, messageOf } from '@meridian/topology'
@@ -28,11 +29,13 @@ export interface ServerRequest {
 export class ApiServer {
   readonly address: string
   readonly #dialling: Place['dialling']
+  readonly #clock: Clock
 
   /** @param server `host:port` of its gRPC API */
-  constructor(server: string, dialling: Place['dialling']) {
+  constructor(server: string, dialling: Place['dialling'], clock: Clock) {
     this.address = httpAddressOf(server)
     this.#dialling = dialling
+    this.#clock = clock
   }
 
   /** The caller sends the body. @throws MeridianError FORBIDDEN when the login has ended */
@@ -63,26 +66,29 @@ export class ApiServer {
 
   /** Resolves if it can say who calls it, or refuses to. */
   async probe(signal: AbortSignal): Promise<void> {
-    const { statusCode = 500 } = (await this.#get('/v1/identity', signal)).resume()
+    const { statusCode = 500 } = await this.#get('/v1/identity', (answer) => answer.resume(), signal)
     if (statusCode >= 500) throw new Error(`it answers with status ${statusCode}`)
   }
 
   /** Whether the global tier answers it. Undefined if it does not tell. */
   async isCurrent(signal: AbortSignal): Promise<boolean | undefined> {
     try {
-      const body = (await json(await this.#get('/v1/overview', signal))) as GetOverviewResponse
+      const body = (await this.#get('/v1/overview', json, signal)) as GetOverviewResponse
       return body.overview?.global?.reachable
     } catch {
       return undefined
     }
   }
 
-  async #get(path: string, signal: AbortSignal): Promise<IncomingMessage> {
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)])
-    const sent = await this.request({ method: 'GET', path, headers: {}, signal: limited })
-    return answerOf(sent.end()).catch((cause: unknown) => {
-      throw limited.aborted ? new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`, { cause }) : cause
-    })
+  #get<T>(path: string, read: (answer: IncomingMessage) => T | Promise<T>, signal: AbortSignal): Promise<T> {
+    const get = async (limited: AbortSignal): Promise<T> => {
+      const sent = await this.request({ method: 'GET', path, headers: {}, signal: limited })
+      const answer = await answerOf(sent.end()).catch((cause: unknown) => {
+        throw limited.aborted ? new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`, { cause }) : cause
+      })
+      return read(answer)
+    }
+    return withTimeLimit(this.#clock, ANSWER_MS_MAX, get, signal)
   }
 
   readonly #check = (_: string, found: PeerCertificate): Error | undefined =>
