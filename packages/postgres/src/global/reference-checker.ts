@@ -1,6 +1,5 @@
 import { InterruptibleSleep } from '@meridian/loop'
 import { getOrInsert, messageOf } from '@meridian/topology'
-import type pg from 'pg'
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
@@ -37,6 +36,13 @@ const NEXT_PACKET_MS = 50
 /** A question whose next packet has not come in this time was given up by its transaction. */
 const ABANDONED_MS = 60_000
 const STATEMENT_MS_MAX = 2 * ARRIVAL_MS_MAX
+const CHECK_CONNECTION = {
+  applicationName: 'meridian peer',
+  statementTimeoutMs: STATEMENT_MS_MAX,
+  pipeline: true,
+  // If this region falls silent, its open transaction must not keep its locks.
+  settings: { idle_in_transaction_session_timeout: String(STATEMENT_MS_MAX) },
+}
 
 const TOO_MANY: Refusal = {
   code: '53400',
@@ -59,8 +65,8 @@ export class ReferenceChecker {
   readonly #running = new Set<TransactionCheck>()
   /** The transactions that wait for their turn, oldest first. */
   readonly #waiting = new Map<TransactionCheck, InterruptibleSleep>()
-  /** The pipelined connections, by peer. The key undefined stands for this database. */
-  readonly #pools = new Map<Peer | undefined, Connections>()
+  /** The pipelined connections to this database. */
+  #own: Connections | undefined
   #lastAnswer: Promise<unknown> = Promise.resolve()
   #hasStarted = false
 
@@ -158,16 +164,9 @@ export class ReferenceChecker {
   }
 
   /** Runs `work` in the database of a peer, or in this one. */
-  async #at<T>(peer: Peer | undefined, work: (db: Database) => Promise<T>, signal: AbortSignal): Promise<T> {
-    if (typeof peer?.state === 'string') throw new Error('its database does not answer')
-    const options = {
-      applicationName: 'meridian peer',
-      statementTimeoutMs: STATEMENT_MS_MAX,
-      pipeline: true,
-      // If this region falls silent, its open transaction must not keep its locks.
-      settings: { idle_in_transaction_session_timeout: String(STATEMENT_MS_MAX) },
-    }
-    const open = (): Promise<pg.Client> => connectUntil(peer?.address ?? this.#options.address, options, signal)
-    return await getOrInsert(this.#pools, peer, () => new Connections(open)).use(work, peer?.silence)
+  #at<T>(peer: Peer | undefined, work: (db: Database) => Promise<T>, signal: AbortSignal): Promise<T> {
+    if (peer !== undefined) return peer.use(CHECK_CONNECTION, work, signal)
+    this.#own ??= new Connections(() => connectUntil(this.#options.address, CHECK_CONNECTION, signal))
+    return this.#own.use(work)
   }
 }

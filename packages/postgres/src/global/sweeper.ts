@@ -5,7 +5,6 @@ import type { NodeId } from '@meridian/topology'
 import pg from 'pg'
 import { rows, transaction, value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { Connections, connectUntil } from '../db/connections.ts'
 import type { Watch } from '../pulse/watch.ts'
 import { failureOf, HOME_STREAM_STALE, passes, storeStuck, withoutAction } from '../stored/global/stuck-cascades.ts'
 import type { Failure, Stuck } from '../stored/global/stuck-cascades.ts'
@@ -26,6 +25,7 @@ const REST_MS_MAX = 30_000
 const MARK_EVERY_MS = 100
 const BATCH = 1_000
 const PEER_MS_MAX = 60_000
+const PEER_CONNECTION = { statementTimeoutMs: PEER_MS_MAX }
 const NOTES_MAX = 5
 /** A wait or a transient failure that lasts longer than this is reported in the status. */
 const PATIENCE_MS = 10_000
@@ -57,7 +57,6 @@ export class Sweeper {
   #failingSinceMs = new Map<string | null, number>()
   /** The first database that keeps a tombstone from being removed, and since when removals have been waiting. */
   #awaited: { readonly node: NodeId; readonly sinceMs: number } | undefined
-  #others: ReadonlyMap<NodeId, Connections> | undefined
 
   constructor(options: SweeperOptions) {
     this.#options = options
@@ -76,14 +75,7 @@ export class Sweeper {
       return this.#failingSinceMs.size === 0
     }),
     this.#watchOf('the tombstones', async (signal) => {
-      const options = { applicationName: 'meridian peer', statementTimeoutMs: PEER_MS_MAX }
-      this.#others ??= new Map(
-        [...this.#options.peers].map(([node, peer]) => [
-          node,
-          new Connections(() => connectUntil(peer.address, options, signal)),
-        ]),
-      )
-      await this.#removeTombstones(this.#others, signal)
+      await this.#removeTombstones(signal)
       return this.#awaited === undefined
     }),
   ]
@@ -130,7 +122,7 @@ export class Sweeper {
     this.#stuck = stuck
   }
 
-  async #removeTombstones(others: ReadonlyMap<NodeId, Connections>, signal: AbortSignal): Promise<void> {
+  async #removeTombstones(signal: AbortSignal): Promise<void> {
     const { session, peers, clock } = this.#options
     let awaited: NodeId | undefined
     /**
@@ -147,11 +139,10 @@ export class Sweeper {
         }
         return (await value<Tombstones>(db, 'select meridian.swept($1)::text', [tombstones])) ?? NONE
       }
-      for (const [node, connections] of others) {
-        const peer = peers.get(node)
+      for (const [node, peer] of peers) {
         const before = tombstones
         // A string as its state means that the database is unreachable. No tombstone may be removed then.
-        tombstones = typeof peer?.state === 'string' ? NONE : await connections.use(ask, peer?.silence)
+        tombstones = typeof peer.state === 'string' ? NONE : await peer.use(PEER_CONNECTION, ask, signal)
         if (tombstones.length < before.length) awaited ??= node
         if (tombstones === NONE) return NONE
       }

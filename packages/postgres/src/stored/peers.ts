@@ -1,12 +1,15 @@
 import { InterruptibleSleep } from '@meridian/loop'
 import type { Clock, Logger } from '@meridian/loop'
-import { MeridianError, messageOf } from '@meridian/topology'
+import { getOrInsert, MeridianError, messageOf } from '@meridian/topology'
 import type { NodeId } from '@meridian/topology'
+import type { Client } from 'pg'
 import type { DatabaseAddress } from '../db/address.ts'
+import type { ConnectOptions, Database } from '../db/connection.ts'
 import { Connections, connectUntil } from '../db/connections.ts'
 import { observe } from './observe.ts'
 import type { DatabaseState, Forced } from './state.ts'
 
+const APPLICATION_NAME = 'meridian peer'
 const POLL_EVERY_MS = 1_000
 const FAST_POLL_MS = 200
 const ANSWER_MS_MAX = 5_000
@@ -45,6 +48,7 @@ export class Peer {
   #forced: { readonly order: Forced; readonly untilMs: number } | undefined
   /** The controller of {@link silence}. Each failed poll aborts it, and replaces it with a new one. */
   #nextFailure = new AbortController()
+  readonly #pools = new Map<ConnectOptions, Connections>()
 
   constructor(options: PeerOptions) {
     this.#options = options
@@ -75,6 +79,19 @@ export class Peer {
     return this.#nextFailure.signal
   }
 
+  /**
+   * Runs `work` on a pooled connection to the peer. It fails at once if the last poll has failed, or as soon as one does.
+   *
+   * @param options a constant of the caller: each such object has a pool of its own
+   * @param signal closes the connections of that pool, so it must last as long as the caller does
+   */
+  async use<T>(options: ConnectOptions, work: (db: Database) => Promise<T>, signal: AbortSignal): Promise<T> {
+    if (typeof this.state === 'string') throw new Error(`the database of ${this.#options.node} does not answer`)
+    const open = (): Promise<Client> =>
+      connectUntil(this.address, { applicationName: APPLICATION_NAME, ...options }, signal)
+    return await getOrInsert(this.#pools, options, () => new Connections(open)).use(work, this.silence)
+  }
+
   /** Discards the state, and the result of a running poll, as too old to decide by. Then polls again. */
   forget(): void {
     this.#forgetCount += 1
@@ -90,7 +107,7 @@ export class Peer {
   async run(signal: AbortSignal): Promise<void> {
     const { node, clock, log, isAwaited, onRead } = this.#options
     const options = {
-      applicationName: 'meridian peer',
+      applicationName: APPLICATION_NAME,
       connectTimeoutMs: ANSWER_MS_MAX,
       statementTimeoutMs: ANSWER_MS_MAX,
     }
