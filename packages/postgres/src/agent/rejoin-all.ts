@@ -36,7 +36,7 @@ interface Member {
   /** No agent has used the database since its restore. */
   readonly isWaiting: boolean
   /** An earlier run has finished its changes in this database, since the last start of the server. */
-  readonly isPrepared: boolean
+  readonly hasChosenCopies: boolean
 }
 
 const PREPARED = `select gid from pg_prepared_xacts where database = current_database() and starts_with(gid, '${GID_PREFIX}')`
@@ -54,7 +54,7 @@ async function readMember(name: string, db: Database): Promise<Member> {
     db,
     state,
     isWaiting: (await unrecordedRestore(db)) !== undefined,
-    isPrepared: (await value(db, `select prepared_in = ${BOOT_ID_SQL} from meridian.restore`)) === true,
+    hasChosenCopies: (await value(db, `select prepared_in = ${BOOT_ID_SQL} from meridian.restore`)) === true,
   }
 }
 
@@ -76,7 +76,7 @@ export class RestoredDatabases {
   readonly keyspace: string
   readonly schema: SchemaVersion
   /** An earlier run has chosen the copies, and may have let agents begin. */
-  readonly isPrepared: boolean
+  readonly hasChosenCopies: boolean
   readonly #members: readonly Member[]
   /** The members without those that have no rows and a running agent. */
   readonly #restored: readonly Member[]
@@ -87,9 +87,9 @@ export class RestoredDatabases {
     this.keyspace = keyspace
     this.schema = { version: schema.version, digest: schema.digest }
     this.#members = members
-    this.#restored = members.filter(({ isWaiting, isPrepared }) => isWaiting || isPrepared)
+    this.#restored = members.filter(({ isWaiting, hasChosenCopies }) => isWaiting || hasChosenCopies)
     this.#newest = newestCopies(new Map(members.map(({ node, state }) => [node, state])))
-    this.isPrepared = this.#restored.length > 0 && this.#restored.every(({ isPrepared }) => isPrepared)
+    this.hasChosenCopies = this.#restored.length > 0 && this.#restored.every(({ hasChosenCopies }) => hasChosenCopies)
   }
 
   /** @throws MeridianError CONFIG_INVALID if a database was not restored, or has another schema */
@@ -97,7 +97,7 @@ export class RestoredDatabases {
     const members = await Promise.all([...databases].map(([name, db]) => readMember(name, db)))
     const found = new RestoredDatabases(members)
     if (members.some(({ state }) => state.keyspace !== found.keyspace)) refuse('name the databases of one keyspace')
-    if (found.isPrepared) return found
+    if (found.hasChosenCopies) return found
     const used = members.filter(({ isWaiting, state }) => !isWaiting && state.copies.some((it) => it.state !== 'void'))
     if (used.length > 0)
       refuse(

@@ -29,17 +29,19 @@ export async function rejoinAll(
   const { client } = connection
   const plan = await planRejoin(context, client, restored)
   const { keyspace, ranges, parts, schemaVersion, logins } = plan
-  const { isPrepared } = restored
+  const { hasChosenCopies } = restored
   const restoreSchema = (validateOnly: boolean): Promise<unknown> =>
     persistently(context, () =>
       client.calls
         .of(BackupServiceDefinition, callOptions(context))
         .restoreSchema({ keyspace, digest: restored.schema.digest, validateOnly }),
     )
-  if (!isPrepared) await restoreSchema(true)
-  const erasures = isPrepared ? [] : await repeatErasures(client, keyspace, [...databases.values()], { dryRun: true })
-  const report = { keyspace, dryRun, isRepeated: isPrepared, parts, schemaVersion, logins, erasures }
-  const lines = isPrepared
+  if (!hasChosenCopies) await restoreSchema(true)
+  const erasures = hasChosenCopies
+    ? []
+    : await repeatErasures(client, keyspace, [...databases.values()], { dryRun: true })
+  const report = { keyspace, dryRun, isRepeated: hasChosenCopies, parts, schemaVersion, logins, erasures }
+  const lines = hasChosenCopies
     ? ['An earlier run has chosen the newest copies.']
     : [...rejoinPlanLines(plan, terminal.layout), ...erasureLines(erasures)]
   if (dryRun) {
@@ -50,7 +52,7 @@ export async function rejoinAll(
   }
   for (const line of lines) terminal.note(line)
   let endedTransactions = 0
-  if (!isPrepared) {
+  if (!hasChosenCopies) {
     await confirm(context, yes, `${keyspace} will continue with these rows. All other copies are replaced.`, keyspace)
     await restored.lock()
     await restoreSchema(false)
