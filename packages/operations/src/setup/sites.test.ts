@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { opensSecondSite, siteBeside } from './beside.ts'
+import { siteBeside } from './joiner.ts'
+import { opensSecondSite } from './sites.ts'
 
 /** A region such as a2 is at the site a. */
 const topology = (ids: string) => ({

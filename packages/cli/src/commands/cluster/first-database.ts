@@ -17,7 +17,7 @@ import type { Outcome } from '../postgres/adopt-steps.ts'
 import { awaitsKeyspace } from '../postgres/open-keyspace.ts'
 import type { Proposal } from '../postgres/plan-lines.ts'
 import { storedTopology } from './folders.ts'
-import { agentAddress, databasesIn, newPassword, passwordFile, writeLogins } from './pool.ts'
+import { agentAddress, databasesIn, newPassword, passwordFile } from './pool.ts'
 import { adoptionLimits, misused } from './setup.ts'
 import type { SetupOptions } from './setup.ts'
 import { checkStoredUrl, storedUrl, storedUrlNotes } from './stored-url.ts'
@@ -85,9 +85,8 @@ export async function planFirstDatabase(
   // Another cluster may use the role, so its password is never replaced.
   if (!hasPassword && (await asAdmin((db) => value(db, 'select true from pg_roles where rolname = $1', [role]))))
     misused(`the role ${role} exists, and this machine does not have its password. Name a new role with --role`)
-  const logins = (): Promise<undefined> => writeLogins(pool, admin, role).then(() => undefined)
   if (installed?.complete === true && !(await awaitsKeyspace(admin)))
-    return { keyspace, pool, url, agent, plan: undefined, adopt: logins }
+    return { keyspace, pool, url, agent, plan: undefined, adopt: () => Promise.resolve(undefined) }
 
   const adoption: Adoption = {
     ...limits,
@@ -102,7 +101,7 @@ export async function planFirstDatabase(
       await replaceFile(kept(keyspace), text)
       if (!existsSync(passwordFile(pool))) await replaceFile(passwordFile(pool), newPassword(), PRIVATE_FILE)
     })
-    return (await fence(context, adoption, plan, options)) ?? logins()
+    return fence(context, adoption, plan, options)
   }
   return { keyspace, pool, url, agent, plan, adopt }
 }

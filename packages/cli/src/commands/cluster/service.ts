@@ -35,9 +35,12 @@ export interface Service {
   readonly lines: readonly string[]
 }
 
+/** The program and the topology that the machine will run. */
 interface Planned {
   readonly main: string
   readonly topology: Topology
+  /** Whether its processes will be running already when the step comes. */
+  readonly isRunning: boolean
 }
 
 /** As sd_booted(3) tells it. */
@@ -48,23 +51,25 @@ const installsUnit = (): boolean => hasSystemd() && process.geteuid?.() === 0
 export const runningService = ({ region, host }: ThisMachine): Promise<number | undefined> =>
   lockHolder(regionData(region, host))
 
+export const isServiceRunning = async (machine: ThisMachine): Promise<boolean> =>
+  (await runningService(machine)) !== undefined
+
 /**
- * For a plan. The unit is written again each time, so that it starts the installation that was called.
+ * Describes {@link startService} for a plan. The unit is written again each time, so that it starts the installation that was called.
  *
- * @param planned the program and the topology that the machine will run
  * @throws MeridianError INVALID_ARGUMENT if the unit could not reach a program or a file
  */
-export async function serviceSteps(machine: ThisMachine, planned: Planned): Promise<string[]> {
-  const isRunning = (await runningService(machine)) !== undefined
-  if (installsUnit())
-    return [
-      isRunning ? `write ${UNIT_FILE} for this installation, without a restart` : `install and start ${UNIT_FILE}`,
-      ...((await tryUnit(machine, planned))
-        ? []
-        : ['(systemd-run fails here, so it is not known whether the unit can read its files)']),
-    ]
-  const why = hasSystemd() ? 'only root can install a unit' : 'systemd does not run here'
-  return isRunning ? [] : [`start "meridian region up" in the background, because ${why}`]
+export async function describeService(machine: ThisMachine, planned: Planned): Promise<string> {
+  if (!installsUnit()) {
+    if (planned.isRunning) return 'leave the processes of this machine running'
+    const why = hasSystemd() ? 'only root can install a unit' : 'systemd does not run here'
+    return `start "meridian region up" in the background, because ${why}`
+  }
+  const step = planned.isRunning
+    ? `write ${UNIT_FILE} for this installation, without a restart`
+    : `install and start ${UNIT_FILE}`
+  if (await tryUnit(machine, planned)) return step
+  return `${step} (systemd-run fails here, so it is not known whether the unit can read its files)`
 }
 
 function tryUnit({ region }: ThisMachine, planned: Planned): Promise<boolean> {

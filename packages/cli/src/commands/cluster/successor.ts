@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  etcdMembersIn,
   globalVoterName,
   regionOf,
   regionPorts,
@@ -16,6 +15,7 @@ import { nameOf, placeOf } from '@meridian/deploy/certs'
 import type { MachineId } from '@meridian/deploy/certs'
 import { admitMembers, promoteMembers, reopenRanges } from '@meridian/operations'
 import type { OperationContext } from '@meridian/operations'
+import { hadWholeStore, survivingMembers } from '@meridian/operations/setup'
 import { MeridianError } from '@meridian/topology'
 import { operationContext } from '../../change/operation-context.ts'
 import { connect } from '../../connection/connection.ts'
@@ -44,44 +44,12 @@ export async function checkLost(topology: Topology, lost: MachineId): Promise<vo
     throw new MeridianError('REGION_BUSY', `${machine.folder} still runs at ${machine.address}. Stop it for good`)
 }
 
-/** Whether the global tier has lost its majority with this machine. */
-export function hasLostMajority(topology: Topology, lost: MachineId): boolean {
-  const { region, machine } = placeOf(topology, nameOf(lost))
-  return region.voter && machine.voter && topology.regions.filter(({ voter }) => voter).length < 3
-}
-
-/** Whether the machine had all members of its region's etcd. */
-function hadWholeStore(topology: Topology, lost: MachineId): boolean {
-  const { region, machine } = placeOf(topology, nameOf(lost))
-  return machine.members > 0 && machine.members === region.etcdMembers
-}
-
-/** The machine's members of etcd clusters that have survived it. */
-const membersOf = (topology: Topology, machine: MachineId): RenderedMember[] =>
-  etcdMembersIn(topology, nameOf(machine)).filter(({ tier }) =>
-    tier === 'global' ? regionOf(topology, machine.region).voter : !hadWholeStore(topology, machine),
-  )
-
-/** For a plan. */
-export function successorSteps(topology: Topology, machine: ThisMachine): string[] {
-  const { address } = placeOf(topology, nameOf(machine)).machine
-  return [
-    `take the place of the lost machine${address === machine.address ? '' : ` at ${address}`}, which must never start again`,
-    ...membersOf(topology, machine).map(({ name }) => `replace its etcd member ${name}`),
-    ...(hadWholeStore(topology, machine)
-      ? [
-          `begin a new store for ${machine.region}: its writes pause until standbys have taken over, or the tenants open here again`,
-        ]
-      : []),
-  ]
-}
-
 /** Makes room for this machine's etcd members, before they start. */
 export async function admitSuccessor(context: CommandContext, topology: Topology, machine: ThisMachine): Promise<void> {
   const { region, host } = machine
   const hasData = ({ tier, name }: RenderedMember): boolean =>
     existsSync(join(regionData(region, host), tier === 'global' ? globalVoterName(region) : name, 'member'))
-  const empty = membersOf(topology, machine).filter((member) => !hasData(member))
+  const empty = survivingMembers(topology, machine).filter((member) => !hasData(member))
   await using connection = await connect(context, { need: 'regions' })
   await admitMembers(region, empty, patiently(operationContext(context, connection.client)))
 }
@@ -93,7 +61,7 @@ export async function settleSuccessor(
   machine: ThisMachine,
 ): Promise<void> {
   const { id, postgres = [] } = regionOf(topology, machine.region)
-  await promoteMembers(id, membersOf(topology, machine), patiently(context))
+  await promoteMembers(id, survivingMembers(topology, machine), patiently(context))
   if (hadWholeStore(topology, machine))
     await reopenRanges(
       id,

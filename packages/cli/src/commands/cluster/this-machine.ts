@@ -1,8 +1,8 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { readFileUpToSync } from '@meridian/loop'
+import type { MachineAddress } from '@meridian/operations/setup'
 import { codeOf, MeridianError, messageOf, regionId } from '@meridian/topology'
-import type { RegionId } from '@meridian/topology'
 import { Field } from '../../input/json-field.ts'
 import { FOLLOWED, MACHINE_FILE, STATE } from '../../paths.ts'
 
@@ -12,11 +12,7 @@ export const TOPOLOGY_FILE = join(FOLLOWED, 'topology.yaml')
 export const OPERATOR_TLS = join(STATE, 'tls', 'admin')
 
 /** What `init` or `join` has made of this machine. */
-export interface ThisMachine {
-  readonly region: RegionId
-  /** A witness has none. */
-  readonly host?: string | undefined
-  readonly address: string
+export interface ThisMachine extends MachineAddress {
   /** The SHA-256 of the token that it has used last. */
   readonly token?: string | undefined
   /** It has none of the data of the lost machine whose name it has, and has not yet taken that machine's place. */

@@ -10,6 +10,7 @@ import {
   restoreCerts,
 } from '@meridian/deploy/certs'
 import type { MachineBackup } from '@meridian/deploy/certs'
+import { describeSuccession, hasLostMajority } from '@meridian/operations/setup'
 import { withDatabase } from '@meridian/postgres'
 import { installedTables } from '@meridian/postgres/adopt'
 import { regionId } from '@meridian/topology'
@@ -18,10 +19,10 @@ import type { CommandContext } from '../../program/program.ts'
 import { finishJoin } from '../cluster/join.ts'
 import { ownAddress } from '../cluster/own-address.ts'
 import { agentAddress, checkShareable } from '../cluster/pool.ts'
-import { serviceSteps } from '../cluster/service.ts'
+import { describeService, isServiceRunning } from '../cluster/service.ts'
 import { misused } from '../cluster/setup.ts'
 import type { SetupOptions, SetupOutcome } from '../cluster/setup.ts'
-import { checkLost, hasLostMajority, successorAddress, successorSteps, withOwnAddress } from '../cluster/successor.ts'
+import { checkLost, successorAddress, withOwnAddress } from '../cluster/successor.ts'
 import { asStateOwner, readMachine, TOPOLOGY_FILE, writeMachine } from '../cluster/this-machine.ts'
 import type { ThisMachine } from '../cluster/this-machine.ts'
 import { typedAddress } from '../postgres/databases.ts'
@@ -48,6 +49,8 @@ interface Found {
   readonly handover?: Awaited<ReturnType<typeof fetchHandover>> | undefined
 }
 
+const NEW_CONTROL_PLANE =
+  'begin a new control plane, without the former access roles, settings, residency rules and schema history'
 const WITHOUT_MAJORITY = [
   'The files of this machine are restored, but nothing was started: the global tier has lost its majority with the machine.',
   'Recover the global tier as docs/operating/regions.md#before-the-witness-has-joined says.',
@@ -102,15 +105,15 @@ async function planRestore(context: CommandContext, folder: string, options: Res
     ...(handover === undefined ? [] : [`take the topology, the machines and the passwords from ${options.from}`]),
     ...databases.map(({ agent }) => `give the role ${agent.user} a new password`),
   ]
-  const start = isAlone
-    ? ['begin a new control plane, without the former access roles, settings, residency rules and schema history']
-    : successorSteps(topology, machine)
-  const steps = [
-    ...(before === undefined ? files : []),
-    ...(staysDown
-      ? ['start nothing, because the global tier has lost its majority']
-      : [...start, ...(await serviceSteps(machine, { main: options.main, topology }))]),
-  ]
+  const start = async (): Promise<string[]> => {
+    if (staysDown) return ['start nothing, because the global tier has lost its majority']
+    const isRunning = await isServiceRunning(machine)
+    const service = await describeService(machine, { main: options.main, topology, isRunning })
+    if (isAlone) return [service, NEW_CONTROL_PLANE]
+    const { admission, recovery } = describeSuccession(topology, machine)
+    return [admission, service, recovery]
+  }
+  const steps = [...(before === undefined ? files : []), ...(await start())]
   return { machine: nameOf(machine), address: machine.address, steps, carryOut }
 }
 

@@ -1,0 +1,18 @@
+/** @internal */
+export { joinerOf, siteBeside } from './joiner.ts'
+/** @internal */
+export type { MachineAddress } from './joiner.ts'
+/** @internal */
+export { planInit } from './plan-init.ts'
+/** @internal */
+export type { InitActions } from './plan-init.ts'
+/** @internal */
+export { planJoin } from './plan-join.ts'
+/** @internal */
+export type { JoinActions, JoinFacts } from './plan-join.ts'
+/** @internal */
+export { hasDatabase, neighboursOf } from './sites.ts'
+/** @internal */
+export { runSteps } from './steps.ts'
+/** @internal */
+export { describeSuccession, hadWholeStore, hasLostMajority, survivingMembers } from './successor.ts'
