@@ -83,7 +83,7 @@ test.each([
 test('--only takes each title of the help, also with a hyphen, and a name for all its parts', () => {
   for (const stage of STAGES) expect(stagesNamed(titleOf(stage))).toEqual([stage])
   expect(stagesNamed('long-unit').map(titleOf)).toEqual(['long unit'])
-  expect(stagesNamed('int').map(titleOf)).toEqual(['int postgres', 'int other'])
+  expect(stagesNamed('int').map(titleOf)).toEqual(['int postgres', 'int database', 'int other', 'int proxy'])
   expect(stagesNamed('postgres')).toEqual([])
 })
 

@@ -14,6 +14,7 @@ async function play(seed: number, beside = new Map<string, Set<string>>()) {
   })
   for (await turn(); running.size > 0; await turn()) {
     const titles = [...running.keys()]
+    expect(titles.length).toBeLessThanOrEqual(3)
     for (const title of titles)
       beside.set(title, new Set([...(beside.get(title) ?? []), ...titles.filter((other) => other !== title)]))
     const ending = random.pick(titles)
@@ -33,6 +34,20 @@ it('keeps stages apart, however long each of them takes', async () => {
   expect(of('long postgres')).toEqual(['long cluster'])
   expect(of('main')).not.toContain('world')
   expect(of('int postgres')).toEqual(expect.arrayContaining(['unit', 'main', 'world']))
+})
+
+it('gives the stages without a fixed lane to the lanes that end first', async () => {
+  const slow = Promise.withResolvers<void>()
+  const ended: string[] = []
+  const stages = STAGES.filter(({ needs }) => needs !== '--all')
+  const results = runScheduled(stages, async (stage) => {
+    if (['int postgres', 'world'].includes(titleOf(stage))) await slow.promise
+    ended.push(titleOf(stage))
+  })
+  await turn()
+  expect(ended.slice(-4)).toEqual(['sim', 'int database', 'int other', 'int proxy'])
+  slow.resolve()
+  await results
 })
 
 it('awaits only earlier stages', () => {

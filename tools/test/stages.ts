@@ -32,8 +32,11 @@ export interface Stage {
   readonly purpose: string
   /** Of a stage that runs in several lanes. */
   readonly part?: string
-  /** The stages of a lane run one after another. Those with real servers wait much of their time, so they have their own. */
-  readonly lane?: 'servers' | 'clusters'
+  /**
+   * The stages of a lane run one after another. Those with real servers wait much of their time, so they have their own.
+   * A stage of `any` takes the first lane that has no earlier stage left.
+   */
+  readonly lane?: 'servers' | 'clusters' | 'any'
   /** Earlier stages of other lanes, whose end it awaits. See {@link titleOf}. */
   readonly after?: readonly string[]
   /** Without it, the stage always runs. */
@@ -48,8 +51,8 @@ type Work = Pick<Stage, 'run' | 'listFiles'>
 export const titleOf = ({ name, part }: Pick<Stage, 'name' | 'part'>): string =>
   part === undefined ? name : `${name} ${part}`
 
-/** The last stage of each lane in `--full`. */
-const FULL = ['sim', 'int postgres', 'int other']
+/** The stages that can be the last of their lane in `--full`. */
+const FULL = ['sim', 'int postgres', 'world', 'int database', 'int other', 'int proxy']
 
 /** In the order in which they run: the fast and simple ones first. */
 export const STAGES: readonly Stage[] = [
@@ -76,9 +79,11 @@ export const STAGES: readonly Stage[] = [
   full('audit', 'no package of the program has a severe known vulnerability', { run: auditPackages }),
   full('model', 'the models hold, and each of their mutants is refuted', { run: checkModels }),
   full('sim', 'clusters and agents in virtual time', projects('unit-sim')),
-  full('int', 'against real PostgreSQL', projects('int'), { part: 'postgres', lane: 'servers' }),
+  intPart('postgres', 'regions with real PostgreSQL', 'tests/int/postgres/', 'servers'),
   full('world', 'whole regions on real processes', projects('world'), { lane: 'clusters' }),
-  full('int', 'against other real servers', projects('int-other'), { part: 'other', lane: 'clusters' }),
+  intPart('database', 'the package postgres against real servers', 'packages/postgres/src/', 'any'),
+  full('int', 'against other real servers', projects('int-other'), { part: 'other', lane: 'any' }),
+  intPart('proxy', 'the proxy against real PostgreSQL', 'packages/postgres-proxy/src/', 'any'),
   {
     name: 'oldest',
     purpose: `the agent on PostgreSQL ${MAJOR_MIN}`,
@@ -116,6 +121,11 @@ export function stagesNamed(word: string): readonly Stage[] {
 
 function full(name: string, purpose: string, work: Work, place: Pick<Stage, 'part' | 'lane'> = {}): Stage {
   return { name, purpose, needs: '--full', ...work, ...place }
+}
+
+/** The tests of the project `int` in one folder. */
+function intPart(part: string, purpose: string, folder: string, lane: NonNullable<Stage['lane']>): Stage {
+  return full('int', purpose, vitest(['--project', 'int'], [folder]), { part, lane })
 }
 
 function long(part: string, purpose: string, lane: NonNullable<Stage['lane']>, after: readonly string[] = []): Stage {
