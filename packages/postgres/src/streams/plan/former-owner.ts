@@ -3,7 +3,7 @@ import { clip, keysOf, overlapping, within } from '../../db/key-sets.ts'
 import { slotReaching, hasInItsPast, isOwnership, usableSlot } from '../../stored/state-queries.ts'
 import type { Copy, Position, Ownership } from '../../stored/state.ts'
 import { fallsShort, isKnownToWriter, isOpenEnded, RESTORED } from './last-copy.ts'
-import { hasPromotionSince } from './promotion.ts'
+import { mayLackByPromotion } from './promotion.ts'
 import { allAnswer, ownershipsIn, peerState, reachable, waitForPeers } from './step.ts'
 import type { ActionOf, Facts, Planned } from './step.ts'
 
@@ -42,8 +42,7 @@ export function planList(facts: Facts, copy: Ownership): Planned[] {
   if (successors.length === 0) return [waitForPeers(facts, copy, 'the new owner has not begun')]
   return successors.map((successor) => {
     const part = clip(copy, successor)
-    // The successor may continue from rows that are older than this ownership. A promotion since then can cause a gap too.
-    const savesRows = [copy.since, successor.base ?? successor.since].some((at) => hasPromotionSince(facts, at))
+    const savesRows = [copy, successor].some((ownership) => mayLackByPromotion(facts, ownership))
     const list = { kind: 'list-lost', on: part, copy: part, successor, savesRows } as const
     const taken = successor.history[facts.self]
     if (taken === undefined || hasInItsPast(facts.local, taken) !== false)

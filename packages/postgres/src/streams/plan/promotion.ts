@@ -9,7 +9,7 @@ import {
   subscriptionOf,
   usableSlot,
 } from '../../stored/state-queries.ts'
-import type { Boot, Overview, Position, Stream, StreamCopy } from '../../stored/state.ts'
+import type { Boot, Overview, Ownership, Position, Stream, StreamCopy } from '../../stored/state.ts'
 import { copiesOn } from './copy-index.ts'
 import { peerState, reachable } from './step.ts'
 import type { Facts, Promotion } from './step.ts'
@@ -39,11 +39,20 @@ export function isLostInPromotion(writer: Overview, position: Pick<Position, 'bo
   return boot?.endedByPromotion === true
 }
 
-/** Whether this database, or another that answers, was promoted after the time of this position. */
-export const hasPromotionSince = (facts: Facts, { wallMs }: Position): boolean =>
-  [facts.local, ...reachable(facts)].some(({ boots }) =>
-    boots.some(({ endedByPromotion, endedMs }) => endedByPromotion === true && (endedMs ?? 0) >= wallMs),
-  )
+/**
+ * Whether a promotion may have removed commits of this ownership, or of an earlier one from whose rows it began. Only this
+ * database and those that answer count.
+ */
+export function mayLackByPromotion(facts: Facts, { since, base, history }: Ownership): boolean {
+  const boots = [facts.local, ...reachable(facts)].flatMap((state) => state.boots)
+  const isAffected = (position: Position): boolean => {
+    const writer = position.node === facts.self ? facts.local : peerState(facts, position.node)
+    // A position that a promotion has lost is later than the last commit that the promoted server knows of.
+    if (writer !== undefined && isLostInPromotion(writer, position)) return true
+    return boots.some(({ endedByPromotion, endedMs }) => endedByPromotion === true && (endedMs ?? 0) >= position.wallMs)
+  }
+  return [since, base, ...Object.values(history)].some((position) => position !== undefined && isAffected(position))
+}
 
 /**
  * Whether `node` may be in the middle of a promotion while copies follow it. This database then keeps the WAL of what it
