@@ -3,6 +3,7 @@ import type { Database } from '../../db/connection.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { ROW_TRIGGERS } from '../../stored/fence/fence-sql.ts'
 import { raiseSql } from '../../stored/refusals.ts'
+import { ALLOWS_DDL } from '../../stored/setting-values.ts'
 import { END_BLOCKER_SQL } from '../../stored/sql/blocker-sql.ts'
 import { GUARD_TRIGGERS } from '../../stored/sql/guard-sql.ts'
 import type { Step } from './steps.ts'
@@ -86,7 +87,7 @@ declare
   changed text;
   statement text;
 begin
-  if lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') then return; end if;
+  if ${ALLOWS_DDL} then return; end if;
   if tg_event = 'ddl_command_start' then
     if not ${HAS_STREAMS} then return; end if;
     perform set_config('meridian.shapes', ${BEFORE}::text, true);

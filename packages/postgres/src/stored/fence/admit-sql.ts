@@ -1,5 +1,6 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE } from '../mixed/protocol.ts'
+import { HAS_WRITTEN_GLOBAL_ROWS, SEVERAL_GATES } from '../setting-values.ts'
 import { GLOBAL_WRITES } from './global-sql.ts'
 import { EARLIEST } from './lease-groups.ts'
 import { FENCE_LOCKS, LAYOUT_LOCKS, SHARD_LOCKS, tenantLockSql } from './locks.ts'
@@ -209,7 +210,7 @@ begin
   ${NOTE_ROW}
   ${CHECK_ORIGIN}
   -- One gate is for the global rows, so a second means that a tenant was written too. The lease is checked last.
-  if current_setting('meridian.globals', true) <> '' and held like '%; %' and (${IS_TENTATIVE}) is not true then
+  if ${HAS_WRITTEN_GLOBAL_ROWS} and held like ${SEVERAL_GATES} and (${IS_TENTATIVE}) is not true then
     insert into meridian.mixed_write values (pg_current_xact_id(), meridian.now_ms(), held, current_setting('meridian.globals'),
       coalesce(current_setting('meridian.cascaded', true), ''));
   end if;

@@ -1,5 +1,6 @@
 import { NO_TENANT } from '../../db/keys.ts'
 import { raiseSql } from '../refusals.ts'
+import { HAS_GATE, RUNS_IN_EVERY_DATABASE } from '../setting-values.ts'
 import { BY_INDEX } from '../sql/copy-sql.ts'
 import { hasPeriodSql, keyJsonSql } from './key-sql.ts'
 
@@ -17,7 +18,7 @@ const AS_AGENT = `security definer set search_path = pg_catalog, pg_temp set tim
  * SQL: the trigger must do nothing, because the statement runs in every database, or Meridian does not manage the table.
  * Anybody can put these triggers on a table of their own, and must not get the agent's privileges by that.
  */
-const IS_EXEMPT = `current_setting('meridian.rows', true) = 'unfenced'
+const IS_EXEMPT = `${RUNS_IN_EVERY_DATABASE}
     or not exists (select from meridian.listed_table where relation = coalesce(pg_partition_root(tg_relid), tg_relid))`
 
 /** The foreign keys `c` to the table or partition `part`, from tables other than global ones. Only those that act have triggers. */
@@ -127,7 +128,7 @@ begin
   perform meridian.check_at_owners(all_graves);
   perform meridian.try_cascade(all_graves);
   -- The trial may have taken long, so check the write lease again.
-  if current_setting('meridian.gates', true) <> '' then perform meridian.check_gates(); end if;
+  if ${HAS_GATE} then perform meridian.check_gates(); end if;
   return null;
 end $$;
 do $$ begin

@@ -1,5 +1,12 @@
 import { hasPeriodSql } from '../global/key-sql.ts'
-import { IS_RELAYED, IS_TENTATIVE, MIXED, RECORD_TRIGGER } from './protocol.ts'
+import {
+  GENERATED_VALUES_PREFIX,
+  HAS_GATE,
+  IS_REPLAYED_GLOBAL_WRITE,
+  IS_REPLAYED_TO_STAY,
+  TOO_MANY_GENERATED,
+} from '../setting-values.ts'
+import { IS_RELAYED, IS_TENTATIVE, RECORD_TRIGGER } from './protocol.ts'
 
 // Decides whether a database other than the home accepts a write of global rows tentatively, as part of a mixed transaction
 // (see `protocol.ts`). Otherwise the fence refuses the write, and the proxy replays the transaction at the home.
@@ -44,10 +51,10 @@ create or replace function meridian.stays_for_tenant(part regclass) returns bool
 begin
   if (${IS_RELAYED}) is not true then return false; end if;
   if meridian.owns(null) then return false; end if;
-  if current_setting('${MIXED.replayed}', true) ^@ 'x' then return true; end if;
+  if ${IS_REPLAYED_GLOBAL_WRITE} then return true; end if;
   if meridian.mixed_obstacle(part) is not null then return false; end if;
-  if current_setting('${MIXED.replayed}', true) = '${MIXED.mayStay}' then return true; end if;
-  if current_setting('meridian.gates', true) <> '' then return true; end if;
+  if ${IS_REPLAYED_TO_STAY} then return true; end if;
+  if ${HAS_GATE} then return true; end if;
   return exists (select from pg_catalog.pg_locks l join meridian.listed_table t on t.relation = coalesce(pg_partition_root(l.relation), l.relation)
       join pg_catalog.pg_attribute on attrelid = t.relation and attname = tenant_column and attnotnull
     where pid = pg_backend_pid() and mode in ('RowShareLock', 'RowExclusiveLock'));
@@ -67,8 +74,8 @@ declare
   own_gates integer := case when ${IS_TENTATIVE} then 0 else 1 end;
 begin
   if regexp_count(current_setting('meridian.gates', true), ';') > own_gates or meridian.transaction_obstacle() is not null then return null; end if;
-  return (select 'x' || encode(convert_to(coalesce(jsonb_agg(entry), '[]')::text, 'UTF8'), 'hex')
-    from jsonb_array_elements(nullif(nullif(current_setting('meridian.generated', true), ''), 'too many')::jsonb) entry
+  return (select ${GENERATED_VALUES_PREFIX} || encode(convert_to(coalesce(jsonb_agg(entry), '[]')::text, 'UTF8'), 'hex')
+    from jsonb_array_elements(nullif(nullif(current_setting('meridian.generated', true), ''), ${TOO_MANY_GENERATED})::jsonb) entry
     where entry -> 2 <> to_jsonb(extract(epoch from statement_timestamp())));
 end $$;
 `

@@ -1,3 +1,4 @@
+import { GENERATED_VALUES_PREFIX, SEVERAL_GATES, TOO_MANY_GENERATED } from '../setting-values.ts'
 import { MIXED } from './protocol.ts'
 
 // Lets a replay generate the same values as the first attempt. Example: `INSERT INTO users ... RETURNING id` runs at the
@@ -31,8 +32,8 @@ declare
   place integer;
 begin
   -- Only a transaction that has written no tenant is replayed with its values. The global rows may have a gate of their own.
-  if noted = 'too many' or strpos(plain, tag) > 0
-    or earlier is null and current_setting('meridian.gates', true) like '%; %' then return new; end if;
+  if noted = ${TOO_MANY_GENERATED} or strpos(plain, tag) > 0
+    or earlier is null and current_setting('meridian.gates', true) like ${SEVERAL_GATES} then return new; end if;
   select format('select row(%s)::text, (select to_jsonb(g.*) from (select %s) g)',
       string_agg(format(stable_form, field), ', ' order by attname) filter (where not is_generated),
       string_agg(field, ', ') filter (where is_generated)) into query
@@ -53,12 +54,12 @@ begin
   if place is not null then
     select jsonb_object_agg(key, coalesce(earlier -> place -> 1 -> key, value)) into generated from jsonb_each(generated);
     new := jsonb_populate_record(new, generated);
-    perform set_config('${MIXED.replayed}', 'x' || encode(convert_to((earlier - place)::text, 'UTF8'), 'hex'), true);
+    perform set_config('${MIXED.replayed}', ${GENERATED_VALUES_PREFIX} || encode(convert_to((earlier - place)::text, 'UTF8'), 'hex'), true);
     -- currval and lastval would return an id that no row has. Now they fail instead.
     discard sequences;
   end if;
   noted := noted::jsonb || jsonb_build_array(jsonb_build_array(digest, generated, extract(epoch from statement_timestamp())));
-  perform set_config('meridian.generated', case when octet_length(noted) > ${CHARACTERS_MAX} then 'too many' else noted end, true);
+  perform set_config('meridian.generated', case when octet_length(noted) > ${CHARACTERS_MAX} then ${TOO_MANY_GENERATED} else noted end, true);
   return new;
 end $$;
 `

@@ -1,5 +1,6 @@
 import { homeTenant, NO_TENANT } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
+import { HAS_GATE } from '../setting-values.ts'
 
 // A region failover can lose the old owner's last transactions. Meridian lists them as an SQL script, which an operator can
 // run at the new owner. The script calls `meridian.replay` before its writes, and `meridian.replayed` checks the
@@ -56,7 +57,7 @@ begin
     create constraint trigger constraints after insert on pg_temp.meridian_replay initially deferred
       for each row execute function meridian.replayed();
     create constraint trigger fence after insert on pg_temp.meridian_replay initially deferred
-      for each row when (current_setting('meridian.gates', true) <> '') execute function meridian.at_commit();
+      for each row when (${HAS_GATE}) execute function meridian.at_commit();
     alter table pg_temp.meridian_replay enable always trigger constraints, enable always trigger fence;
   end if;
   insert into pg_temp.meridian_replay select target, operation, tenants except table pg_temp.meridian_replay;

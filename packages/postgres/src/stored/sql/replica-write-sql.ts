@@ -1,6 +1,7 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_MIGRATING } from '../fence/migrating.ts'
 import { SKIPS_ORIGINS } from '../fence/origin-sql.ts'
+import { ALLOWS_DDL } from '../setting-values.ts'
 
 // Meridian has two kinds of triggers on each replicated table. The fence refuses writes to tenants that this database does
 // not own. The guard fires only in replica mode, and filters the rows of streams, Meridian's subscriptions to other
@@ -45,7 +46,7 @@ begin
     perform meridian.refuse_origin();
     -- From PostgreSQL 16 on, an apply worker may be unable to defer a trigger. It gets here only if no standby could take over.
     checks_commit := not ${SKIPS_ORIGINS};
-  elsif lower(current_setting('meridian.ddl', true)) in ('on', 'true', '1') or ${IS_MIGRATING} then
+  elsif ${ALLOWS_DDL} or ${IS_MIGRATING} then
     perform set_config('meridian.accepted', '=' || tenant, true);
     return;
   elsif current_user = (select pg_get_userbyid(relowner) from pg_catalog.pg_class where oid = 'meridian.installation'::regclass) then
