@@ -1,8 +1,10 @@
-/** Generates the reference pages of commands and error codes. `reference.test.ts` keeps the files in `docs/` current. */
+/** Generates the reference pages of commands, error codes and refusals. `reference.test.ts` keeps the files in `docs/` current. */
 import { join } from 'node:path'
 import { HOME } from '../../packages/cli/src/index.ts'
 import type { Program } from '../../packages/cli/src/index.ts'
 import { groupedCommands } from '../../packages/cli/src/program/grouped-help.ts'
+import { reasonDetail, REFUSALS, ROUTES } from '../../packages/postgres/src/routing/index.ts'
+import type { RefusalText } from '../../packages/postgres/src/routing/index.ts'
 import { ERROR_TABLE } from '../../packages/protocol/src/index.ts'
 
 type Command = Program['commands'][number]
@@ -78,4 +80,34 @@ export function errorCodesPage(): string {
     ...rows,
   ]
   return `# Error codes\n\n${GENERATED}\n\n[Errors](errors.md) explains the retry rules.\n\n${table.join('\n')}\n`
+}
+
+const refusalSection = ([name, { code, when, message, hint, remedy = hint }]: [string, RefusalText]): string =>
+  [`### ${name}`, ['```text', `${code}: ${message}`, '```'].join('\n'), when, `**Remedy:** ${remedy}`].join('\n\n')
+
+export function refusalsPage(): string {
+  const all = Object.entries<RefusalText>(REFUSALS).toSorted(([left], [right]) => (left < right ? -1 : 1))
+  const isTemporary = ([, { code }]: [string, RefusalText]): boolean => code === '40001' || code === '57P03'
+  const { message, hint } = REFUSALS['text-after-end']
+  const paragraphs = [
+    '# Refusals and routes',
+    GENERATED,
+    'Meridian refuses a statement if it cannot give the answer that one PostgreSQL would. The detail of the error names the reason:',
+    ['```text', `ERROR:  ${message}`, `DETAIL:  ${reasonDetail('text-after-end')}`, `HINT:  ${hint}`, '```'].join('\n'),
+    'A name stays the same in later releases, but a message can change. In the messages below, words in braces stand for the details of a statement. [The proxy](../postgres/proxy.md#errors) lists all other SQLSTATEs.',
+    '## Permanent refusals',
+    'The transaction has failed, and would fail again while the tenants stay where they are. [`inspect` and the dry run of a move](../postgres/statements.md) foresee most of these refusals.',
+    ...all.filter((each) => !isTemporary(each)).map(refusalSection),
+    '## Temporary refusals',
+    'These end when a move, a lag or an outage ends. Run the transaction again.',
+    ...all.filter(isTemporary).map(refusalSection),
+    '## Routes',
+    "These are the reasons for which the proxy runs a statement in another database. The proxy's debug log names them.",
+    [
+      '| name | meaning |',
+      '| --- | --- |',
+      ...Object.entries(ROUTES).map(([name, text]) => `| \`${name}\` | ${text} |`),
+    ].join('\n'),
+  ]
+  return `${paragraphs.join('\n\n')}\n`
 }

@@ -3,6 +3,8 @@
 /** @internal */
 export { reasonDetail, reasonIn } from '../db/refusal-text.ts'
 /** @internal */
+export type { RefusalText } from '../db/refusal-text.ts'
+/** @internal */
 export { refusal, REFUSALS, ROUTES } from './reasons.ts'
 /** @internal */
 export type { Refusal, RefusalName, RouteName } from './reasons.ts'
