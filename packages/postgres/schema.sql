@@ -166,17 +166,21 @@ CREATE FUNCTION meridian.apply_changes(changes jsonb, is_backwards boolean) RETU
     AS $_$
 declare
   former_role text := current_setting('session_replication_role');
+  has_rows boolean := jsonb_path_exists(changes, '$[*] ? (@.schema != "meridian" || @.table != "claim")');
   c record;
   target record;
   list record;
 begin
-  set local session_replication_role = replica;
-  for c in select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass as root,
+  -- A change of this setting discards all plans of the session. Claims have no ordinary triggers, and so do not need it.
+  if has_rows then set local session_replication_role = replica; end if;
+  for c in select format('%I.%I', change ->> 'schema', change ->> 'table')::regclass as root, change -> 'writers' as writers,
         nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
         nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
       from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
     if c.root = 'meridian.claim'::regclass then
-      if c.was is null then perform meridian.insert_claim(c.becomes); else perform meridian.replace_claim(c.was, c.becomes); end if;
+      if c.writers is not null then perform meridian.merge_claim(c.was, c.becomes, c.writers);
+      elsif c.was is null then perform meridian.insert_claim(c.becomes);
+      else perform meridian.replace_claim(c.was, c.becomes); end if;
       continue;
     end if;
     select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
@@ -194,7 +198,7 @@ begin
       else format('update %s set (%s) = row(%s)', c.root, list.columns, list.constants) end
       || ' where tableoid = $1 and ctid = $2' using target.part, target.place;
   end loop;
-  execute format('set local session_replication_role = %L', former_role);
+  if has_rows then execute format('set local session_replication_role = %L', former_role); end if;
 end $_$;
 
 
@@ -368,11 +372,11 @@ begin
   can_claim := is_home or meridian.can_claim(writer);
   if can_claim and hashed is not null then
     if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
-    if is_held then perform meridian.refuse_duplicate(i.name); end if;
+    if is_held then perform meridian.refuse_claimed(i.name, hashed); end if;
   elsif can_claim and is_held and i.is_filled then
     perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
   else
-    perform meridian.refuse_duplicate(i.name) from meridian.claim
+    perform meridian.refuse_claimed(i.name, hashed) from meridian.claim
       where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
   end if;
   -- The value has no claim, or the claim that is to be deleted is still on its way from the home.
@@ -625,15 +629,20 @@ end $$;
 CREATE FUNCTION meridian.await_mixed(request uuid) RETURNS text
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
     AS $$
 declare
   end_ms bigint := meridian.now_ms() + 1000;
+  due_ms bigint;
   result text;
 begin
   loop
-    select outcome into result from meridian.mixed_request where id = request;
+    select outcome, at_ms + 2 * coalesce(pg_sequence_last_value('meridian.mixed_trip_ms'), 0) into result, due_ms from meridian.mixed_request where id = request;
     if result is not null or meridian.now_ms() > end_ms then return result; end if;
-    perform pg_sleep(0.002);
+    perform pg_sleep(greatest(least(due_ms, end_ms) - meridian.now_ms(), 2,
+      least((meridian.now_ms() - least(due_ms, end_ms)) / 4, 20)) / 1000::float8);
   end loop;
 end $$;
 
@@ -758,21 +767,27 @@ end $$;
 
 CREATE FUNCTION meridian.await_vote(request uuid) RETURNS void
     LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
     AS $$
 declare
+  due_ms bigint := meridian.now_ms() + coalesce(pg_sequence_last_value('meridian.mixed_trip_ms'), 0);
   end_ms bigint := meridian.now_ms() + 10000;
   votes bigint := -1;
   vote text;
   refusal jsonb;
 begin
   while vote is null and meridian.now_ms() < end_ms loop
-    perform pg_sleep(0.002);
+    perform pg_sleep(greatest(due_ms - meridian.now_ms(), 2,
+      least((meridian.now_ms() - due_ms) / 4, 20)) / 1000::float8);
     continue when votes is not distinct from pg_sequence_last_value('meridian.mixed_votes');
     votes := pg_sequence_last_value('meridian.mixed_votes');
     select each into vote from unnest('{yes,retry,no}'::text[]) each where meridian.has_vote(request, each) limit 1;
   end loop;
   if vote = 'yes' then return; end if;
   select r.refusal into refusal from meridian.mixed_request r where id = request;
+  if refusal ->> 'code' = '23505' then perform meridian.retry_duplicate(); end if;
   if refusal is not null then
     raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
       hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
@@ -1272,7 +1287,6 @@ declare
   body bytea;
   request bytea;
 begin
-  delete from meridian.tentative_image;
   perform set_config('meridian.tentative', 'withdrawn', true);
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
@@ -1294,7 +1308,7 @@ begin
       message = 'meridian: this transaction writes more than 4 MiB of global rows outside the home';
   end if;
   begin
-    perform meridian.apply_changes(changes, true);
+    if changes <> '[]' then perform meridian.apply_changes(changes, true); end if;
   exception when unique_violation or exclusion_violation or generated_always then
     raise exception using errcode = '0A000', hint = 'Write the global rows in a transaction of their own, or move the tenant to the home.',
       message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
@@ -1409,6 +1423,9 @@ end $$;
 
 CREATE FUNCTION meridian.decision_for(request uuid, prepared text) RETURNS text
     LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
     AS $$
 begin
   -- A physical standby lacks the lock, and may lack the decision row.
@@ -2145,6 +2162,16 @@ begin
   return is_own is true;
 end $$;
 
+CREATE FUNCTION meridian.is_upsert() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  callers text;
+begin
+  get diagnostics callers = pg_context;
+  return concat(current_query(), callers) ~* 'on[[:space:]]+conflict';
+end $$;
+
 CREATE FUNCTION meridian.keep_barrier() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -2519,6 +2546,28 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.merge_claim(was jsonb, becomes jsonb, writers jsonb) RETURNS void
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+declare
+  wanted meridian.claim := jsonb_populate_record(null::meridian.claim, coalesce(becomes, was));
+  tenants bigint[] := array(select jsonb_array_elements_text(writers))::bigint[] || (was ->> 'tenant')::bigint;
+begin
+  if becomes is null then
+    delete from meridian.claim where index_name = wanted.index_name and hash = wanted.hash and tenant = any(tenants);
+    if found then return; end if;
+  end if;
+  -- A delete gets here too, because only an insert waits for a claim that is prepared, and not yet visible.
+  insert into meridian.claim as c values (wanted.index_name, wanted.hash, wanted.tenant, coalesce(wanted.stamp, gen_random_uuid()))
+    on conflict (index_name, hash) do update set tenant = excluded.tenant, stamp = excluded.stamp where c.tenant = any(tenants);
+  if found and becomes is null then
+    delete from meridian.claim where index_name = wanted.index_name and hash = wanted.hash;
+  elsif not found and becomes is not null then
+    perform meridian.refuse_duplicate(wanted.index_name);
+  end if;
+end $$;
+
 CREATE FUNCTION meridian.missing_claim_triggers() RETURNS TABLE(schema name, name name, statement text)
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -2595,6 +2644,7 @@ declare
   r record;
   changes jsonb[] := '{}';
 begin
+  if not exists (select from meridian.tentative_image) then return '[]'; end if;
   for r in
     with summed as (
       select relation, image, sum(sign) as net, max(cmin::text::bigint) as command, meridian.key_condition(relation, image) as key
@@ -2615,6 +2665,7 @@ begin
     end if;
     changes := changes || jsonb_build_object('schema', r.nspname, 'table', r.relname, 'old', r.old_image, 'new', r.new_image);
   end loop;
+  delete from meridian.tentative_image;
   return to_jsonb(changes);
 end $$;
 
@@ -2656,6 +2707,20 @@ CREATE FUNCTION meridian.next_version() RETURNS bigint
 begin
   perform pg_advisory_xact_lock(1296388696, 0);
   return nextval('meridian.versions');
+end $$;
+
+CREATE FUNCTION meridian.note_duplicate_handling(writer xid) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  noted text := concat(current_setting('meridian.survives_duplicate', true));
+  statement text := extract(epoch from statement_timestamp());
+  may_survive boolean := writer <> pg_current_xact_id()::xid;
+begin
+  if noted = 'on' or noted = statement and not may_survive then return; end if;
+  -- A text without a write of its own, such as a call of a function or an EXECUTE, may hide an ON CONFLICT.
+  may_survive := may_survive or meridian.is_upsert() or current_query() !~* '[[:<:]](insert|update|merge|copy)[[:>:]]';
+  perform set_config('meridian.survives_duplicate', case when may_survive then 'on' else statement end, true);
 end $$;
 
 CREATE FUNCTION meridian.note_reader() RETURNS boolean
@@ -2907,7 +2972,7 @@ CREATE FUNCTION meridian.prepare_mixed(id uuid, document jsonb) RETURNS void
 declare
   has_only_claims boolean := jsonb_path_query_array(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') = document -> 'changes';
   obstacle text := meridian.mixed_obstacle(case when has_only_claims then to_regclass('meridian.claim') end);
-  removed jsonb := meridian.removed_keys(document -> 'changes');
+  removed jsonb := case when not has_only_claims then meridian.removed_keys(document -> 'changes') end;
   forbidden regclass;
   query text;
   is_there boolean;
@@ -2932,7 +2997,9 @@ begin
   end if;
   perform meridian.admit('0'::bigint);
   insert into meridian.mixed_receipt values (id);
-  if pg_sequence_last_value('meridian.has_synchronous') = 1 then set local lock_timeout = '100ms'; end if;
+  if pg_sequence_last_value('meridian.has_synchronous') = 1 and current_setting('lock_timeout')::interval > '100ms' then
+    set local lock_timeout = '100ms';
+  end if;
   perform meridian.apply_changes(document -> 'changes', false);
   if jsonb_path_exists(document, '$.changes[*] ? (@.schema == "meridian" && @.table == "claim")') then perform meridian.check_claim_doubts(); end if;
   -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
@@ -3160,19 +3227,36 @@ declare
   pending text := concat(current_setting('meridian.pending_claims', true));
   place tid := nullif(split_part(split_part(pending, hashed::text, 2), ';', 1), '');
   present jsonb;
+  claimant bigint;
   wanted jsonb := case when is_held then jsonb_object('{index_name,hash,tenant,stamp}', array[claimed_index::text collate "C", hashed::text collate "C", holder::text collate "C", gen_random_uuid()::text collate "C"]) end;
+  is_merged boolean := writer is not null and (holder is not null or not is_held);
+  written_by xid;
 begin
   if current_setting('meridian.tentative', true) = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
   end if;
-  update meridian.pending_claim set new_image = wanted where ctid = place and hash = hashed and xact = pg_current_xact_id()
-    returning ctid into place;
+  update meridian.pending_claim set new_image = wanted, old_image = case
+      when not is_merged then old_image - 'writers'
+      when old_image -> 'writers' ? writer::text then old_image
+      else jsonb_insert(old_image, '{writers,0}', to_jsonb(writer::text)) end
+    where ctid = place and hash = hashed and xact = pg_current_xact_id() returning ctid, xmin into place, written_by;
   if not found then
-    select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]) into present from meridian.claim where index_name = claimed_index and hash = hashed;
-    if not (case when found then meridian.may_change_claim((present ->> 'tenant')::bigint, writer) else is_held end) then return false; end if;
+    is_merged := is_merged and not to_regproc('meridian.mixed_signature') is not null and exists (select from pg_index where indexrelid = to_regclass(case cardinality(parse_ident(claimed_index)) when 1 then 'public.' else '' end || claimed_index) and indimmediate);
+    select jsonb_object('{index_name,hash,tenant,stamp}', array[index_name::text collate "C", hash::text collate "C", tenant::text collate "C", stamp::text collate "C"]), tenant into present, claimant
+      from meridian.claim where index_name = claimed_index and hash = hashed;
+    if present is not null and meridian.may_change_claim(claimant, writer) then
+      is_merged := is_merged and claimant is not null;
+    elsif is_held and present is null or not is_held and is_merged then
+      -- The home may have a claim that has not come back yet. The copy then has none, or still that of an earlier holder.
+      present := jsonb_build_object('index_name', claimed_index, 'hash', hashed);
+    else
+      return false;
+    end if;
+    if is_merged then present := present || jsonb_build_object('writers', jsonb_build_array(writer::text)); end if;
     if pending = '' then perform meridian.schedule_claims(); end if;
-    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid into place;
+    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid, xmin into place, written_by;
   end if;
+  if is_held then perform meridian.note_duplicate_handling(written_by); end if;
   perform set_config('meridian.pending_claims', concat(hashed, place, ';', pending), true);
   return true;
 end $$;
@@ -3197,6 +3281,7 @@ declare
   tenant_column name := (select t.tenant_column from meridian.listed_table t where relation = root);
   old_image jsonb;
   new_image jsonb;
+  writer xid;
 begin
   -- Anybody can put this trigger on a table of their own.
   if tenant_column is null or tg_when <> 'AFTER' then return null; end if;
@@ -3207,7 +3292,11 @@ begin
   if current_setting('meridian.tentative') = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
   end if;
-  insert into meridian.tentative_image select root, * from (values (old_image, -1), (new_image, 1)) v (image, sign) where image is not null;
+  if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
+  if new_image is not null then
+    insert into meridian.tentative_image values (root, new_image, 1) returning xmin into writer;
+    perform meridian.note_duplicate_handling(writer);
+  end if;
   if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
   return null;
 end $_$;
@@ -3307,6 +3396,19 @@ begin
     hint = case code when 'NO_REGION_LEASE'
   then 'Run the transaction again. If Meridian stays down, an operator can open this database with: meridian postgres force-open'
   else 'Run the transaction again, in the region that owns the tenant.' end;
+end $$;
+
+CREATE FUNCTION meridian.refuse_claimed(claimed_index text, hashed uuid) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+declare
+  claimant text := (select tenant from meridian.claim where index_name = claimed_index and hash = hashed);
+begin
+  if meridian.is_upsert() and (select document ->> 'state' = 'following' from meridian.copy
+      where start_key <= convert_to(lpad(claimant, 19, '0'), 'UTF8') order by start_key desc limit 1) then
+    perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another region has taken the same unique value, and its row has not arrived yet.');
+  end if;
+  perform meridian.refuse_duplicate(claimed_index);
 end $$;
 
 CREATE FUNCTION meridian.refuse_duplicate(index_name text) RETURNS void
@@ -3576,6 +3678,17 @@ begin
     where parent in (select jsonb_array_elements(document -> 'referenced')) or array(select unnest(string_to_array(query, ' ')) collate "C" order by 1) in (select array(select unnest(string_to_array(given, ' ')) collate "C" order by 1) from jsonb_array_elements_text(document -> 'parents') given);
 end $$;
 
+CREATE FUNCTION meridian.retry_duplicate() RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if current_setting('meridian.survives_duplicate', true) is distinct from 'on' then return; end if;
+  -- Before a COMMIT, the application has got the results of its writes, so the proxy cannot hide the conflict by a replay.
+  raise exception using errcode = '40001', hint = 'Run the transaction again.',
+    message = 'meridian: another region has taken a unique value of this transaction in the meantime',
+    schema = case when current_query() ~* '^[[:space:]]*(commit|end)[[:>:]]' then '' else 'meridian home' end;
+end $$;
+
 CREATE FUNCTION meridian.schedule_claims() RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -3819,7 +3932,7 @@ begin
   -- A crash would also end the transaction that waits for this request.
   set local synchronous_commit = off;
   insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb) on conflict do nothing;
-  notify meridian_mixed;
+  perform pg_notify('meridian_mixed', id::text);
 end $$;
 
 CREATE FUNCTION meridian.sweep(graves jsonb, tenant bigint) RETURNS boolean
@@ -3903,8 +4016,10 @@ declare
 begin
   if not current_setting('transaction_isolation') = 'serializable' or places = '{}' then places := array(select ctid from meridian.pending_claim); end if;
   with taken as (delete from meridian.pending_claim where ctid = any(places) and xact = pg_current_xact_id() returning *)
-  select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', old_image, 'new', new_image) order by index_name, hash)
-    into changes from taken where coalesce(old_image, new_image) is not null;
+  select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', was, 'new', new_image)
+      || jsonb_strip_nulls(jsonb_build_object('writers', old_image -> 'writers')) order by index_name, hash) into changes
+    from taken, lateral (select case when old_image ? 'stamp' or old_image ? 'writers' and new_image is null then old_image - 'writers' end) sent (was)
+    where coalesce(was, new_image) is not null;
   return coalesce(changes, '[]');
 end $$;
 
@@ -4748,6 +4863,13 @@ CREATE UNLOGGED TABLE meridian.mixed_since (
     since_ms bigint NOT NULL,
     CONSTRAINT mixed_since_single_check CHECK (single)
 );
+
+CREATE UNLOGGED SEQUENCE meridian.mixed_trip_ms
+    START WITH 0
+    INCREMENT BY 1
+    MINVALUE 0
+    NO MAXVALUE
+    CACHE 1;
 
 CREATE UNLOGGED SEQUENCE meridian.mixed_votes
     START WITH 1

@@ -4,7 +4,7 @@ import { silentLogger } from '@meridian/loop'
 import { TEST_PASSWORD } from '@meridian/postgres/testing'
 import { keyspaceName, regionId } from '@meridian/topology'
 import pg from 'pg'
-import type { Client } from 'pg'
+import type { Client, QueryResult } from 'pg'
 import { expect } from 'vitest'
 import * as presentProxy from '../../packages/postgres-proxy/src/index.ts'
 import { MOVE_ABORTED } from './command-error.ts'
@@ -39,12 +39,15 @@ export function interceptQueries(stack: AsyncDisposableStack): Faults {
   const query = Reflect.get(pg.Client.prototype, 'query')
   Reflect.set(pg.Client.prototype, 'query', function (this: Client, ...given: unknown[]) {
     const { failing, held } = faults
-    const { text, values } = typeof given[0] === 'string' ? { text: given[0], values: given[1] } : Object(given[0])
+    const text = typeof given[0] === 'string' ? given[0] : Object(given[0]).text
     if (failing?.test(text)) return Promise.reject(new Error('the link is down'))
     const answer = Reflect.apply(query, this, given)
-    if (!held?.query.test(text) || held.earlier.some((id) => `${text} ${String(values)}`.includes(id))) return answer
-    return answer.then(async (result: unknown) => {
-      if (faults.held !== held) return result
+    if (!held?.query.test(text)) return answer
+    return answer.then(async (result: QueryResult) => {
+      // One query may serve several requests, or find that none has reached its step.
+      const ids = `${text} ${JSON.stringify(result.rows)}`.match(/[\da-f]{8}-[\da-f-]{27}/g)
+      const isReached = ids?.some((id) => !held.earlier.includes(id)) ?? result.rowCount !== 0
+      if (faults.held !== held || !isReached) return result
       faults.held = undefined
       await held.action()
       return result

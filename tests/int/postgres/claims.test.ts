@@ -2,10 +2,10 @@ import { join } from 'node:path'
 import { writeFile } from 'node:fs/promises'
 import { tempDir } from '@meridian/testkit'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
+import { failure, one } from '../../../packages/postgres-proxy/src/testing/two-regions.ts'
 import { MOVE_ABORTED } from '../../support/command-error.ts'
 import { AMPLE_PAUSE } from '../../support/postgres-login.ts'
-import { interceptQueries } from '../../support/postgres-mixed.ts'
+import { FINISHING, interceptQueries, STEPS } from '../../support/postgres-mixed.ts'
 import { SCHEMA, startReading } from '../../support/postgres-reads.ts'
 import { sharedServers } from '../../support/postgres-regions.ts'
 
@@ -88,6 +88,96 @@ it('gives a value to the first of two regions that commits it, and frees it with
   await eu.query(`begin; ${rename('summit', 'a')}; ${rename('a', 'b')}; ${rename('b', 'summit')}; commit`)
   await claimed([1, 2, 57])
 })
+
+/** Runs a test with a session in `eu`, and then frees its values. They all begin with `new`. */
+const withNewValues = (test: (app) => Promise<void>) => async () => {
+  const app = await (await startProxy('eu')).connect('shop/57')
+  await test(app)
+  await regions.us.sql(`delete from events where tenant = 1 and slug like 'new%'`)
+  await app.query(`delete from events where tenant = 57 and slug like 'new%'`)
+  await claimed([1, 2, 57])
+}
+
+it(
+  'takes and frees a value again and again while no claim comes back from the home, and never waits for that',
+  withNewValues(async (app) => {
+    await app.query(take(57, 'new and known'))
+    await claimed([1, 2, 57, 57])
+    await using stopped = new AsyncDisposableStack()
+    // A repair would hide a wrong claim.
+    interceptQueries(stopped).failing = /declare differences|await_readers\(\$1\)/
+    const holder = await regions.eu.database.connect('postgres')
+    stopped.defer(() => holder.end())
+    await holder.query(`set application_name = 'meridian check'; begin; lock meridian.claim in share mode`)
+    const count = `select from meridian.claim where index_name = 'one_slug' and tenant = 57`
+    for (const slug of ['new and known', 'new'])
+      for (let round = 0; round < 2; round++) {
+        await app.query(`delete from events where tenant = 57 and slug = '${slug}'`)
+        expect(await regions.us.sql(count)).toHaveLength(slug === 'new' ? 2 : 1)
+        await app.query(take(57, slug))
+        expect(await regions.us.sql(count)).toHaveLength(slug === 'new' ? 3 : 2)
+      }
+  }),
+)
+
+it(
+  'prepares the claims of many sessions at once, while one of them waits for a lock at the home',
+  withNewValues(async (loser) => {
+    const [winner, proxy] = [await connect('shop/1'), await startProxy('eu')]
+    const apps = await Promise.all(Array.from({ length: 16 }, () => proxy.connect('shop/57')))
+    await winner.query(`begin; ${take(1, 'new')}`)
+    const lost = failure(loser, take(57, 'new'))
+    await using stopped = new AsyncDisposableStack()
+    const faults = interceptQueries(stopped)
+    faults.failing = FINISHING
+    const commits = Promise.all(apps.map((app, at) => app.query(take(57, `new ${at}`))))
+    const prepared = () => regions.us.sql('select from pg_prepared_xacts where database = current_database()')
+    await regions.until('all are prepared', async () => (await prepared()).length === apps.length)
+    faults.failing = undefined
+    await commits
+    await winner.query('commit')
+    expect(await lost).toMatch(/^23505 /)
+  }),
+)
+
+const upsert = (tenant: number, slug: string) => `${take(tenant, slug)} on conflict do nothing`
+
+it(
+  'asks for a retry if a write that could have survived a duplicate has lost after its answer',
+  withNewValues(async (app) => {
+    for (const [slug, sql] of [
+      ['new 1', upsert(57, 'new 1')],
+      ['new 2', `savepoint s; ${take(57, 'new 2')}; release s`],
+    ]) {
+      await app.query('begin')
+      await app.query(sql)
+      await regions.us.sql(take(1, slug))
+      expect(await failure(app, 'commit')).toMatch(/^40001 .*has taken a unique value/)
+      expect(await app.query(upsert(57, slug))).toMatchObject({ rowCount: 0 })
+    }
+  }),
+)
+
+it(
+  'skips the row of an ON CONFLICT DO NOTHING that loses before its answer, in either region',
+  withNewValues(async (app) => {
+    const home = await connect('shop/1')
+    await using stopped = new AsyncDisposableStack()
+    const faults = interceptQueries(stopped)
+    faults.held = { query: STEPS.requested, earlier: [], action: () => home.query(upsert(1, 'new 1')) }
+    expect(await app.query(upsert(57, 'new 1'))).toMatchObject({ rowCount: 0 })
+
+    let second: Promise<unknown> | undefined
+    const action = async () => {
+      second = home.query(upsert(1, 'new 2'))
+      const waiting = `select from pg_locks where not granted and 0 = any(pg_blocking_pids(pid))`
+      await regions.until('the writer waits', async () => (await regions.us.sql(waiting)).length > 0)
+    }
+    faults.held = { query: STEPS.prepared, earlier: [], action }
+    expect(await app.query(upsert(57, 'new 2'))).toMatchObject({ rowCount: 1 })
+    expect(await second).toMatchObject({ rowCount: 0 })
+  }),
+)
 
 const bulk = (count: number) =>
   `insert into events (tenant, slug) select 57, 'bulk' || n from generate_series(1, ${count}) n`

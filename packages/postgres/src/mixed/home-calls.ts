@@ -6,21 +6,39 @@ import type { Database } from '../db/connection.ts'
 import { connectUntil } from '../db/connections.ts'
 import { quoteText } from '../db/quoting.ts'
 import { MIXED, VOTE_MS_MAX } from '../stored/mixed/protocol.ts'
-import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
+import type { MixedRefusal } from '../stored/mixed/protocol.ts'
 import { IS_UPGRADED_HOME } from '../stored/upgrade/old-requests.ts'
 import { endPrepared, WAIT_INSIDE_REGION } from './prepared.ts'
 import type { Request } from './requests.ts'
-import type { Decision } from './two-phase.ts'
 
-// What the agent of a mixed transaction's origin runs in the home's database. Each function takes one round trip.
+// What the agent of a mixed transaction's origin runs in the home's database. Each function takes one round trip. Many commits
+// share a connection (see `home-link.ts`), so each sends its statements together, and leaves no transaction open.
 
-/** A longer wait for a row lock at the home may be a deadlock between two databases, which neither can detect. */
-const LOCK_TIMEOUT = '2s'
 const CONFLICTS = new Set(['55P03', '40P01', '57014'])
 const UNDEFINED_FUNCTION = '42883'
 /** Whether the fence would let a running writer of global rows commit now. */
 const HAS_LEASE = `select state <> 'closed' and meridian.lease_end(lease) > meridian.now_ms()
   from meridian.shard where start_key = '' and id is not null`
+const BEFORE_COMMIT = { name: 'meridian commit', text: `select (${HAS_LEASE}) as "hasLease", (${WAIT_INSIDE_REGION})` }
+const APPLY = { name: 'meridian prepare', text: 'select meridian.prepare_mixed($1, $2)' }
+const TOO_MANY_PREPARED = '53200'
+
+/** The error for a commit that has found all of the home's `max_prepared_transactions` in use. */
+export const OVERLOADED: MixedRefusal = {
+  code: '53400',
+  message: 'meridian: too many transactions are committing unique values or global rows at the home',
+  hint: 'Nothing has committed. Run the transaction again later. If this recurs, raise max_prepared_transactions at the home, or exempt indexes of random values from claims.',
+}
+const LOCKED: MixedRefusal = {
+  code: '40001',
+  message: 'meridian: another transaction holds a lock on the global rows of this transaction',
+  hint: 'Run the transaction again.',
+}
+/** The writer of a unique value should learn whether the other transaction has taken it, so the proxy tries again. */
+const CLAIM_LOCKED: MixedRefusal = { ...LOCKED, schema: MIXED.homeIsMoving }
+
+/** Whether the home has refused only because of other transactions that are still running. */
+export const isBusy = (refusal: MixedRefusal): boolean => [OVERLOADED, LOCKED, CLAIM_LOCKED].includes(refusal)
 
 const AWAIT_ORIGIN = 'select meridian.await_readers($1)'
 /** Unlike AND, this also waits for the other regions if the origin is too slow. */
@@ -53,13 +71,13 @@ export async function connectForCommits(address: DatabaseAddress, signal: AbortS
 export async function prepareAt(
   db: Database,
   gid: string,
-  request: string,
-  { document, hasOnlyClaims }: Pick<Request, 'document' | 'hasOnlyClaims'>,
+  { id, document, hasOnlyClaims }: Pick<Request, 'id' | 'document' | 'hasOnlyClaims'>,
+  lockTimeoutMs: number,
 ): Promise<MixedRefusal | undefined> {
   // After an error, PREPARE TRANSACTION rolls back.
   const results = await Promise.allSettled([
-    db.query(`begin; set local meridian.will_prepare = on; set local lock_timeout = '${LOCK_TIMEOUT}'`),
-    db.query('select meridian.prepare_mixed($1, $2)', [request, document]),
+    db.query(`begin; set local meridian.will_prepare = on; set local lock_timeout = ${lockTimeoutMs}`),
+    db.query({ ...APPLY, values: [id, document] }),
     db.query(`prepare transaction ${quoteText(gid)}`),
   ])
   const failure = results.find((result) => result.status === 'rejected')
@@ -69,16 +87,10 @@ export async function prepareAt(
 function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   if (!(error instanceof pg.DatabaseError)) throw error
   const { code = '', message, hint, schema, table, constraint } = error
-  // The fence's refusals are codes such as RANGE_FROZEN. 53200 means that all max_prepared_transactions are in use.
-  if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|53200|25006)/.test(code)) throw error
-  if (CONFLICTS.has(code))
-    return {
-      code: '40001',
-      message: 'meridian: another transaction holds a lock on the global rows of this transaction',
-      hint: 'Run the transaction again.',
-      // The writer of a unique value should learn whether the other transaction has taken it, so the proxy tries again.
-      schema: hasOnlyClaims ? MIXED.homeIsMoving : undefined,
-    }
+  // The fence's refusals are codes such as RANGE_FROZEN. The classes 25 and 26 come from the state of the connection.
+  if (/^meridian: [A-Z_]+$/.test(message) || /^(?:08|57P|25006|25P02|26000)/.test(code)) throw error
+  if (code === TOO_MANY_PREPARED) return OVERLOADED
+  if (CONFLICTS.has(code)) return hasOnlyClaims ? CLAIM_LOCKED : LOCKED
   if (code === UNDEFINED_FUNCTION && error.where === undefined)
     return {
       code: '0A000',
@@ -89,27 +101,34 @@ function refusalOf(error: unknown, hasOnlyClaims: boolean): MixedRefusal {
   return { code, message, hint, schema, table, constraint }
 }
 
-/**
- * Ends the prepared transaction. After a commit, it waits until the origin and all regions with sessions have the rows. No
- * application reads claims, so only the origin needs those, and a delay causes no warning.
- */
-export async function finishAt(
+export async function rollBackAt(db: Database, gid: string): Promise<void> {
+  await Promise.all([db.query(WAIT_INSIDE_REGION), endPrepared(db, gid, 'rollback')])
+}
+
+/** Commits the prepared transaction. If somebody else has ended it, a second round trip looks for its receipt. */
+export async function commitAt(
   db: Database,
-  { gid, request, origin }: Readonly<Record<'gid' | 'request' | 'origin', string>>,
-  decision: Decision,
-  hasOnlyClaims: boolean,
-): Promise<Exclude<MixedOutcome, 'lost'>> {
-  const end = (): Promise<unknown> => Promise.all([db.query(WAIT_INSIDE_REGION), endPrepared(db, gid, decision)])
-  if (decision === 'rollback') return end().then(() => 'aborted')
-  const [hasLease, , hasCommitted, , isReplicated] = await Promise.all([
-    value<boolean>(db, HAS_LEASE),
-    end(),
-    value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request]),
-    db.query('select meridian.ask_readers()'),
-    value<boolean>(db, hasOnlyClaims ? AWAIT_ORIGIN : AWAIT_ALL, [origin]),
+  gid: string,
+  request: string,
+): Promise<'committed' | 'unsure' | 'aborted'> {
+  const [before, hasEnded] = await Promise.all([
+    db.query<{ hasLease: boolean | null }>(BEFORE_COMMIT),
+    endPrepared(db, gid, 'commit'),
   ])
-  if (hasCommitted !== true) return 'aborted'
+  if (!hasEnded && !(await value<boolean>(db, 'select true from meridian.mixed_receipt where id = $1', [request])))
+    return 'aborted'
   // No trigger fences COMMIT PREPARED. Another region may have taken the global rows over without these.
-  if (hasLease !== true) return 'unsure'
-  return hasOnlyClaims || isReplicated === true ? 'replicated' : 'committed'
+  return before.rows[0]?.hasLease === true ? 'committed' : 'unsure'
+}
+
+/** Who must have the home's commits: only the origin, or also all regions with sessions. */
+export type Readers = 'origin' | 'all'
+
+/** Returns whether the readers have got all earlier commits in time. This can take seconds, so it needs a connection of its own. */
+export async function awaitReadersAt(db: Database, origin: string, readers: Readers): Promise<boolean> {
+  const [, isReplicated] = await Promise.all([
+    db.query('select meridian.ask_readers()'),
+    value<boolean>(db, readers === 'origin' ? AWAIT_ORIGIN : AWAIT_ALL, [origin]),
+  ])
+  return isReplicated === true
 }

@@ -46,9 +46,16 @@ export function parseGid(gid: string): Gid {
  */
 export const WAIT_INSIDE_REGION = `select set_config('synchronous_commit', meridian.durable(), false)`
 
-/** Commits or rolls back. The agents of the origin and of the home may both try, so the transaction need not exist any more. */
-export async function endPrepared(db: Database, gid: string, decision: Decision): Promise<void> {
-  await db.query(`${decision} prepared ${quoteText(gid)}`).catch((error: unknown) => {
+/**
+ * Commits or rolls back. The agents of the origin and of the home may both try, so the transaction need not exist any more.
+ * Returns whether this call has ended it.
+ */
+export async function endPrepared(db: Database, gid: string, decision: Decision): Promise<boolean> {
+  try {
+    await db.query(`${decision} prepared ${quoteText(gid)}`)
+    return true
+  } catch (error) {
     if (codeOf(error) !== '42704') throw error
-  })
+    return false
+  }
 }

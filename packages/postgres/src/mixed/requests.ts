@@ -1,12 +1,22 @@
-import { rows, value } from '../db/connection.ts'
+import type { Clock } from '@meridian/loop'
+import type { QueryResultRow } from 'pg'
+import { value } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
+import { shared } from '../db/connections.ts'
+import type { Connections } from '../db/connections.ts'
 import { homeTenant, keySql } from '../db/keys.ts'
 import type { KeyType } from '../db/keys.ts'
+import { HAS_SYNCHRONOUS } from '../stored/claims/synchronous.ts'
 import { durably } from '../stored/durably.ts'
-import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, runningLock } from '../stored/mixed/protocol.ts'
+import { CLAIM_CHANGES, HAS_ONLY_CLAIMS, HOME_NODE, IS_MERGED } from '../stored/mixed/protocol.ts'
 import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
 import { KEY_BYTES } from '../stored/mixed/signing-sql.ts'
-import { DROP_OLD_REQUEST_FUNCTIONS, FOR_OLD_HOME } from '../stored/upgrade/old-requests.ts'
+import {
+  DROP_OLD_REQUEST_FUNCTIONS,
+  FOR_OLD_HOME,
+  HAS_UNSEEN_CLAIMS,
+  WITHOUT_UNSEEN_CLAIMS,
+} from '../stored/upgrade/old-requests.ts'
 import { DROPPED, tableFacts } from '../streams/lost/changes.ts'
 import type { Change, TableFacts } from '../streams/lost/changes.ts'
 import { scriptOf } from '../streams/lost/script.ts'
@@ -15,15 +25,38 @@ import type { Decision, Prepared } from './two-phase.ts'
 // Reads and writes `meridian.mixed_request`, in which the origin of mixed transactions keeps the state of their commits.
 
 export interface Request {
+  readonly id: string
   readonly ageMs: number
   /** The JSON that `meridian.prepare_mixed` takes. */
   readonly document: string
   readonly tenant: string | null
   readonly hasOnlyClaims: boolean
+  /** It has only claims that the home merges, so its commit need not wait until they have come back. */
+  readonly isMerged: boolean
+  /** It frees a claim that this database's copy lacks. */
+  readonly hasUnseenClaims: boolean
   readonly hasVote: boolean
   /** Without a vote, this is the error that the proxy wants the commit to fail with. */
   readonly refusal: MixedRefusal | null
   readonly prepared: Prepared | null
+}
+
+/** What this database knows of the home. */
+export interface HomeFacts {
+  /** The node whose global rows it follows. */
+  readonly home: string | null
+  readonly isHere: boolean
+  readonly wasHere: boolean
+  /** Some database of the keyspace is in synchronous mode. */
+  readonly hasSynchronous: boolean
+}
+
+interface Vote {
+  readonly id: string
+  readonly vote: 'yes' | 'retry' | 'no'
+  readonly refusal?: MixedRefusal
+  readonly home?: string
+  readonly gid?: string
 }
 
 type Image = NonNullable<Change['new']>
@@ -48,59 +81,132 @@ export async function createSecret(db: Database): Promise<void> {
   await db.query(DROP_OLD_REQUEST_FUNCTIONS)
 }
 
-/** The document of a request as a home of release 0.7.0 needs it. */
-export const readForOldHome = async (db: Database, document: string): Promise<string> =>
-  (await value<string>(db, `select (${FOR_OLD_HOME})::text from (select $1::jsonb) given (document)`, [document])) ??
-  document
+/** The ids of all requests without an outcome. This reads the whole table. */
+export const listOpenRequests = async (db: Database): Promise<string[]> =>
+  (await value<string[]>(db, 'select array_agg(id::text) from meridian.mixed_request where outcome is null')) ?? []
 
-/** Undefined if the request has an outcome. */
-export async function readRequest(db: Database, id: string): Promise<Request | undefined> {
-  const [request] = await rows<Request>(
-    db,
-    `select (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
-       ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
-     from meridian.mixed_request where id = $1 and outcome is null`,
-    [id],
-  )
-  return request
+/** Run this on each connection of a {@link RequestStore}. Its statements keep their plans while the table grows to thousands of rows. */
+export const KEEP_INDEX_PLANS =
+  'set enable_seqscan = off; set enable_bitmapscan = off; set plan_cache_mode = force_generic_plan'
+
+const READ = `select id, (meridian.now_ms() - at_ms)::float8 as "ageMs", document::text, document -> 'tenant' as tenant, vote is not null as "hasVote",
+    ${HAS_ONLY_CLAIMS} as "hasOnlyClaims", ${IS_MERGED} as "isMerged", ${HAS_UNSEEN_CLAIMS} as "hasUnseenClaims",
+    refusal, case when vote = 'yes' then json_build_object('home', home, 'gid', gid) end as prepared
+  from meridian.mixed_request where id = any($1::uuid[]) and outcome is null order by at_ms`
+const READ_HOME = `select ${HOME_NODE} as home, meridian.claims_for(null) as "isHere", (${HAS_SYNCHRONOUS}) is true as "hasSynchronous",
+  exists (select from meridian.copy where start_key = '' and document ->> 'state' in ('leading', 'retired')) as "wasHere"`
+/** The commit of the waiting transaction makes its vote durable. */
+const STORE_VOTES = `update meridian.mixed_request r set vote = v.vote, ballot = r.id || v.vote, refusal = v.refusal, home = v.home, gid = v.gid
+  from jsonb_to_recordset($2) v (id uuid, vote text, refusal jsonb, home text, gid text)
+  where r.id = any($1::uuid[]) and r.id = v.id and r.vote is null returning r.id, set_config('synchronous_commit', 'off', true)`
+const WAKE = `select nextval('meridian.mixed_votes'), setval('meridian.mixed_trip_ms', $1)`
+const DECIDE = `select * from (select id, meridian.decision_for(id, gid) as decision from unnest($1::uuid[], $2::text[]) given (id, gid) offset 0) asked
+  where decision is not null`
+/** The claims stay, because a failover of the home may lose them: see `claims/lost-claims.ts`. */
+const STORE_OUTCOMES = `update meridian.mixed_request set outcome = ($2::text[])[array_position($1::uuid[], id)], at_ms = meridian.now_ms(),
+    document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}))
+  where id = any($1::uuid[]) and outcome is null returning meridian.durable()`
+
+/** The pauses between the looks for a decision. A transaction needs a few milliseconds to see its vote and commit. */
+const DECISION_MS = { min: 3, max: 100 }
+
+/** Returns a function whose calls during one `run` share the next. */
+function batched<Item, Result>(run: (items: Item[]) => Promise<Result>): (item: Item) => Promise<Result> {
+  const waiting: Item[] = []
+  const runNext = shared(() => run(waiting.splice(0)))
+  return (item) => {
+    waiting.push(item)
+    return runNext()
+  }
 }
 
-/** Stores the first vote, and wakes the waiting transaction. That transaction's commit makes the vote durable. */
-export async function storeVote(db: Database, id: string, vote: Prepared | MixedRefusal): Promise<void> {
-  // A transaction under REPEATABLE READ learns only the word. After a violated constraint, its retry finds the other row.
-  const values =
-    'gid' in vote
-      ? ['yes', null, vote.home, vote.gid]
-      : [/^(?:40|57|23505|23P01)/.test(vote.code) ? 'retry' : 'no', vote, null, null]
-  const { rowCount } = await db.query(
-    `update meridian.mixed_request set vote = $2, ballot = id || $2, refusal = $3, home = $4, gid = $5
-     where id = $1 and vote is null returning set_config('synchronous_commit', 'off', true)`,
-    [id, ...values],
-  )
-  await db.query(`select nextval('meridian.mixed_votes')`)
-  if (rowCount === 0) throw new Error('the request has another vote')
-}
-
-export async function awaitDecision(db: Database, id: string, gid: string): Promise<Decision> {
-  const sql = `select meridian.decision_for($1, $2) from pg_advisory_xact_lock_shared(${runningLock('$1::uuid')})`
-  const decision = await value<Decision>(db, sql, [id, gid])
-  if (decision === undefined) throw new Error('the transaction is still running')
-  return decision
-}
-
-/** Stores the outcome. The global rows of a `lost` transaction go into the quarantine, under the shard of the global rows. */
-export function storeOutcome(db: Database, type: KeyType, id: string, outcome: MixedOutcome): Promise<void> {
-  return durably(db, async () => {
-    if (outcome === 'lost') await listAsLost(db, type, id)
-    // The claims stay, because a failover of the home may lose them: see `claims/lost-claims.ts`.
-    await db.query(
-      `update meridian.mixed_request set outcome = $2, at_ms = meridian.now_ms(),
-         document = jsonb_build_object('changes', jsonb_path_query_array(document, ${CLAIM_CHANGES}))
-       where id = $1 and outcome is null`,
-      [id, outcome],
-    )
+/**
+ * The requests of one database. No statement waits for a transaction, and commits that are in the same step share one statement.
+ * So any number of commits needs only one connection for each step.
+ */
+export class RequestStore {
+  /** The shortest recent round trip to the home, ms. Waiting transactions learn it with the next vote, and poll only after it. */
+  tripMs = 0
+  readonly readHome = shared(async () => (await this.#query<HomeFacts>('home', READ_HOME))[0])
+  readonly #connections: Connections
+  readonly #clock: Clock
+  readonly #storeVote = batched(async (votes: Vote[]) => {
+    const stored = await this.#query<{ id: string }>('votes', STORE_VOTES, [idsOf(votes), JSON.stringify(votes)])
+    await this.wake()
+    return new Set(idsOf(stored))
   })
+  readonly #decide = batched(async (asked: { id: string; gid: string }[]) => {
+    const values = [idsOf(asked), asked.map(({ gid }) => gid)]
+    const decided = await this.#query<{ id: string; decision: Decision }>('decisions', DECIDE, values)
+    return new Map(decided.map(({ id, decision }) => [id, decision]))
+  })
+  readonly #storeOutcome = batched((ended: { id: string; outcome: MixedOutcome }[]) =>
+    this.#query('outcomes', STORE_OUTCOMES, [idsOf(ended), ended.map(({ outcome }) => outcome)]),
+  )
+
+  constructor(connections: Connections, clock: Clock) {
+    this.#connections = connections
+    this.#clock = clock
+  }
+
+  /** Those of these requests that have no outcome, the oldest first. */
+  read(ids: readonly string[]): Promise<Request[]> {
+    return this.#query('requests', READ, [ids])
+  }
+
+  /** The document of a request as a home of release 0.7.0 needs it. */
+  async forOldHome(document: string): Promise<string> {
+    const sql = `select (${FOR_OLD_HOME})::text from (select ${WITHOUT_UNSEEN_CLAIMS} from (select $1::jsonb) given (document)) known (document)`
+    return (await this.#connections.use((db) => value<string>(db, sql, [document]))) ?? document
+  }
+
+  /** Makes the agent compare all claims with their rows. */
+  async askForRepair(): Promise<void> {
+    await this.#query('repair', 'select meridian.note_unclaimed(0)')
+  }
+
+  /** Stores the first vote, and wakes the waiting transaction. */
+  async storeVote(id: string, vote: Prepared | MixedRefusal): Promise<void> {
+    // A transaction under REPEATABLE READ learns only the word. After a violated constraint, its retry finds the other row.
+    const row: Vote =
+      'gid' in vote
+        ? { id, vote: 'yes', ...vote }
+        : { id, vote: /^(?:40|57|53400|23505|23P01)/.test(vote.code) ? 'retry' : 'no', refusal: vote }
+    if (!(await this.#storeVote(row)).has(id)) throw new Error('the request has another vote')
+  }
+
+  /** Makes the waiting transactions look for their votes. */
+  async wake(): Promise<void> {
+    await this.#query('wake', WAKE, [this.tripMs])
+  }
+
+  /** Waits until the transaction has ended. */
+  async awaitDecision(id: string, gid: string, signal: AbortSignal): Promise<Decision> {
+    for (const begunMs = this.#clock.nowMs(); ;) {
+      const waitedMs = this.#clock.nowMs() - begunMs
+      await this.#clock.sleep(Math.min(DECISION_MS.min + waitedMs / 2, DECISION_MS.max), signal)
+      const decision = (await this.#decide({ id, gid })).get(id)
+      if (decision !== undefined) return decision
+    }
+  }
+
+  /** Stores the outcome. The global rows of a `lost` transaction go into the quarantine, under the shard of the global rows. */
+  async storeOutcome(id: string, outcome: MixedOutcome, type: KeyType): Promise<void> {
+    if (outcome !== 'lost') return void (await this.#storeOutcome({ id, outcome }))
+    await this.#connections.use((db) =>
+      durably(db, async () => {
+        await listAsLost(db, type, id)
+        await db.query(STORE_OUTCOMES, [[id], [outcome]])
+      }),
+    )
+  }
+
+  #query<Row extends QueryResultRow>(name: string, text: string, values: unknown[] = []): Promise<Row[]> {
+    return this.#connections.use(async (db) => (await db.query<Row>({ name: `meridian ${name}`, text, values })).rows)
+  }
 }
+
+const idsOf = (items: readonly { readonly id: string }[]): string[] => items.map(({ id }) => id)
 
 /**
  * The entry counts as a loss of the transaction's tenant, in the takeover that has ended this database's generation. So the

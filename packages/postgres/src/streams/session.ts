@@ -169,9 +169,12 @@ export class Session {
     this.#control.on('notification', ({ channel }) => channel === COPIES_CHANNEL && listener())
   }
 
-  /** Calls `listener` whenever a transaction has begun to wait for the home to prepare its global rows. */
-  onMixedRequest(listener: () => void): void {
-    this.#control.on('notification', ({ channel }) => channel === MIXED_CHANNEL && listener())
+  /**
+   * Calls `listener` whenever a transaction has begun to wait for the home to prepare its global rows. It gets the id of the
+   * request, or any text that a session has sent on the channel.
+   */
+  onMixedRequest(listener: (id: string) => void): void {
+    this.#control.on('notification', ({ channel, payload = '' }) => channel === MIXED_CHANNEL && listener(payload))
   }
 
   /** Rejects when the database stops answering. */

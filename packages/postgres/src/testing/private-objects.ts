@@ -15,14 +15,14 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   follow follow_exemptions
   give_up_tenant global_parents guard_ddl guard_period
   has_mark_after has_vote hmac hmac_pads
-  id_sequences image_query image_sql index_keys insert_claim is_sound is_source
+  id_sequences image_query image_sql index_keys insert_claim is_sound is_source is_upsert
   keep_barrier key_condition
   leave_update_of look_for_changes
-  mark_cascade may_be_refused may_change_claim missing_claim_triggers
-  name_mixed names_of net_changes next_mark next_of next_version note_restart note_unclaimed
+  mark_cascade may_be_refused may_change_claim merge_claim missing_claim_triggers
+  name_mixed names_of net_changes next_mark next_of next_version note_duplicate_handling note_restart note_unclaimed
   only_agent open_request outdated_copies
   parent_link parent_lookups prepare_mixed present_graves publish pulse put_copies put_copy put_packet
-  raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents
+  raise_conflict record_claim replace_claim schedule_claims referable_keys references_to referrers refresh_claimed refuse_claimed refuse_duplicate removed_keys request_cipher request_signature required_parents retry_duplicate
   seal_request secretly send_mark send_packets settle_claim signal_change spanning_indexes stamp_of stored_value sweep
   swept
   table_states take_packet take_pending_claims tell_ids timeline try_cascade
@@ -43,7 +43,7 @@ export const PRIVATE_RELATIONS = namesIn(`
   known_index
   local_table lost lost_dropped lost_dropped_n_seq lost_n_seq
   mark materialized_view migration mixed_count mixed_decision mixed_forgotten mixed_receipt mixed_request
-  mixed_secret mixed_since mixed_votes
+  mixed_secret mixed_since mixed_trip_ms mixed_votes
   named_checks
   openings overdue_reader
   packet packet_header parameters pending_claim proof proxy_session purges

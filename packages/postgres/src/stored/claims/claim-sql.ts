@@ -1,4 +1,4 @@
-import { homeTenant } from '../../db/keys.ts'
+import { homeTenant, keySql } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { exactly } from '../fence/admit-sql.ts'
@@ -71,6 +71,19 @@ begin
     hint = 'A row in another region has this value. ON CONFLICT does not see that row.';
 end $$;
 
+-- Refuses a value that a tenant of another database has claimed. If that tenant's rows are replicated here, its row is on its way,
+-- and ON CONFLICT will find it in the next attempt.
+create or replace function meridian.refuse_claimed(claimed_index text, hashed uuid) returns void language plpgsql as $$
+declare
+  claimant text := (select tenant from meridian.claim where index_name = claimed_index and hash = hashed);
+begin
+  if meridian.is_upsert() and (select document ->> 'state' = 'following' from meridian.copy
+      where start_key <= ${keySql(type, 'claimant')} order by start_key desc limit 1) then
+    perform meridian.refuse_for_now('CLAIM_LOCKED', 'Another region has taken the same unique value, and its row has not arrived yet.');
+  end if;
+  perform meridian.refuse_duplicate(claimed_index);
+end $$;
+
 -- Whether this transaction can send one more claim to the home. The answer must not depend on where the home is, or on its
 -- state: a write that cannot claim is accepted without its claim.
 create or replace function meridian.can_claim(tenant ${type}) returns boolean language plpgsql as $$
@@ -99,11 +112,11 @@ begin
   can_claim := is_home or meridian.can_claim(writer);
   if can_claim and hashed is not null then
     if meridian.change_claim(is_home, i.name, hashed, is_held, holder, writer) then return; end if;
-    if is_held then perform meridian.refuse_duplicate(i.name); end if;
+    if is_held then perform meridian.refuse_claimed(i.name, hashed); end if;
   elsif can_claim and is_held and i.is_filled then
     perform meridian.refuse_for_now('CLAIMS_IN_DOUBT', 'This database has not received the claims of unique values from the home.');
   else
-    perform meridian.refuse_duplicate(i.name) from meridian.claim
+    perform meridian.refuse_claimed(i.name, hashed) from meridian.claim
       where is_held and index_name = i.name and hash = hashed and not meridian.claims_for(tenant);
   end if;
   -- The value has no claim, or the claim that is to be deleted is still on its way from the home.

@@ -3,7 +3,8 @@
 // the claim that us-east has locked. The apply worker of eu-west waits for that transaction, and no database can detect the
 // deadlock. So a writer waits only briefly for a claim, and the proxy then repeats its transaction.
 
-export const SYNCHRONOUS_LOCK_TIMEOUT = '100ms'
+export const SYNCHRONOUS_LOCK_MS = 100
+export const SYNCHRONOUS_LOCK_TIMEOUT = `${SYNCHRONOUS_LOCK_MS}ms`
 
 /** The script is idempotent. */
 export const SYNCHRONOUS_CLAIMS_SQL = `

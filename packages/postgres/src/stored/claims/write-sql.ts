@@ -1,5 +1,7 @@
 import type { KeyType } from '../../db/keys.ts'
 import { IS_TENTATIVE, TENTATIVE } from '../mixed/protocol.ts'
+import { HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
+import { indexNamed } from './index-sql.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 
 // The two ways to write a claim, which `claim-sql.ts` explains. The home changes the table of claims. Any other database only
@@ -8,6 +10,12 @@ import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from './synchronous.ts'
 // That database leaves its own copy of the claims alone, unlike the application's global rows. Its stream would carry the
 // withdrawn change to the home, whose apply worker would wait for the prepared claim. In synchronous mode, the commit that
 // decides about the prepared claim would wait for that worker.
+//
+// That copy lacks the database's own latest commits. Example: tenant 42 inserts the slug `summit`, and deletes it before the claim
+// has come back. So a change names the tenants that have written the value, and the home merges it: it replaces the claim of any of
+// them, whatever the copy has shown. This is safe because the unique index lets only one transaction at a time write the value.
+// That is not so for a deferrable index, or for a row without a tenant, which any region may write. Such a change names no writers.
+// The home then demands the stamp of the copy, and the commit waits until the copy has the new one.
 
 /**
  * A setting with the hash and the ctid of each pending claim of the transaction, the newest first. Under SERIALIZABLE, a scan of
@@ -23,6 +31,7 @@ export const claimWriteSql = (type: KeyType): string => {
     `jsonb_object('{index_name,hash,tenant,stamp}', array[${values.map((each) => `${each}::text collate "C"`).join(', ')}])`
   return `
 -- The claims that running transactions will change at the home, as images (see row-changes-sql.ts). No row is ever committed.
+-- old_image has only the key if the copy lacks this database's claim. It also has the array "writers", if the home may merge the change.
 create unlogged table if not exists meridian.pending_claim (index_name text collate "C" not null, hash uuid not null, old_image jsonb, new_image jsonb,
   xact xid8 not null default pg_current_xact_id()) with (vacuum_truncate = false);
 
@@ -75,19 +84,36 @@ declare
   pending text := concat(current_setting('${PENDING}', true));
   place tid := nullif(split_part(split_part(pending, hashed::text, 2), ';', 1), '');
   present jsonb;
+  claimant ${type};
   wanted jsonb := case when is_held then ${image('claimed_index', 'hashed', 'holder', 'gen_random_uuid()')} end;
+  is_merged boolean := writer is not null and (holder is not null or not is_held);
+  written_by xid;
 begin
   if current_setting('${TENTATIVE}', true) = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write claimed unique values outside the home';
   end if;
-  update meridian.pending_claim set new_image = wanted where ctid = place and hash = hashed and xact = pg_current_xact_id()
-    returning ctid into place;
+  update meridian.pending_claim set new_image = wanted, old_image = case
+      when not is_merged then old_image - 'writers'
+      when old_image -> 'writers' ? writer::text then old_image
+      else jsonb_insert(old_image, '{writers,0}', to_jsonb(writer::text)) end
+    where ctid = place and hash = hashed and xact = pg_current_xact_id() returning ctid, xmin into place, written_by;
   if not found then
-    select ${image('index_name', 'hash', 'tenant', 'stamp')} into present from meridian.claim where index_name = claimed_index and hash = hashed;
-    if not (case when found then meridian.may_change_claim((present ->> 'tenant')::${type}, writer) else is_held end) then return false; end if;
+    is_merged := is_merged and not ${HAS_OLD_AGENT} and exists (select from pg_index where indexrelid = ${indexNamed('claimed_index')} and indimmediate);
+    select ${image('index_name', 'hash', 'tenant', 'stamp')}, tenant into present, claimant
+      from meridian.claim where index_name = claimed_index and hash = hashed;
+    if present is not null and meridian.may_change_claim(claimant, writer) then
+      is_merged := is_merged and claimant is not null;
+    elsif is_held and present is null or not is_held and is_merged then
+      -- The home may have a claim that has not come back yet. The copy then has none, or still that of an earlier holder.
+      present := jsonb_build_object('index_name', claimed_index, 'hash', hashed);
+    else
+      return false;
+    end if;
+    if is_merged then present := present || jsonb_build_object('writers', jsonb_build_array(writer::text)); end if;
     if pending = '' then perform meridian.schedule_claims(); end if;
-    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid into place;
+    insert into meridian.pending_claim values (claimed_index, hashed, present, wanted) returning ctid, xmin into place, written_by;
   end if;
+  if is_held then perform meridian.note_duplicate_handling(written_by); end if;
   perform set_config('${PENDING}', concat(hashed, place, ';', pending), true);
   return true;
 end $$;
@@ -108,9 +134,32 @@ declare
 begin
   if not ${IS_SERIALIZABLE} or places = '{}' then places := array(select ctid from meridian.pending_claim); end if;
   with taken as (delete from meridian.pending_claim where ctid = any(places) and xact = pg_current_xact_id() returning *)
-  select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', old_image, 'new', new_image) order by index_name, hash)
-    into changes from taken where coalesce(old_image, new_image) is not null;
+  select jsonb_agg(jsonb_build_object('schema', 'meridian', 'table', 'claim', 'old', was, 'new', new_image)
+      || jsonb_strip_nulls(jsonb_build_object('writers', old_image -> 'writers')) order by index_name, hash) into changes
+    from taken, lateral (select case when old_image ? 'stamp' or old_image ? 'writers' and new_image is null then old_image - 'writers' end) sent (was)
+    where coalesce(was, new_image) is not null;
   return coalesce(changes, '[]');
+end $$;
+
+-- Runs at the home. Writes or deletes a claim for another database, unless it belongs to a tenant that the transaction has not
+-- locked there. It has locked the writers of the value, and the tenant of "was", which is that database's copy of the claim.
+create or replace function meridian.merge_claim(was jsonb, becomes jsonb, writers jsonb) returns void language plpgsql set enable_seqscan = off as $$
+declare
+  wanted meridian.claim := jsonb_populate_record(null::meridian.claim, coalesce(becomes, was));
+  tenants ${type}[] := array(select jsonb_array_elements_text(writers))::${type}[] || (was ->> 'tenant')::${type};
+begin
+  if becomes is null then
+    delete from meridian.claim where index_name = wanted.index_name and hash = wanted.hash and tenant = any(tenants);
+    if found then return; end if;
+  end if;
+  -- A delete gets here too, because only an insert waits for a claim that is prepared, and not yet visible.
+  insert into meridian.claim as c values (wanted.index_name, wanted.hash, wanted.tenant, coalesce(wanted.stamp, gen_random_uuid()))
+    on conflict (index_name, hash) do update set tenant = excluded.tenant, stamp = excluded.stamp where c.tenant = any(tenants);
+  if found and becomes is null then
+    delete from meridian.claim where index_name = wanted.index_name and hash = wanted.hash;
+  elsif not found and becomes is not null then
+    perform meridian.refuse_duplicate(wanted.index_name);
+  end if;
 end $$;
 
 -- Runs at the home. Changes or deletes a claim for another database, whose copy of it was "was".

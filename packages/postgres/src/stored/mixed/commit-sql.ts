@@ -2,7 +2,9 @@ import { homeTenant } from '../../db/keys.ts'
 import type { KeyType } from '../../db/keys.ts'
 import { quoteText } from '../../db/quoting.ts'
 import { HAS_SYNCHRONOUS, SYNCHRONOUS_LOCK_TIMEOUT } from '../claims/synchronous.ts'
+import { BY_INDEX } from '../sql/copy-sql.ts'
 import { FOR_OLD_HOME, HAS_OLD_AGENT } from '../upgrade/old-requests.ts'
+import { DUPLICATES_SQL } from './duplicates-sql.ts'
 import { PARENTS_SQL } from './parents-sql.ts'
 import {
   CLAIM_CHANGES,
@@ -22,8 +24,17 @@ import { isSameSignature, requestIdSql, SIGNING_SQL } from './signing-sql.ts'
 const AS_AGENT = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 /** The length of a request's part in one notice. */
 const PART_CHARACTERS = 32_000
-const POLL_SECONDS = 0.002
+const POLL_MS = { min: 2, max: 20 }
+/** The agent's last measurement of a round trip to the home, ms. */
+const TRIP_MS = `coalesce(pg_sequence_last_value('meridian.mixed_trip_ms'), 0)`
 const SPLIT = 'Write the global rows in a transaction of their own, or move the tenant to the home.'
+
+/**
+ * SQL that sleeps until the time `dueMs`, before which the home cannot have answered. After it, the pauses grow with the delay.
+ * Sessions that all polled every 2 ms would use up the CPU that their commits need.
+ */
+const pauseSql = (dueMs: string): string => `pg_sleep(greatest(${dueMs} - meridian.now_ms(), ${POLL_MS.min},
+      least((meridian.now_ms() - ${dueMs}) / 4, ${POLL_MS.max})) / 1000::float8)`
 
 /** SQL for the first tenant in `meridian.gates`, which lists the tenants that a transaction has written. */
 function firstTenantSql(type: KeyType): string {
@@ -55,9 +66,11 @@ create table if not exists meridian.mixed_receipt (id uuid primary key);
 create sequence if not exists meridian.mixed_forgotten;
 -- Rises after each vote.
 create unlogged sequence if not exists meridian.mixed_votes;
+-- How long a round trip to the home takes at least. Waiting transactions sleep for so long.
+create unlogged sequence if not exists meridian.mixed_trip_ms minvalue 0;
 -- An insert schedules at_commit_turn. No row is ever committed.
 create unlogged table if not exists meridian.commit_turn (depth integer) with (vacuum_truncate = false);
-${SIGNING_SQL}${PARENTS_SQL}
+${SIGNING_SQL}${PARENTS_SQL}${DUPLICATES_SQL}
 -- See MIXED.submitSql. The refusal comes from the proxy, which has no key. It can only fail the request with which it comes.
 create or replace function meridian.submit_mixed(id uuid, request text, refusal text) returns void ${AS_AGENT} as $$
 declare
@@ -78,7 +91,7 @@ begin
   -- A crash would also end the transaction that waits for this request.
   set local synchronous_commit = off;
   insert into meridian.mixed_request (id, document, refusal) values (id, document, nullif(refusal, '')::jsonb) on conflict do nothing;
-  notify ${MIXED_CHANNEL};
+  perform pg_notify('${MIXED_CHANNEL}', id::text);
 end $$;
 
 -- Whether a request has this vote. Under REPEATABLE READ and SERIALIZABLE no query could see it, but a unique index does.
@@ -95,21 +108,23 @@ exception
 end $$;
 
 -- Returns when the home has prepared the request, and otherwise raises the home's error.
-create or replace function meridian.await_vote(request uuid) returns void language plpgsql as $$
+create or replace function meridian.await_vote(request uuid) returns void language plpgsql ${BY_INDEX} as $$
 declare
+  due_ms bigint := meridian.now_ms() + ${TRIP_MS};
   end_ms bigint := meridian.now_ms() + ${VOTE_MS_MAX};
   votes bigint := -1;
   vote text;
   refusal jsonb;
 begin
   while vote is null and meridian.now_ms() < end_ms loop
-    perform pg_sleep(${POLL_SECONDS});
+    perform ${pauseSql('due_ms')};
     continue when votes is not distinct from pg_sequence_last_value('meridian.mixed_votes');
     votes := pg_sequence_last_value('meridian.mixed_votes');
     select each into vote from unnest('{yes,retry,no}'::text[]) each where meridian.has_vote(request, each) limit 1;
   end loop;
   if vote = 'yes' then return; end if;
   select r.refusal into refusal from meridian.mixed_request r where id = request;
+  if refusal ->> 'code' = '23505' then perform meridian.retry_duplicate(); end if;
   if refusal is not null then
     raise exception using errcode = refusal ->> 'code', message = refusal ->> 'message', schema = concat(refusal ->> 'schema'),
       hint = coalesce(refusal ->> 'hint', 'The home has refused the global rows of this transaction.'),
@@ -134,7 +149,6 @@ declare
   body bytea;
   request bytea;
 begin
-  delete from meridian.tentative_image;
   perform set_config('${TENTATIVE}', 'withdrawn', true);
   if changes = '[]' and claims = '[]' then return; end if;
   -- The home would hold the rows, and the proxy its answer, until somebody else ended the prepared transaction.
@@ -156,7 +170,7 @@ begin
       message = 'meridian: this transaction writes more than ${MIXED.bytesMax / 1024 ** 2} MiB of global rows outside the home';
   end if;
   begin
-    perform meridian.apply_changes(changes, true);
+    if changes <> '[]' then perform meridian.apply_changes(changes, true); end if;
   exception when unique_violation or exclusion_violation or generated_always then
     raise exception using errcode = '0A000', hint = '${SPLIT}',
       message = 'meridian: this transaction swaps unique values or renews an identity column of global rows outside the home';
@@ -212,7 +226,7 @@ create or replace function meridian.prepare_mixed(id uuid, document jsonb) retur
 declare
   has_only_claims boolean := ${HAS_ONLY_CLAIMS};
   obstacle text := meridian.mixed_obstacle(case when has_only_claims then to_regclass('meridian.claim') end);
-  removed jsonb := meridian.removed_keys(document -> 'changes');
+  removed jsonb := case when not has_only_claims then meridian.removed_keys(document -> 'changes') end;
   forbidden regclass;
   query text;
   is_there boolean;
@@ -237,7 +251,9 @@ begin
   end if;
   perform meridian.admit(${quoteText(homeTenant(type))}::${type});
   insert into meridian.mixed_receipt values (id);
-  if ${HAS_SYNCHRONOUS} then set local lock_timeout = '${SYNCHRONOUS_LOCK_TIMEOUT}'; end if;
+  if ${HAS_SYNCHRONOUS} and current_setting('lock_timeout')::interval > '${SYNCHRONOUS_LOCK_TIMEOUT}' then
+    set local lock_timeout = '${SYNCHRONOUS_LOCK_TIMEOUT}';
+  end if;
   perform meridian.apply_changes(document -> 'changes', false);
   if jsonb_path_exists(document, ${CLAIM_CHANGES}) then perform meridian.check_claim_doubts(); end if;
   -- PREPARE TRANSACTION is not replicated, and a synchronous standby may be waiting for the origin's transaction.
@@ -262,7 +278,7 @@ begin
 end $$;
 
 -- What the home must do with a prepared transaction: commit or rollback. NULL while its transaction here is still running.
-create or replace function meridian.decision_for(request uuid, prepared text) returns text language plpgsql as $$
+create or replace function meridian.decision_for(request uuid, prepared text) returns text language plpgsql ${BY_INDEX} as $$
 begin
   -- A physical standby lacks the lock, and may lack the decision row.
   if pg_is_in_recovery() then raise exception 'meridian: this database is a standby'; end if;
@@ -272,15 +288,16 @@ begin
 end $$;
 
 -- See MIXED.awaitSql.
-create or replace function meridian.await_mixed(request uuid) returns text ${AS_AGENT} as $$
+create or replace function meridian.await_mixed(request uuid) returns text ${AS_AGENT} ${BY_INDEX} as $$
 declare
   end_ms bigint := meridian.now_ms() + 1000;
+  due_ms bigint;
   result text;
 begin
   loop
-    select outcome into result from meridian.mixed_request where id = request;
+    select outcome, at_ms + 2 * ${TRIP_MS} into result, due_ms from meridian.mixed_request where id = request;
     if result is not null or meridian.now_ms() > end_ms then return result; end if;
-    perform pg_sleep(${POLL_SECONDS});
+    perform ${pauseSql('least(due_ms, end_ms)')};
   end loop;
 end $$;
 `

@@ -74,10 +74,12 @@ export const RELATION_OF_CHANGE = `format('%I.%I', change ->> 'schema', change -
 export const CLAIM_CHANGES = `'$.changes[*] ? (@.schema == "meridian" && @.table == "claim")'`
 /** SQL: the document of a request changes nothing but claims. */
 export const HAS_ONLY_CLAIMS = `jsonb_path_query_array(document, ${CLAIM_CHANGES}) = document -> 'changes'`
+/** SQL: the home merges all changes of this request (see `claims/write-sql.ts`), so no later one depends on the origin's copy. */
+export const IS_MERGED = `not jsonb_path_exists(document, '$.changes[*] ? (!exists(@.writers))')`
 
 /** How the identifiers of Meridian's prepared transactions begin. */
 export const GID_PREFIX = 'meridian/'
-/** The channel on which an agent learns of new requests. */
+/** The channel on which an agent learns of new requests. The payload is the id. */
 export const MIXED_CHANNEL = 'meridian_mixed'
 /** How long a commit waits for its vote. */
 export const VOTE_MS_MAX = 10_000

@@ -39,6 +39,7 @@ declare
   tenant_column name := (select t.tenant_column from meridian.listed_table t where relation = root);
   old_image jsonb;
   new_image jsonb;
+  writer xid;
 begin
   -- Anybody can put this trigger on a table of their own.
   if tenant_column is null or tg_when <> 'AFTER' then return null; end if;
@@ -49,18 +50,24 @@ begin
   if current_setting('${TENTATIVE}') = 'withdrawn' then
     raise exception using errcode = '0A000', message = 'meridian: a cursor WITH HOLD cannot write global rows in a transaction that writes a tenant';
   end if;
-  insert into meridian.tentative_image select root, * from (values (old_image, -1), (new_image, 1)) v (image, sign) where image is not null;
+  if old_image is not null then insert into meridian.tentative_image values (root, old_image, -1); end if;
+  if new_image is not null then
+    insert into meridian.tentative_image values (root, new_image, 1) returning xmin into writer;
+    perform meridian.note_duplicate_handling(writer);
+  end if;
   if not exists (select from meridian.commit_turn) then insert into meridian.commit_turn values (null); end if;
   return null;
 end $$;
 
--- The net changes of this transaction: deletes, then updates, then inserts. AFTER triggers of nested statements fire out of
--- order, so images are summed up rather than replayed. An update that has changed nothing stays, so that the home checks its row.
+-- Removes the images of this transaction, and returns its net changes: deletes, then updates, then inserts. AFTER triggers of nested
+-- statements fire out of order, so images are summed up rather than replayed. An update that has changed nothing stays, so that the
+-- home checks its row.
 create or replace function meridian.net_changes() returns jsonb language plpgsql as $$
 declare
   r record;
   changes jsonb[] := '{}';
 begin
+  if not exists (select from meridian.tentative_image) then return '[]'; end if;
   for r in
     with summed as (
       select relation, image, sum(sign) as net, max(cmin::text::bigint) as command, meridian.key_condition(relation, image) as key
@@ -81,6 +88,7 @@ begin
     end if;
     changes := changes || jsonb_build_object('schema', r.nspname, 'table', r.relname, 'old', r.old_image, 'new', r.new_image);
   end loop;
+  delete from meridian.tentative_image;
   return to_jsonb(changes);
 end $$;
 
@@ -104,17 +112,21 @@ end $$;
 create or replace function meridian.apply_changes(changes jsonb, is_backwards boolean) returns void language plpgsql as $$
 declare
   former_role text := current_setting('session_replication_role');
+  has_rows boolean := jsonb_path_exists(changes, '$[*] ? (@.schema != "meridian" || @.table != "claim")');
   c record;
   target record;
   list record;
 begin
-  set local session_replication_role = replica;
-  for c in select ${RELATION_OF_CHANGE} as root,
+  -- A change of this setting discards all plans of the session. Claims have no ordinary triggers, and so do not need it.
+  if has_rows then set local session_replication_role = replica; end if;
+  for c in select ${RELATION_OF_CHANGE} as root, change -> 'writers' as writers,
         nullif(change -> case when is_backwards then 'new' else 'old' end, 'null') as was,
         nullif(change -> case when is_backwards then 'old' else 'new' end, 'null') as becomes
       from jsonb_array_elements(changes) with ordinality e (change, n) order by case when is_backwards then -n else n end loop
     if c.root = 'meridian.claim'::regclass then
-      if c.was is null then perform meridian.insert_claim(c.becomes); else perform meridian.replace_claim(c.was, c.becomes); end if;
+      if c.writers is not null then perform meridian.merge_claim(c.was, c.becomes, c.writers);
+      elsif c.was is null then perform meridian.insert_claim(c.becomes);
+      else perform meridian.replace_claim(c.was, c.becomes); end if;
       continue;
     end if;
     select string_agg(quote_ident(key), ', ') as columns, string_agg(quote_nullable(value), ', ') as constants into list
@@ -132,6 +144,6 @@ begin
       else format('update %s set (%s) = row(%s)', c.root, list.columns, list.constants) end
       || ' where tableoid = $1 and ctid = $2' using target.part, target.place;
   end loop;
-  execute format('set local session_replication_role = %L', former_role);
+  if has_rows then execute format('set local session_replication_role = %L', former_role); end if;
 end $$;
 `

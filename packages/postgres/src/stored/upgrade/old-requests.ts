@@ -23,5 +23,14 @@ export const isOldParentSql = (query: string): string =>
 /** SQL for the request `document` as a home of 0.7.0 needs it. The queries are derived here, and never taken from the request. */
 export const FOR_OLD_HOME = `document || jsonb_build_object('parents', array(select meridian.required_parents(document)))`
 
+/** A JSON path condition for a change that frees a claim which the origin's copy lacks. A home of 0.7.0 would refuse it for ever. */
+const FREES_UNSEEN = 'exists(@.writers) && @.new == null && !exists(@.old.stamp)'
+
+/** SQL: the request `document` has such a change. */
+export const HAS_UNSEEN_CLAIMS = `jsonb_path_exists(document, '$.changes[*] ? (${FREES_UNSEEN})')`
+
+/** SQL for the request `document` without such changes. The origin's next repair frees those claims. */
+export const WITHOUT_UNSEEN_CLAIMS = `jsonb_set(document, '{changes}', jsonb_path_query_array(document, '$.changes[*] ? (!(${FREES_UNSEEN}))'))`
+
 /** A query that tells whether a home has the schema of a later release than 0.7.0. */
 export const IS_UPGRADED_HOME = `select to_regproc('meridian.required_parents') is not null`

@@ -1,0 +1,211 @@
+import type { Clock } from '@meridian/loop'
+import { codeOf } from '@meridian/topology'
+import type { Client } from 'pg'
+import { value } from '../db/connection.ts'
+import type { Database } from '../db/connection.ts'
+import { PREPARED_TRANSACTIONS } from '../db/connection-slots.ts'
+import { Connections, shared } from '../db/connections.ts'
+import type { MixedOutcome, MixedRefusal } from '../stored/mixed/protocol.ts'
+import type { Peer } from '../stored/peers.ts'
+import {
+  awaitReadersAt,
+  commitAt,
+  connectForCommits,
+  isOldHome,
+  OVERLOADED,
+  prepareAt,
+  rollBackAt,
+} from './home-calls.ts'
+import type { Readers } from './home-calls.ts'
+import { Places } from './places.ts'
+import { findPrepared, newGid } from './prepared.ts'
+import type { Request } from './requests.ts'
+import type { Decision } from './two-phase.ts'
+
+// Carries any number of commits to the home over a few connections. Example: 64 sessions in eu-west each insert a unique value.
+// With a connection for each, the home would run out of connections. With a queue for few connections, each commit would wait
+// for the round trips of the others. So commits share pipelined connections, called lanes, and each has its own transaction.
+//
+// Whatever waits in a lane holds up the commits behind it. So a request gives up at once if its rows are locked, and is sent
+// again. The wait for replication uses other connections.
+
+/** The home flushes its WAL twice for each commit, and only separate connections can do that at the same time. */
+const LANES_MAX = 4
+/** Another lane is opened when each has so much weight. */
+const BUSY_WEIGHT = 8
+/** A request weighs one for each such part of its document, because the home's work grows with it. */
+const CHARACTERS_PER_WEIGHT = 1_000
+/** How long a request of weight one may hold up its lane by waiting for a lock. */
+const LOCK_MS_PER_WEIGHT = 2
+const LOCK_MS_MAX = 2_000
+/** So many commits can wait for replication on a connection of their own, which saves them a round trip. The others wait together. */
+const OWN_WAITS_MAX = 6
+/** How long a commit waits for one of the home's `max_prepared_transactions`. */
+const PLACE_MS_MAX = 2_000
+const TRIP_SAMPLES = 16
+/** Waiting transactions never sleep longer than this for a round trip. */
+const TRIP_MS_MAX = 400
+/** After these errors, a connection is read-only, inside a failed transaction, or without its prepared statements. */
+const BROKEN = new Set<unknown>(['25006', '25P02', '26000'])
+
+interface Lane {
+  readonly db: Client
+  /** That of the calls whose answers are outstanding. */
+  weight: number
+}
+
+/** The connections from the agent of an origin to one home. */
+export class HomeLink {
+  readonly #origin: string
+  readonly #peer: Pick<Peer, 'address' | 'silence'>
+  readonly #clock: Clock
+  readonly #signal: AbortSignal
+  readonly #pool: Connections
+  readonly #places: Places
+  readonly #lanes = new Set<Lane>()
+  /** The running requests that a home with `merge_claim` has prepared. */
+  readonly #merged = new Set<string>()
+  readonly #tripsMs: number[] = []
+  readonly #awaitTogether: Readonly<Record<Readers, () => Promise<boolean>>>
+  #opening: Promise<Lane> | undefined
+  #ownWaits = 0
+
+  /** @param signal closes all connections */
+  constructor(origin: string, peer: Pick<Peer, 'address' | 'silence'>, clock: Clock, signal: AbortSignal) {
+    this.#origin = origin
+    this.#peer = peer
+    this.#clock = clock
+    this.#signal = signal
+    this.#pool = new Connections(() => connectForCommits(peer.address, signal))
+    this.#places = new Places(PREPARED_TRANSACTIONS, clock)
+    const together = (readers: Readers): (() => Promise<boolean>) =>
+      shared(() => this.use((db) => awaitReadersAt(db, origin, readers)))
+    this.#awaitTogether = { origin: together('origin'), all: together('all') }
+  }
+
+  /** The shortest time in which the home has recently answered a request, ms. 0 if that is not known. */
+  get tripMs(): number {
+    return this.#tripsMs.length === 0 ? 0 : Math.floor(Math.min(TRIP_MS_MAX, ...this.#tripsMs))
+  }
+
+  /** Runs `work` on a connection of its own. */
+  use<T>(work: (db: Database) => Promise<T>): Promise<T> {
+    return this.#pool.use(work, this.#peer.silence)
+  }
+
+  /**
+   * Makes one attempt to prepare the request. It then has a place until `finish` or `release`.
+   *
+   * @param mayBePrepared an earlier attempt may have succeeded. Its prepared transaction is then used
+   * @param forOldHome converts the document for a home of release 0.7.0
+   * @returns the identifier of the prepared transaction, or the refusal
+   * @throws if a later attempt may succeed
+   */
+  async prepare(
+    request: Request,
+    mayBePrepared: boolean,
+    forOldHome: (document: string) => Promise<string>,
+  ): Promise<string | MixedRefusal> {
+    const { id, tenant } = request
+    if (!(await this.#places.take(id, PLACE_MS_MAX, this.#signal))) return OVERLOADED
+    const weight = Math.ceil(request.document.length / CHARACTERS_PER_WEIGHT)
+    let answer: string | MixedRefusal | undefined
+    try {
+      answer = await this.#inLane(weight, async (db) => {
+        const earlier = mayBePrepared ? await findPrepared(db, this.#origin, id) : undefined
+        if (earlier !== undefined) return earlier
+        const isOld = await isOldHome(db)
+        const document = isOld ? await forOldHome(request.document) : request.document
+        const [gid, sentMs] = [newGid({ origin: this.#origin, request: id, tenant }), this.#clock.nowMs()]
+        const lockMs = Math.min(weight * LOCK_MS_PER_WEIGHT, LOCK_MS_MAX)
+        const refusal = await prepareAt(db, gid, { ...request, document }, lockMs)
+        if (weight < BUSY_WEIGHT && this.#tripsMs.push(this.#clock.nowMs() - sentMs) > TRIP_SAMPLES)
+          this.#tripsMs.shift()
+        if (refusal === undefined && !isOld) this.#merged.add(id)
+        return refusal ?? gid
+      })
+      return answer
+    } finally {
+      if (typeof answer !== 'string') this.release(id)
+    }
+  }
+
+  /** Whether the home is known to have merged the claims of this prepared request. One of release 0.7.0 compares their stamps. */
+  hasMerged(id: string): boolean {
+    return this.#merged.has(id)
+  }
+
+  /**
+   * Ends the prepared transaction. After a commit of the application's rows, it waits until the origin and all regions with
+   * sessions have them. No application reads claims. So at most the origin needs those, and a delay causes no warning.
+   */
+  async finish(request: Request, gid: string, decision: Decision): Promise<Exclude<MixedOutcome, 'lost'>> {
+    const { id, hasOnlyClaims, isMerged } = request
+    const needsNoCopy = isMerged && this.hasMerged(id)
+    // The next request reaches the home after this call, and so finds the place free.
+    this.release(id)
+    if (decision === 'rollback') return this.#inLane(1, (db) => rollBackAt(db, gid)).then(() => 'aborted')
+    const [outcome, isReplicated] = needsNoCopy
+      ? [await this.#inLane(1, (db) => commitAt(db, gid, id)), true]
+      : await this.#commitAndAwait(gid, id, hasOnlyClaims ? 'origin' : 'all')
+    return outcome === 'committed' && (hasOnlyClaims || isReplicated) ? 'replicated' : outcome
+  }
+
+  /** Forgets a request, and gives its place to the next. */
+  release(id: string): void {
+    this.#merged.delete(id)
+    this.#places.release(id)
+  }
+
+  async #commitAndAwait(
+    gid: string,
+    id: string,
+    readers: Readers,
+  ): Promise<[Awaited<ReturnType<typeof commitAt>>, boolean]> {
+    if (this.#ownWaits >= OWN_WAITS_MAX)
+      return [await this.#inLane(1, (db) => commitAt(db, gid, id)), await this.#awaitTogether[readers]()]
+    this.#ownWaits++
+    try {
+      return await this.use((db) => Promise.all([commitAt(db, gid, id), awaitReadersAt(db, this.#origin, readers)]))
+    } finally {
+      this.#ownWaits--
+    }
+  }
+
+  async #inLane<T>(weight: number, work: (db: Database) => Promise<T>): Promise<T> {
+    const lane = this.#lightestLane() ?? (await this.#openLane())
+    lane.weight += weight
+    // Further lanes open in the background, because a login takes several round trips.
+    if (lane.weight > BUSY_WEIGHT && this.#lanes.size < LANES_MAX) this.#openLane().catch(() => {})
+    // The statements that this turn of the event loop sends leave in one packet.
+    const { stream } = lane.db.connection
+    stream.cork()
+    setImmediate(() => stream.uncork())
+    try {
+      return await work(lane.db)
+    } catch (error) {
+      if (BROKEN.has(codeOf(error))) stream.destroy()
+      throw error
+    } finally {
+      lane.weight -= weight
+    }
+  }
+
+  #lightestLane(): Lane | undefined {
+    return [...this.#lanes].toSorted((a, b) => a.weight - b.weight)[0]
+  }
+
+  #openLane(): Promise<Lane> {
+    const open = async (): Promise<Lane> => {
+      const db = await connectForCommits(this.#peer.address, AbortSignal.any([this.#signal, this.#peer.silence]))
+      const limit = await value<number>(db, `select current_setting('max_prepared_transactions')::integer`)
+      // A home without prepared transactions must get the request, so that it can refuse it with the remedy.
+      this.#places.limit = limit || PREPARED_TRANSACTIONS
+      const lane = { db, weight: 0 }
+      this.#lanes.add(lane)
+      for (const event of ['error', 'end']) db.once(event, () => this.#lanes.delete(lane))
+      return lane
+    }
+    return (this.#opening ??= open().finally(() => (this.#opening = undefined)))
+  }
+}
