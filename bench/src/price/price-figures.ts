@@ -35,6 +35,7 @@ function cellOf(lines: Lines, release: ReleaseName, { part, figure: name, beside
   let base: number | undefined
   if (beside === 'plain') base = figureOf(lines, release, part, `plain.${name}`)
   if (beside === 'previous' && release === 'checkout') base = figureOf(lines, 'previous', part, name)
+  if (typeof beside === 'object') base = figureOf(lines, release, part, beside.figure)
   // Noise can make a difference of two medians negative, and its ratio would then meet any aim.
   const ratio = value !== undefined && base !== undefined && value > 0 && base > 0 ? value / base : undefined
   return { value, base, ratio }
@@ -44,13 +45,13 @@ const cellText = ({ value, ratio }: Cell): string =>
   `${shown(value)}${ratio === undefined ? '' : ` (${ratio.toFixed(2)}x)`}`
 
 function judge(lines: Lines, row: Row): readonly [aim: string, verdict: string] {
-  const { aim, beside } = row
+  const { aim, beside, isMoreBetter = false } = row
   const previous = versionOf(lines, 'previous') ?? AIMS_BASELINE
   if (aim === undefined || (beside === 'previous' && previous !== AIMS_BASELINE)) return ['', '']
   const reached = cellOf(lines, 'checkout', row)[beside === undefined ? 'value' : 'ratio']
   return [
-    `${figure(aim)}${beside === undefined ? '' : 'x'}`,
-    reached === undefined ? UNKNOWN : verdictOf(reached <= aim),
+    `at ${isMoreBetter ? 'least' : 'most'} ${figure(aim)}${beside === undefined ? '' : 'x'}`,
+    reached === undefined ? UNKNOWN : verdictOf(isMoreBetter ? reached >= aim : reached <= aim),
   ]
 }
 
@@ -60,7 +61,7 @@ export function priceTable(jsonl: string | undefined): string {
   const { run, lines } = linesOf<PriceLine>(jsonl, 'price')
   const table = markdownTable(
     1,
-    ['what', 'plain', ...RELEASES.map((name) => versionOf(lines, name) ?? name), 'aim, at most', 'verdict'],
+    ['what', 'plain', ...RELEASES.map((name) => versionOf(lines, name) ?? name), 'aim', 'verdict'],
     ROWS.map((row) => [
       row.what,
       row.beside === 'plain' ? shown(cellOf(lines, 'checkout', row).base) : '',
@@ -75,7 +76,7 @@ export function priceTable(jsonl: string | undefined): string {
   )
   const legend =
     'Plain is PostgreSQL behind PgBouncer, with a native subscriber. It takes turns with each release, and its column shows the turns with the newer one. ' +
-    'A ratio compares with plain where that has a figure, and otherwise with the previous release.'
+    'A ratio compares with plain where that has a figure, with what its row names, or else with the previous release.'
   return `${runText(run)}${notes.join('')}\n\n${table}\n\n${legend}`
 }
 
@@ -83,7 +84,7 @@ export function priceTable(jsonl: string | undefined): string {
 export function priceHeadline(jsonl: string | undefined): string {
   if (jsonl === undefined) return NO_RESULTS
   const { run, lines } = linesOf<PriceLine>(jsonl, 'price')
-  const rows = ROWS.filter(({ beside }) => beside === 'plain').map((row) => {
+  const rows = ROWS.filter(({ isHeadline }) => isHeadline).map((row) => {
     const cell = cellOf(lines, 'checkout', row)
     const { value = 0, base = 0, ratio } = cell
     const added = `${shown(value)} (${value < base ? '' : '+'}${(value - base).toFixed(2)})`

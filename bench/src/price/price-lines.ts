@@ -1,7 +1,19 @@
 // The lines of `price.jsonl`: one for each part of the benchmark and each release.
 
-/** The parts, in the order in which they run. The first two need the machine without the cluster that the others share. */
-export const PARTS = ['fence', 'commit', 'idle', 'cpu', 'standby', 'distant', 'pause', 'global'] as const
+/** The parts, in the order in which they run. The first three need the machine without the cluster that the others share. */
+export const PARTS = [
+  'fence',
+  'update',
+  'commit',
+  'idle',
+  'cpu',
+  'standby',
+  'distant',
+  'claims',
+  'pause',
+  'migration',
+  'global',
+] as const
 export type PartName = (typeof PARTS)[number]
 
 export const RELEASES = ['previous', 'checkout'] as const

@@ -25,17 +25,24 @@ const RESULTS = jsonLines([
   line('checkout', 'idle', { cpuPercent: 36 }, { commit: 'def', breakdowns: { CPU: { servers: 20 } } }),
   line('previous', 'pause', {}, { rejected: 'it failed' }),
   line('checkout', 'pause', { awayMs: 300 }),
+  line('previous', 'claims', { fewPerSecond: 25, manyPerSecond: 25 }),
+  line('checkout', 'claims', { fewPerSecond: 50, manyPerSecond: 350 }),
+  line('checkout', 'update', { fencedMs: 100, claimedMs: 110 }),
+  line('checkout', 'standby', { 'meridian.writesPerSecond': 600, 'plain.writesPerSecond': 1000 }),
   line('previous', 'commit', { shareMs: 5 }),
   line('checkout', 'commit', { shareMs: -1 }),
 ])
 const squeezed = (text: string): string => text.replaceAll(/ +/g, ' ')
 
 it.each([
-  'a read, µs | 100 | 300 (1.50x) | 120 (1.20x) | 1.3x | met |',
-  '% of a core | | 60 | 36 (0.60x) | 0.5x | not met |',
-  'one writer, ms | | not measured | 300 | 0.7x | not measured |',
-  'commit, ms | | 5 | -1 | 0.7x | not measured |',
-  'TPC-B | | not measured | not measured | 330,000 | not measured |',
+  'a read, µs | 100 | 300 (1.50x) | 120 (1.20x) | at most 1.3x | met |',
+  '% of a core | | 60 | 36 (0.60x) | at most 0.5x | not met |',
+  'one writer, ms | | not measured | 300 | at most 0.7x | not measured |',
+  'commit, ms | | 5 | -1 | at most 0.7x | not measured |',
+  'TPC-B | | not measured | not measured | at most 330,000 | not measured |',
+  'beside 8 | | 25 (1.00x) | 350 (7.00x) | at least 6x | met |',
+  'fence alone, ms | | not measured | 110 (1.10x) | at most 1.2x | met |',
+  'in a second | 1,000 | not measured | 600 (0.60x) | at least 0.5x | met |',
   'Measured earlier, at commit def: idle.',
 ])('the table judges only what was measured: %s', (text) => {
   expect(squeezed(priceTable(RESULTS))).toContain(text)

@@ -13,21 +13,25 @@ import { findPgBouncer } from '../postgres/pgbouncer.ts'
 import { linesOf } from '../speed-line.ts'
 import { measureRelease } from './measure-release.ts'
 import type { Part } from './measure-release.ts'
+import { measureClaims } from './parts/claims.ts'
 import { measureCommit } from './parts/commit.ts'
 import { measureCpu } from './parts/cpu.ts'
 import { measureDistant } from './parts/distant.ts'
 import { measureFence } from './parts/fence.ts'
 import { measureGlobal } from './parts/global.ts'
 import { measureIdle } from './parts/idle.ts'
+import { measureMigration } from './parts/migration.ts'
 import { measurePause } from './parts/pause.ts'
 import { measureStandby } from './parts/standby.ts'
+import { measureUpdate } from './parts/update.ts'
 import { previousCommit, previousRelease } from './previous-release.ts'
 import { missedAims, priceTable } from './price-figures.ts'
 import { PARTS, RELEASES } from './price-lines.ts'
-import type { PartName, PriceLine, ReleaseName } from './price-lines.ts'
+import type { Measured, PartName, PriceLine, ReleaseName } from './price-lines.ts'
 import { openCluster } from './rig/cluster.ts'
 import type { Cluster } from './rig/cluster.ts'
 import { FULL, QUICK } from './trial.ts'
+import type { Trial } from './trial.ts'
 
 export interface PriceOptions {
   readonly json?: boolean
@@ -40,23 +44,27 @@ export interface PriceOptions {
 }
 
 const run = promisify(execFile)
-const ALONE = { fence: measureFence, commit: measureCommit }
-const IN_CLUSTER = {
-  idle: measureIdle,
-  cpu: measureCpu,
-  standby: measureStandby,
-  distant: measureDistant,
-  pause: measurePause,
-  global: measureGlobal,
+/** The parts that compare with PostgreSQL behind PgBouncer. */
+const WITH_PLAIN: readonly PartName[] = ['cpu', 'standby']
+const inCluster =
+  (measure: (trial: Trial, cluster: Cluster) => Promise<Measured>): Part<Cluster>['measure'] =>
+  async (trial, cluster) =>
+    measure(trial, await cluster())
+const MEASURES: Readonly<Record<PartName, Part<Cluster>['measure']>> = {
+  fence: measureFence,
+  update: measureUpdate,
+  commit: measureCommit,
+  idle: inCluster(measureIdle),
+  cpu: inCluster(measureCpu),
+  standby: inCluster(measureStandby),
+  distant: inCluster(measureDistant),
+  claims: inCluster(measureClaims),
+  pause: inCluster(measurePause),
+  migration: inCluster(measureMigration),
+  global: inCluster(measureGlobal),
 }
 
-const partOf = (name: PartName): Part<Cluster> => ({
-  name,
-  measure:
-    name === 'fence' || name === 'commit'
-      ? ALONE[name]
-      : async (trial, cluster) => IN_CLUSTER[name](trial, await cluster()),
-})
+const partOf = (name: PartName): Part<Cluster> => ({ name, measure: MEASURES[name] })
 
 /** `meridian bench price`. @returns the exit code, which is 1 if a part has failed */
 export async function benchPrice(options: PriceOptions, signal: AbortSignal): Promise<number> {
@@ -124,7 +132,8 @@ async function requirePrograms(parts: readonly PartName[]): Promise<void> {
   const [{ bin }] = findPostgres()
   if (!existsSync(join(bin, 'pgbench')))
     missing(`${bin} has no pgbench. Install it, or name another folder in MERIDIAN_POSTGRES`)
-  if (parts.includes('cpu') || parts.includes('standby')) findPgBouncer('fence,idle,distant,pause,global,commit')
+  if (parts.some((part) => WITH_PLAIN.includes(part)))
+    findPgBouncer(PARTS.filter((part) => !WITH_PLAIN.includes(part)).join())
   if (parts.includes('fence'))
     await run('valgrind', ['--version']).catch(() =>
       missing(

@@ -8,20 +8,25 @@ export interface Sizes {
   readonly loadSeconds: number
   /** How often Meridian and plain PostgreSQL take turns. */
   readonly turns: number
-  /** The samples of a distant write, and of a global write. */
+  /** The samples of a distant write, of a global write, and of a claimed insert. */
   readonly writes: number
   /** The moves in each direction. */
   readonly moves: number
   readonly commits: number
+  /** How often a whole table is updated, with and without claims. */
+  readonly updates: number
+  readonly migrations: number
 }
 
 export const FULL: Sizes = {
-  idleSeconds: 60,
+  idleSeconds: 30,
   loadSeconds: 3,
   turns: 3,
   writes: 15,
   moves: 5,
   commits: 100,
+  updates: 5,
+  migrations: 3,
 }
 export const QUICK: Sizes = {
   idleSeconds: 10,
@@ -30,6 +35,8 @@ export const QUICK: Sizes = {
   writes: 5,
   moves: 1,
   commits: 10,
+  updates: 1,
+  migrations: 1,
 }
 
 /** What a part needs to measure one release. */
@@ -48,6 +55,8 @@ export interface Period {
   readonly fromMs: number
   readonly toMs: number
 }
+
+export const lengthMs = ({ fromMs, toMs }: Period): number => toMs - fromMs
 
 export const within = <Event extends { readonly atMs: number }>(
   events: readonly Event[],

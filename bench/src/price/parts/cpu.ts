@@ -8,10 +8,10 @@ import type { Stack } from '../rig/workload.ts'
 import { rest, within } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
-const LOADS = ['read', 'write'] as const
+const LOADS = ['read', 'write', 'claim'] as const
 const LOGIN_SECONDS_MAX = 8
-/** V8 compiles the proxy's code during its first 20,000 statements or so, which takes about this many turns. */
-const WARM_UP_TURNS = 4
+/** V8 compiles the proxy's code during its first 20,000 statements or so. For that, each load first runs for this many turns. */
+const WARM_UP_TURNS = 2
 
 interface Turn {
   /** The CPU time of one transaction with eight clients, by kind of process. */
@@ -20,14 +20,14 @@ interface Turn {
   readonly latencyMs: number
 }
 
-/** Measures a local read and a local write. Meridian and plain PostgreSQL take turns, so a slow minute affects both. */
+/** Measures local reads, and local writes without and with a claim. Meridian and plain PostgreSQL take turns, so a slow minute affects both. */
 export async function measureCpu(trial: Trial, cluster: Stack): Promise<Measured> {
   const { loadSeconds, turns, progress } = trial
   await using plain = await openPlainStack(trial)
   progress('warming up')
   const sides = [
     { name: 'meridian', stack: cluster, idle: await warmUp(trial, cluster, WARM_UP_TURNS * loadSeconds) },
-    { name: 'plain', stack: plain, idle: await warmUp(trial, plain, loadSeconds) },
+    { name: 'plain', stack: plain, idle: await warmUp(trial, plain, 1) },
   ]
   const figures: Record<string, number> = {}
   const breakdowns: Record<string, Amounts> = {}

@@ -2,12 +2,11 @@
 import { mkdtempDisposable, readFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { serverFolder, value } from '@meridian/postgres'
-import type * as Postgres from '@meridian/postgres'
+import type { Database } from '@meridian/postgres'
 import { EVERY_KEY, parseShardId, token } from '@meridian/topology'
 import type { Measured } from '../price-lines.ts'
-import { createServer, sparePort, startServer } from '../rig/plain-server.ts'
+import { createServer, postgresPackageOf, sparePort, startServer } from '../rig/plain-server.ts'
 import type { PlainServer } from '../rig/plain-server.ts'
 import { openSession } from '../rig/sessions.ts'
 import type { Trial } from '../trial.ts'
@@ -61,9 +60,7 @@ export async function measureFence(trial: Trial): Promise<Measured> {
 
 /** Creates the same tables in two databases. The code of the measured release installs its fence in one of them. */
 async function createDatabases(trial: Trial, server: PlainServer): Promise<void> {
-  const release = (await import(
-    pathToFileURL(join(trial.home, 'packages/postgres/src/index.ts')).href
-  )) as typeof Postgres
+  const release = await postgresPackageOf(trial)
   await using _running = await startServer(trial, server)
   using admin = await openSession(server.superuser)
   for (const database of ['plain', 'fenced']) {
@@ -78,7 +75,7 @@ async function createDatabases(trial: Trial, server: PlainServer): Promise<void>
 }
 
 /** Each branch is a tenant. As in most transactions of pgbench, the account, the teller and the branch belong to three. */
-async function tpcB(db: Postgres.Database, turn: number): Promise<void> {
+async function tpcB(db: Database, turn: number): Promise<void> {
   const account = (turn % 10) * 1000 + ((turn * 37) % 1000) + 1
   const teller = ((turn + 1) % 10) * 10 + (turn % 7) + 1
   const branch = ((turn + 2) % 10) + 1

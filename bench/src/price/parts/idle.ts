@@ -18,13 +18,13 @@ export async function measureIdle(trial: Trial, cluster: Cluster): Promise<Measu
   progress('letting the cluster settle')
   // Otherwise autovacuum would clean up after the installation during the measurement.
   for (const { admin } of cluster.regions) await admin.query('vacuum analyze')
-  await rest(trial, idleSeconds / 4)
+  await rest(trial, idleSeconds / 3)
   progress(`counting CPU time and requests for ${idleSeconds} s`)
   const used = await cpuDuring(cluster.roots, () => rest(trial, idleSeconds))
   const { requests, messages } = await grpcTraffic(trial, [used], 60_000 / (used.toMs - used.fromMs))
 
   // Logging costs CPU time, so it gets a period of its own.
-  const logSeconds = Math.ceil(idleSeconds / 3)
+  const logSeconds = Math.ceil(idleSeconds / 2)
   progress(`counting statements for ${logSeconds} s`)
   const all = await loggedStatements(trial, cluster, () => rest(trial, logSeconds))
   const perMinute = (names: readonly string[]) => tally(names, 60 / logSeconds)

@@ -1,5 +1,5 @@
 import { median, numbered } from '../amounts.ts'
-import type { Measured } from '../price-lines.ts'
+import type { Amounts, Measured } from '../price-lines.ts'
 import { openPlainStack } from '../rig/plain-stack.ts'
 import { catchUpMs, runScript, SCRIPTS } from '../rig/workload.ts'
 import type { Stack } from '../rig/workload.ts'
@@ -7,8 +7,6 @@ import { rest } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
 const CLIENTS = 8
-/** The agent ends a transaction that holds up a stream for 10 seconds. */
-const BACKLOG_SECONDS = 5
 
 /**
  * Measures the highest write rate that one standby follows. Writers on the same cores cannot outrun the apply worker, so
@@ -16,25 +14,28 @@ const BACKLOG_SECONDS = 5
  */
 export async function measureStandby(trial: Trial, cluster: Stack): Promise<Measured> {
   await using plain = await openPlainStack(trial)
-  const [ours, theirs]: [number[], number[]] = [[], []]
-  for (let turn = 1; turn <= trial.turns; turn++) {
-    trial.progress(`turn ${turn} of ${trial.turns}`)
-    ours.push(await applyRate(trial, cluster))
-    theirs.push(await applyRate(trial, plain))
+  const figures: Record<string, number> = {}
+  const breakdowns: Record<string, Amounts> = {}
+  for (const load of ['write', 'claim'] as const) {
+    const [ours, theirs]: [number[], number[]] = [[], []]
+    for (let turn = 1; turn <= trial.turns; turn++) {
+      trial.progress(`${load}s, turn ${turn} of ${trial.turns}`)
+      ours.push(await applyRate(trial, cluster, SCRIPTS[load]))
+      theirs.push(await applyRate(trial, plain, SCRIPTS[load]))
+    }
+    for (const [name, rates] of Object.entries({ meridian: ours, plain: theirs })) {
+      figures[`${name}.${load}sPerSecond`] = median(rates)
+      breakdowns[`${name}: ${load}s a second in each turn`] = numbered(rates)
+    }
   }
-  return {
-    figures: { 'meridian.writesPerSecond': median(ours), 'plain.writesPerSecond': median(theirs) },
-    breakdowns: {
-      'meridian: writes a second in each turn': numbered(ours),
-      'plain: writes a second in each turn': numbered(theirs),
-    },
-  }
+  return { figures, breakdowns }
 }
 
-async function applyRate(trial: Trial, stack: Stack): Promise<number> {
+async function applyRate(trial: Trial, stack: Stack, script: string): Promise<number> {
   await catchUpMs(trial, stack)
-  await stack.subscriber.query('begin; lock table payments in share mode')
-  const backlog = await runScript(trial, stack.app, SCRIPTS.write, [`--client=${CLIENTS}`, `--time=${BACKLOG_SECONDS}`])
+  // The agent ends a transaction that holds up a stream for 10 seconds, so a turn must be shorter.
+  await stack.subscriber.query('begin; lock table accounts in share mode')
+  const backlog = await runScript(trial, stack.app, script, [`--client=${CLIENTS}`, `--time=${trial.loadSeconds}`])
   if (backlog.length === 0) throw new Error('no write has committed; run the benchmark on a quiet machine')
   const tookMs = await catchUpMs(trial, stack, () => rest(trial, 0.2).then(() => stack.subscriber.query('rollback')))
   return (1000 * backlog.length) / tookMs

@@ -12,9 +12,10 @@ import { untilKnown } from '@meridian/drill/wait-until'
 import { globalLeader } from '@meridian/lab'
 import type { WorldEtcd } from '@meridian/lab'
 import { silentLogger, systemClock, TlsIdentity } from '@meridian/loop'
+import { findPostgres, value } from '@meridian/postgres'
 import { TenantServiceDefinition } from '@meridian/protocol'
 import { ChannelPool } from '@meridian/rpc'
-import { operationId } from '@meridian/topology'
+import { EMPTY_KEY, operationId } from '@meridian/topology'
 import type { OperationId, RegionId } from '@meridian/topology'
 import { parse } from 'yaml'
 import { z } from 'zod'
@@ -27,7 +28,7 @@ import type { Trial } from '../trial.ts'
 import { recorderOption } from './request-log.ts'
 import { openSession } from './sessions.ts'
 import type { Session } from './sessions.ts'
-import { runScript, TENANTS } from './workload.ts'
+import { catchUpMs, ORDINARY_ROWS, ORDINARY_SCHEMA, runScript, TENANTS } from './workload.ts'
 import type { Stack } from './workload.ts'
 
 const agentConfig = z.object({ url: z.string(), peers: z.record(z.string(), z.string()) })
@@ -53,6 +54,8 @@ export interface Cluster extends Stack, AsyncDisposable {
   readonly near: Region
   /** The standby of `near`, and the owner of the distant tenant. */
   readonly far: Region
+  /** The region that is farthest from `near`. At first it has no rows. */
+  readonly farthest: Region
   /** The API of `near`. */
   readonly calls: RegionCalls
 }
@@ -60,9 +63,12 @@ export interface Cluster extends Stack, AsyncDisposable {
 const dataOf = ({ folder }: Trial): string => join(folder, 'cluster')
 const portOf = (url = ''): number => Number(new URL(url).port)
 
-export const newOperation = (): OperationId => operationId(`bench-${randomUUID()}`)
+const newOperation = (): OperationId => operationId(`bench-${randomUUID()}`)
 
-/** Starts three regions, and moves one tenant away, so that the proxies have to check reads. */
+/** The id of a region's agent. */
+export const agentOf = ({ id }: Region): string => `${id}-${SHOP}-agent`
+
+/** Starts three regions with the ordinary schema, and moves one tenant away, so that the proxies have to check reads. */
 export async function openCluster(trial: Trial): Promise<Cluster> {
   const { home, basePort, signal } = trial
   await using open = new AsyncDisposableStack()
@@ -81,8 +87,8 @@ export async function openCluster(trial: Trial): Promise<Cluster> {
   const tls = open.use(await TlsIdentity.open(world.tls ?? '', silentLogger))
   const regions = await Promise.all(world.regions.map((region, slot) => openRegion(trial, region, slot, tls)))
   for (const { admin } of regions) open.use(admin)
-  const [[near, far], [first]] = [regions, world.regions]
-  if (!near || !far || !first) throw new Error('assertion: a cluster without two regions')
+  const [[near, far, farthest], [first]] = [regions, world.regions]
+  if (!near || !far || !farthest || !first) throw new Error('assertion: a cluster without three regions')
   const pool = open.use(
     new ChannelPool({ hosts: first.hosts, ...(first.proxy !== null && { proxy: first.proxy }), tls }),
   )
@@ -100,10 +106,43 @@ export async function openCluster(trial: Trial): Promise<Cluster> {
     500,
   )
   await until(trial, 'the standby', () => hasCompleteCopies(far.admin))
+  const stack = { roots: [world.pid], app: near.app, publisher: near.admin, subscriber: far.admin }
+  const cluster = { ...stack, regions, near, far, farthest, calls }
+  await addOrdinarySchema(trial, cluster)
+  trial.progress('moving a tenant')
   await moveTenant(trial, calls, TENANTS.distant, far)
   await until(trial, 'the standby of the distant tenant', () => hasCompleteCopies(near.admin))
-  const stack = { roots: [world.pid], app: near.app, publisher: near.admin, subscriber: far.admin }
-  return Object.assign(open.move(), stack, { regions, near, far, calls })
+  for (const region of [near, far]) await untilClaimed(trial, region)
+  return Object.assign(open.move(), cluster)
+}
+
+async function addOrdinarySchema(trial: Trial, cluster: Omit<Cluster, keyof AsyncDisposable>): Promise<void> {
+  const { regions, near, far } = cluster
+  trial.progress('adding a global table and unique columns')
+  // These URLs bypass the emulated network, which saves time.
+  const databases = regions.flatMap(({ url }) => ['--database', url])
+  await runMigration(trial, near, ORDINARY_SCHEMA, ['--global', 'users', ...databases])
+  await untilClaimed(trial, near)
+  await near.admin.query(ORDINARY_ROWS)
+  await catchUpMs(trial, cluster)
+  await until(trial, 'the standby of the new tables', () => hasCompleteCopies(far.admin))
+}
+
+function untilClaimed(trial: Trial, { id, admin }: Region): Promise<void> {
+  const sql = `select bool_and(is_filled) and bool_or(name = 'orders_reference_key') from meridian.claimed_index`
+  return until(trial, `the claims in ${id}`, async () => (await value(admin, sql)) === true)
+}
+
+/** Gives the third region a copy of the global rows, unless it has one. The standbys of the first range get these rows. */
+export async function copyGlobalRowsEverywhere(trial: Trial, { near, far, farthest, calls }: Cluster): Promise<void> {
+  const hasCopy = async (): Promise<boolean> =>
+    (await value(farthest.admin, 'select true from users limit 1')) === true && hasCompleteCopies(farthest.admin)
+  if (await hasCopy()) return
+  trial.progress(`copying the global rows to ${farthest.id}`)
+  const { signal } = trial
+  const firstRange = { start: EMPTY_KEY, owner: near.id, standbys: [far.id, farthest.id] }
+  await new Control(calls).assign(newOperation(), SHOP, [firstRange], [], { signal })
+  await until(trial, `the global rows in ${farthest.id}`, hasCopy)
 }
 
 async function openRegion(
@@ -127,11 +166,18 @@ async function openRegion(
   return { id, app, admin, url, peers, globalEtcd, logs: join(data, 'state', id, 'logs') }
 }
 
-/** Runs a command of the measured release against its cluster. */
-export async function runMeridian(trial: Trial, args: readonly string[]): Promise<void> {
-  await promisify(execFile)(join(trial.home, 'meridian'), ['--data', dataOf(trial), '--timeout', '120s', ...args], {
-    signal: trial.signal,
-  })
+/** Runs SQL in one transaction with `schema run` of the measured release, which uses the links of the given region. */
+export async function runMigration(
+  trial: Trial,
+  { id }: Region,
+  sql: string,
+  options: readonly string[] = [],
+): Promise<{ pausedMs: number }> {
+  const place = ['--data', dataOf(trial), '--region', id, '--timeout', '120s']
+  const psql = [join(findPostgres()[0].bin, 'psql'), '-Xq', '-v', 'ON_ERROR_STOP=1', '-c', sql]
+  const args = [...place, 'schema', 'run', SHOP, '--json', '--pause', '60s', ...options, '--', ...psql]
+  const { stdout } = await promisify(execFile)(join(trial.home, 'meridian'), args, { signal: trial.signal })
+  return z.object({ pausedMs: z.number() }).parse(JSON.parse(stdout))
 }
 
 /** Runs the job of `tenant move` through the API, because the start of a command would take a core from the move. */
@@ -155,8 +201,8 @@ export async function moveTenant(
   await until(trial, `the move of tenant ${tenant}`, hasEnded, 500)
 }
 
-/** The median time of `SELECT 1` from `near` to the database of `far`, without a proxy, ms. */
-export async function roundTripMs(trial: Trial, { near, far }: Cluster): Promise<number> {
-  const link = { ...near.app, user: 'postgres', port: portOf(near.peers[`${far.id}-${SHOP}-agent`]) }
+/** The median time of `SELECT 1` from `near` to the database of `target`, without a proxy, ms. */
+export async function roundTripMs(trial: Trial, { near, far }: Cluster, target: Region = far): Promise<number> {
+  const link = { ...near.app, user: 'postgres', port: portOf(near.peers[agentOf(target)]) }
   return median((await runScript(trial, link, 'select 1', ['--transactions=11'])).map(({ tookMs }) => tookMs))
 }

@@ -4,13 +4,19 @@ import { once } from 'node:events'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { pathToFileURL } from 'node:url'
 import { createServerData, findPostgres, serverCommand, serverFile, serverSettings } from '@meridian/postgres'
+import type * as Postgres from '@meridian/postgres'
 import type { PgbenchTarget } from '../../postgres/pgbench.ts'
 import { until } from '../trial.ts'
 import type { Trial } from '../trial.ts'
 
 /** The ports of a fourth region are free, because the cluster has three. */
 export const sparePort = ({ basePort }: Trial, index: number): number => basePort + 300 + index
+
+/** The package `@meridian/postgres` of the measured release, with which a part installs that release's fence. */
+export const postgresPackageOf = async ({ home }: Trial): Promise<typeof Postgres> =>
+  (await import(pathToFileURL(join(home, 'packages/postgres/src/index.ts')).href)) as typeof Postgres
 
 export interface PlainServer extends AsyncDisposable {
   readonly folder: string

@@ -5,12 +5,12 @@ import { SHOP } from '../../postgres/shop.ts'
 import type { Trial } from '../trial.ts'
 import { createServer, sparePort, startServer } from './plain-server.ts'
 import { openSession } from './sessions.ts'
-import { catchUpMs } from './workload.ts'
+import { catchUpMs, ORDINARY_ROWS, ORDINARY_SCHEMA } from './workload.ts'
 import type { Stack } from './workload.ts'
 
 const POOL_SIZE = 20
 
-/** Starts what Meridian is compared with: the sample shop in PostgreSQL behind PgBouncer, with a native subscriber. */
+/** Starts what Meridian is compared with: the same schema in PostgreSQL behind PgBouncer, with a native subscriber. */
 export async function openPlainStack(trial: Trial): Promise<Stack & AsyncDisposable> {
   await using open = new AsyncDisposableStack()
   const openShop = async (index: number) => {
@@ -21,11 +21,11 @@ export async function openPlainStack(trial: Trial): Promise<Stack & AsyncDisposa
     const db = open.use(await openSession({ ...server.superuser, database: SHOP }))
     // Both servers begin with the same rows, so the subscription needs no initial copy.
     await sampleShop().create(db, 0)
+    await db.query(`create role app login password '${server.password}'; ${ORDINARY_SCHEMA}; ${ORDINARY_ROWS}`)
     return { ...server, pid, db }
   }
   const [source, target] = [await openShop(0), await openShop(1)]
-  await source.db.query(`create role app login password '${source.password}';
-    grant all on accounts, payments to app; create publication plain for all tables`)
+  await source.db.query('grant all on accounts, payments to app; create publication plain for all tables')
   await target.db.query(`create subscription plain
     connection 'host=127.0.0.1 port=${source.superuser.port} user=postgres password=${source.password} dbname=${SHOP}'
     publication plain with (copy_data = false)`)

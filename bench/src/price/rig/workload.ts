@@ -1,4 +1,4 @@
-// The statements that the benchmark sends to the sample shop of `meridian up --postgres`.
+// The schema and the statements of the benchmark. It extends the sample shop of `meridian up --postgres`.
 import { mkdtempDisposable, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { value } from '@meridian/postgres'
@@ -11,13 +11,37 @@ import type { Trial } from '../trial.ts'
 /** Tenants 1 to 40 take the load, and stay in the first region. */
 export const TENANTS = { marker: 41, moving: 42, distant: 57 } as const
 
+/** Adds what ordinary schemas have: the global table `users`, a UUID key without a default, and unique columns. */
+export const ORDINARY_SCHEMA = `
+  create table users (id integer primary key, logins bigint not null default 0);
+  alter table accounts add email text unique;
+  create table orders (
+    id uuid primary key,
+    tenant_id bigint not null,
+    account integer not null,
+    reference text not null unique,
+    amount bigint not null,
+    placed_at timestamptz not null default now(),
+    unique (tenant_id, id),
+    foreign key (tenant_id, account) references accounts
+  );
+  grant all on users, orders to app`
+
+export const ORDINARY_ROWS = `insert into users select generate_series(1, 50);
+  update accounts set email = tenant_id || '-' || id || '@example.com'`
+
 const RANDOM_ROW = '\\set tenant random(1, 40)\n\\set id random(1, 10)\n'
 const UPDATE = 'update accounts set balance = balance + 1 where tenant_id = :tenant and id = :id;\n'
 
-/** Scripts of pgbench. */
-export const SCRIPTS: Readonly<Record<'read' | 'write' | 'distant', string>> = {
+/** pgbench cannot make UUIDs, so the statement does. The columns have no default, as when an application makes them. */
+const INSERT_ORDER = `insert into orders (id, tenant_id, account, reference, amount)
+  values (gen_random_uuid(), :tenant, :id, gen_random_uuid()::text, 1);\n`
+
+/** Scripts of pgbench. `write` adds no unique value that needs a claim, and `claim` adds one. */
+export const SCRIPTS: Readonly<Record<'read' | 'write' | 'claim' | 'distant', string>> = {
   read: `${RANDOM_ROW}select balance from accounts where tenant_id = :tenant and id = :id;\n`,
   write: `${RANDOM_ROW}begin;\n${UPDATE}insert into payments (tenant_id, account, amount) values (:tenant, :id, 1);\ncommit;\n`,
+  claim: `${RANDOM_ROW}begin;\n${UPDATE}${INSERT_ORDER}commit;\n`,
   distant: `\\set tenant ${TENANTS.distant}\n\\set id 1\n${UPDATE}`,
 }
 
