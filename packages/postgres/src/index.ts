@@ -46,7 +46,7 @@ export type { FenceMirror, ShardRow } from './stored/fence/mirror.ts'
 /** @internal */
 export { rowConstraintWarnings } from './setup/row-constraints.ts'
 /** @internal */
-export { CLAIMS_ON, readClaimSettings } from './stored/claims/settings.ts'
+export { CLAIMS_ON, readClaimSettings, withChoices } from './stored/claims/settings.ts'
 /** @internal */
 export { readClaimStates, readSkippedIndexes } from './claims/states.ts'
 /** @internal */

@@ -29,8 +29,9 @@ const claimed = (tenants: number[], index = 'one_slug', sites = regions.sites) =
 beforeAll(async () => {
   const schema = `${SCHEMA}; create table events (tenant bigint, id uuid default gen_random_uuid(), primary key (tenant, id),
     slug text constraint one_slug unique, host bigint references people on delete cascade);
-    create table visits (tenant bigint, token text primary key); alter table visits replica identity full`
-  const tables = ['accounts', 'members', 'events', 'visits']
+    create table visits (tenant bigint, token text primary key); alter table visits replica identity full;
+    create table files (tenant bigint not null, id uuid primary key); alter table files replica identity full`
+  const tables = ['accounts', 'members', 'events', 'visits', 'files']
   ;({ regions, connect, startProxy } = await startReading(stack, servers, { database: 'claims', schema, tables }))
   urls = regions.sites.map(({ database }) => database.url())
   await regions.us.sql(take(2, 'bystander'))
@@ -62,6 +63,23 @@ it('claims the existing values when it is switched on', async () => {
   await claimed([1, 2, 57])
   await regions.settled()
   expect(await regions.differences()).toEqual([])
+})
+
+it('names the writes that a move would slow down, and an unclaimed UUID key that two regions have given twice', async () => {
+  const { us, eu } = regions
+  const { warnings } = JSON.parse(await regions.command('tenant move shop/2 --to eu --force --dry-run --json', [0, 6]))
+  expect(warnings).toContain('  one_slug: INSERT and DELETE on events, and UPDATE of slug')
+  expect(warnings.join()).not.toMatch(/files_pkey|accounts_code_key/)
+  expect(await claims()).toContain('files_pkey is exempt: it is a primary key of type uuid')
+
+  const insert = (tenant: number) => `begin; insert into files values (${tenant}, md5('imported')::uuid)`
+  await Promise.all([us.sql(insert(1)), eu.sql(insert(57))])
+  await Promise.all([us.sql('commit'), eu.sql('commit')])
+  await regions.noted(us, /of files: it conflicts in files_pkey/)
+  await us.sql('update files set id = gen_random_uuid() where tenant = 1')
+  for (const site of regions.sites)
+    await regions.until('both rows are copied', async () => (await site.sql('select from files')).length === 2)
+  await regions.settled()
 })
 
 it('gives a value to the first of two regions that commits it, and frees it with its row', async () => {

@@ -29,7 +29,7 @@ const NO_ROWS = implement(TenantRowsServiceDefinition, {
   countGlobalReferences: () => Promise.resolve({ counts: [] }),
   measureDisk: () => Promise.resolve({ reason: 'it has no disk' }),
   describeTables: () => Promise.resolve({ keyspace: '', tables: undefined, unlisted: [], breaches: [], forced: [] }),
-  listClaimedIndexes: () => Promise.resolve({ indexes: [] }),
+  listClaimedIndexes: () => Promise.resolve({ indexes: [], claimed: [] }),
   countMixedWrites: () => Promise.resolve({ counts: [], nextPageToken: '' }),
 })
 const ASYNCHRONOUS = implement(CommitModeServiceDefinition, {

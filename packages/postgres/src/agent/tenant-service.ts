@@ -18,7 +18,7 @@ import { holds, union } from '../db/key-sets.ts'
 import { keysOfSpan } from '../db/keys.ts'
 import { cachedByCatalog } from '../pulse/cached.ts'
 import type { Watch } from '../pulse/watch.ts'
-import { claimedIndexNames } from '../stored/claims/settings.ts'
+import { readClaimedIndexes } from '../stored/claims/claimed-writes.ts'
 import { uncheckedLines } from '../stored/read-checks.ts'
 import { stuckLines } from '../stored/global/stuck-cascades.ts'
 import { describeTables } from '../tenants/describe-tables.ts'
@@ -85,9 +85,10 @@ export function tenantService(current: () => AgentRun): Service {
         throw new MeridianError('REQUEST_TOO_LARGE', `spans: at most ${TENANT_ORDERS_MAX}`)
       return { counts: await countReferences(current(), keyspace, spans.map(keysOfSpan)).catch(failed) }
     },
-    listClaimedIndexes: async () => ({
-      indexes: await current().session.forSteps.use(claimedIndexNames).catch(failed),
-    }),
+    listClaimedIndexes: async () => {
+      const claimed = await current().session.forSteps.use(readClaimedIndexes).catch(failed)
+      return { indexes: claimed.map(({ index }) => index), claimed }
+    },
     measureDisk: async () => current().session.forSteps.use(measureDisk).catch(failed),
     countMixedWrites: async (request) => {
       if (request.tenants.length > TENANT_ORDERS_MAX)

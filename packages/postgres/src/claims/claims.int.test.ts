@@ -8,10 +8,11 @@ import { check } from '../setup/check/check.ts'
 import { refreshClaimed, switchClaims } from '../setup/install/claims.ts'
 import { install } from '../setup/install/install.ts'
 import { uninstall } from '../setup/install/uninstall.ts'
+import { readClaimedIndexes } from '../stored/claims/claimed-writes.ts'
 import { doubtClaimsAfter, readClaimDoubts } from '../stored/claims/doubts.ts'
 import { claimedIndexNames, CLAIMS_ON, readClaimSettings } from '../stored/claims/settings.ts'
 import { closeShard, freezeShard, openShard } from '../stored/fence/fence.ts'
-import { SKIP_REASONS } from '../stored/claims/unique-index-sql.ts'
+import { SKIP_REASONS, UUID_KEY_REASON } from '../stored/claims/unique-index-sql.ts'
 import { startPostgres, TEST_PASSWORD } from '../testing/index.ts'
 import { repairClaims } from './repair.ts'
 import { readClaimStates, readSkippedIndexes } from './states.ts'
@@ -133,10 +134,10 @@ it.each(['text', 'uuid'])('claims for %s tenants, and forgets a dropped index', 
 })
 
 /** Another database of the server, with claims. All its tables but `plans` are tenant tables. */
-async function claiming(name: string, schema: string, tables: string[], exempt: string[] = []) {
+async function claiming(name: string, schema: string, tables: string[], exempt: string[] = [], choices = {}) {
   const other = await server.createDatabase(name, `create table plans (id int primary key); ${schema}`)
   const [own, owner] = [await other.connect(), await other.session('meridian')]
-  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global: ['plans'] })
+  const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables, global: ['plans'], claims: choices })
   const [before] = (await check([own], file)).databases
   await install(own, file, { keyType: 'bigint', adopt: true, claims: { ...CLAIMS_ON, exempt } })
   await refreshClaimed(own)
@@ -158,7 +159,7 @@ async function claiming(name: string, schema: string, tables: string[], exempt: 
     await owner.query('reset lock_timeout')
     await reader.end()
   }
-  return { own, owner, before, states, claimed, interrupt }
+  return { own, owner, file, before, states, claimed, interrupt }
 }
 
 it('names each unique index that it skips, with the same reason as check before the installation', async () => {
@@ -239,6 +240,82 @@ it('keeps an exemption through renamings and replacements, and gives it to no ot
   expect(await claimed()).toEqual(['mail', 'mobile', 'pair', 'slug_2'])
   await owner.query('alter index mobile rename to mobile_2')
   expect(await claimed()).toEqual(['mail', 'mobile_2', 'pair', 'slug_2'])
+})
+
+const UUID_TABLES = ['own', 'Chosen', 'typed', 'profiles', 'pairs']
+const UUID_SCHEMA = `create domain key as uuid; create table people (id uuid primary key);
+  create table own (tenant int not null, id uuid primary key, token uuid unique, mail text, gone date, note text);
+  create unique index mail on own (lower(mail)) include (note) where gone is null;
+  create table "Chosen" (tenant int not null, id uuid primary key); create table typed (tenant int not null, id key primary key);
+  create table profiles (tenant int not null, id uuid primary key references people);
+  create table pairs (tenant int not null, id uuid, kind int, primary key (id, kind))`
+
+it('exempts UUID primary keys in a new keyspace, follows the tables file, and does what check has planned', async () => {
+  const choices = { exempt: ['own_token_key'], include: ['Chosen_pkey'] }
+  const { own, owner, file, before, claimed } = await claiming('choosing', UUID_SCHEMA, UUID_TABLES, [], choices)
+  expect(await claimed()).toEqual(['"Chosen_pkey"', 'mail', 'pairs_pkey', 'profiles_pkey'])
+  expect(new Set(await readClaimedIndexes(own))).toEqual(new Set(before.claims.claimed))
+  expect(before.claims.claimed.slice(0, 2)).toEqual([
+    { index: 'mail', writes: 'INSERT and DELETE on own, and UPDATE of mail, gone', isUuidKey: false },
+    { index: '"Chosen_pkey"', writes: 'INSERT and DELETE on "Chosen", and UPDATE of id', isUuidKey: true },
+  ])
+  expect(before.claims.unclaimed).toEqual([
+    { index: 'own_pkey', reason: UUID_KEY_REASON },
+    { index: 'own_token_key', reason: 'it is exempt' },
+    { index: 'typed_pkey', reason: UUID_KEY_REASON },
+  ])
+  expect((await readClaimStates(own)).filter(({ state }) => state === 'exempt')).toMatchObject([
+    { index: 'own_pkey', reason: UUID_KEY_REASON },
+    { index: 'own_token_key', reason: null },
+    { index: 'typed_pkey', reason: UUID_KEY_REASON },
+  ])
+
+  await owner.query(`alter index "Chosen_pkey" rename to chosen; alter index own_pkey rename to mine;
+    create table later (tenant int not null, id uuid primary key, code text unique)`)
+  expect(await claimed()).toEqual(['chosen', 'mail', 'pairs_pkey', 'profiles_pkey'])
+  const later = { schema: 'public', name: 'later', column: 'tenant' }
+  const claims = { exempt: [{ schema: 'public', name: 'later_code_key' }], include: [] }
+  await install(own, { ...file, tables: [...file.tables, later], claims }, { keyType: 'bigint' })
+  expect(await claimed()).toEqual(['chosen', 'mail', 'pairs_pkey', 'profiles_pkey'])
+})
+
+it('gives a database that joins the choices of its keyspace, which may be older than the default for UUID keys', async () => {
+  const ofNew = await readClaimSettings(
+    (await claiming('first', UUID_SCHEMA, UUID_TABLES, [], { include: ['typed_pkey'] })).own,
+  )
+  const ofOld = { isOn: true, wasOn: true, exempt: [] }
+  for (const [name, settings, keys] of [
+    ['joins_new', ofNew, ['typed_pkey']],
+    ['joins_old', ofOld, ['"Chosen_pkey"', 'own_pkey', 'typed_pkey']],
+  ]) {
+    const joining = await (await server.createDatabase(name, UUID_SCHEMA)).connect()
+    const file = tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: UUID_TABLES, global: ['people'] })
+    await install(joining, file, { keyType: 'bigint' })
+    await switchClaims(joining, settings)
+    expect(await readClaimSettings(joining)).toEqual(settings)
+    expect((await readClaimedIndexes(joining)).flatMap(({ index, isUuidKey }) => (isUuidKey ? index : []))).toEqual(
+      keys,
+    )
+  }
+})
+
+it('refuses a choice of the tables file that would have no effect, and plans no claims without a global table', async () => {
+  const schema = 'create table t (tenant int not null, id serial primary key, slug text unique, score float8 unique)'
+  const own = await (await server.createDatabase('mistaken', schema)).connect()
+  const checked = async (claims: object) =>
+    (await check([own], tablesFile.parse({ keyspace: 'shop', column: 'tenant', tables: ['t'], claims }))).databases[0]
+  const { findings, claims } = await checked({
+    exempt: ['t_slugg_key'],
+    include: ['t_pkey', 't_score_key', 't_slug_key'],
+  })
+  expect(findings.filter(({ code }) => code === 'claims')).toMatchObject([
+    { severity: 'refused', subject: 't_slugg_key', message: expect.stringContaining('Correct the name') },
+    { severity: 'refused', subject: 't_pkey', message: expect.stringContaining('from a sequence') },
+    { severity: 'refused', subject: 't_score_key', message: expect.stringContaining('cannot be hashed') },
+  ])
+  expect(claims.claimed).toEqual([])
+  expect(claims.unclaimed).toContainEqual({ index: 't_slug_key', reason: 'the keyspace has no global table' })
+  await expect(checked({ exempt: ['t_pkey'], include: ['public.t_pkey'] })).rejects.toThrow('under exempt too')
 })
 
 it('protects the values of an index without a pause while it is rebuilt', async () => {

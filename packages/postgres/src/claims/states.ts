@@ -1,6 +1,13 @@
 import { rows } from '../db/connection.ts'
 import type { Database } from '../db/connection.ts'
-import { LISTED_TABLES, SKIP_REASONS, uniqueIndexesSql } from '../stored/claims/unique-index-sql.ts'
+import { quoteText } from '../db/quoting.ts'
+import {
+  isUuidKey,
+  LISTED_TABLES,
+  SKIP_REASONS,
+  uniqueIndexesSql,
+  UUID_KEY_REASON,
+} from '../stored/claims/unique-index-sql.ts'
 import type { SkipCause, SkippedIndex } from '../stored/claims/unique-index-sql.ts'
 
 /** Whether claims protect a unique index in which tenants of different regions can conflict. */
@@ -8,11 +15,16 @@ export interface ClaimState {
   readonly index: string
   /** `filling`: the agent has yet to claim some existing values, or has found duplicates among them. */
   readonly state: 'claimed' | 'filling' | 'exempt' | 'off' | 'unprotected'
-  /** Why an index is `unprotected`. */
+  /** Why an index is `unprotected`, or `exempt` without the operator's choice. */
   readonly reason: string | null
+  /** It is a primary key of type uuid, which new keyspaces exempt by default. */
+  readonly isUuidKey: boolean
 }
 
-const STATES = `select name as index, state, case state when 'unprotected' then reason end as reason
+const STATES = `select name as index, state, case when state = 'unprotected' then reason
+      when state = 'exempt' and name <> all((select meridian.with_successors((select exempt from meridian.claim_settings)))::text[])
+      then ${quoteText(UUID_KEY_REASON)} end as reason,
+    exists (select from pg_index i where i.indexrelid = s.index and ${isUuidKey('i')}) as "isUuidKey"
   from meridian.spanning_indexes() s left join meridian.claimed_index c using (name, definition) left join meridian.claim_settings on true,
     coalesce(obstacle, case when not exists (select from meridian.listed_table where tenant_column = '')
         then 'the keyspace has no global table (create one with meridian schema run; it may stay empty)' end,

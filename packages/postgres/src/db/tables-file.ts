@@ -35,6 +35,8 @@ export interface Tables {
    * `app.tenant_id`.
    */
   readonly setting?: string
+  /** The unique indexes whose values are not claimed (`exempt`), and those that are claimed against the default (`include`). */
+  readonly claims?: { readonly exempt: readonly QualifiedName[]; readonly include: readonly QualifiedName[] }
   /** Never in the file. Tombstones of deleted global rows are streamed, as one more global table. */
   readonly hasTombstones?: boolean
   /** Never in the file. The claims of unique values are streamed, as one more global table. */
@@ -103,6 +105,7 @@ export const tablesFile: z.ZodType<Tables> = z
     shared: names,
     global: names,
     local: names,
+    claims: z.strictObject({ exempt: names, include: names }).nullish(),
     setting: z
       .string()
       .regex(/^(?!meridian\.)[a-z_]\w{0,62}(\.[a-z_]\w{0,62}){1,3}$/i, 'write a name with a dot, such as app.tenant_id')
@@ -118,6 +121,13 @@ export const tablesFile: z.ZodType<Tables> = z
         seen.add(quoteTable(table))
       }
     }
+    const [exempt, include] = [file.claims?.exempt ?? [], file.claims?.include ?? []]
+    const exempted = new Set(exempt.map(quoteTable))
+    for (const [at, index] of include.entries()) {
+      const message = `${formatTable(index)} is listed under exempt too`
+      if (exempted.has(quoteTable(index)))
+        context.addIssue({ code: 'custom', path: ['claims', 'include', at], message })
+    }
     return {
       keyspace: file.keyspace,
       tables: file.tables.map(({ via, ...table }) => ({
@@ -128,6 +138,7 @@ export const tablesFile: z.ZodType<Tables> = z
       shared: file.shared ?? [],
       ...(file.global && { global: file.global }),
       ...(file.local && { local: file.local }),
+      ...(exempt.length + include.length > 0 && { claims: { exempt, include } }),
       ...(file.setting !== undefined && { setting: file.setting }),
     }
   })

@@ -138,6 +138,10 @@ export const oidsOf = (names: string): string => `
   select found.oid from unnest(${names}) given (name), parse_ident(given.name) parts, pg_class found, pg_namespace place
   where place.oid = found.relnamespace and place.nspname = parts[1]::name and found.relname = parts[2]::name`
 
+/** A query for tables in the form of `meridian.listed_table`, from their quoted names in $1 and their tenant columns in $2. */
+export const LISTED_IN_PARAMETERS = `select relation::regclass, tenant_column, position
+  from unnest($1::text[], $2::name[]) with ordinality t (name, tenant_column, position), lateral (${oidsOf('array[t.name]')}) found (relation)`
+
 const COLUMNS = `
   select a.attname as name, format_type(a.atttypid, a.atttypmod) as type, a.attnotnull as "notNull", a.attidentity = 'a' as "isFixed",
          (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = a.attnum and a.attgenerated <> '') as generated,

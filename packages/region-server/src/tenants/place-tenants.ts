@@ -17,6 +17,7 @@ import {
   TENANT_ORDERS_MAX,
 } from '@meridian/topology'
 import type { Key, KeyspaceName, OperationId, RangeDescriptor, SiteOf } from '@meridian/topology'
+import { claimCosts } from '../home/claim-costs.ts'
 import { checkHomeCopies } from '../home/home-copies.ts'
 import type { Outcome } from '../home/home-copies.ts'
 import { breakageOf } from '../home/mixed-writes.ts'
@@ -163,12 +164,13 @@ async function preview(
   await giveWay(goals)
   const restricted = isHome ? [] : await restrictedRanges(server, keyspace, goals)
   const breakage = breakageOf(server, checked, changing, signal)
-  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences, claims] = await Promise.all([
+  const [empty, { canCommitMixed: _, ...mixed }, statements, globalReferences, claims, costs] = await Promise.all([
     isHome ? [] : withoutRows(server, checked, goals, signal),
     breakage,
     brokenBy(server, keyspace, checked.outcome, breakage, signal),
     findGlobalReferences(server, restricted, signal).then(sumReferences),
     claimNotes(server, restricted, signal),
+    validateOnly ? claimCosts(server, server.ownership.lookupLocal(keyspace, EMPTY_KEY), checked.outcome, signal) : [],
   ])
   const changes = described(changing, sitesOf(server.globalView.regions))
   const warnings = [
@@ -178,6 +180,7 @@ async function preview(
     ...statements.warnings,
     ...referenceWarnings(globalReferences),
     ...claims,
+    ...costs,
   ]
   return { ...changes, ...mixed, ...statements, globalReferences, obstacles, warnings }
 }

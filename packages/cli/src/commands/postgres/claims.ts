@@ -4,10 +4,12 @@ import {
   readInstallation,
   readSkippedIndexes,
   switchClaims,
+  withChoices,
 } from '@meridian/postgres'
 import type { ClaimState, Database } from '@meridian/postgres'
 import { MeridianError } from '@meridian/topology'
 import { printable } from '../../print/printable.ts'
+import { shellWord } from '../../program/advice.ts'
 import type { CommandContext } from '../../program/program.ts'
 import { withDatabases } from './databases.ts'
 import type { DatabaseOptions } from './databases.ts'
@@ -25,7 +27,7 @@ const TEXTS: Readonly<Record<ClaimState['state'], string>> = {
   filling: 'is being filled by the agent. If that lasts, see meridian status',
   exempt: 'is exempt',
   off: 'is not protected: claims are off',
-  unprotected: 'is not protected: ',
+  unprotected: 'is not protected',
 }
 
 export async function runClaims(
@@ -36,7 +38,8 @@ export async function runClaims(
   const { on, off, exempt, include } = options
   if (on && off) throw new MeridianError('INVALID_ARGUMENT', 'give only one of --on and --off')
   await withDatabases(context, named, options, async (all) => {
-    for (const db of all.values()) await readInstallation(db)
+    let keyspace = ''
+    for (const db of all.values()) ({ keyspace } = await readInstallation(db))
     if (on || off || exempt || include) await change([...all.values()], options)
     const databases = await Promise.all(
       [...all].map(async ([database, db]) => ({
@@ -46,22 +49,43 @@ export async function runClaims(
         skippedIndexes: await readSkippedIndexes(db),
       })),
     )
+    const settings = await Promise.all([...all.values()].map(readClaimSettings))
+    const hasUuidDefault = settings.some((each) => each?.includedUuidKeys !== undefined)
     context.terminal.show(
       () => ({ databases }),
       () => [
         ...databases
           .flatMap(({ database, isOn, indexes }) => [
             `${database}: claims are ${isOn ? 'on' : 'off'}.${indexes.length === 0 ? ' No index needs them.' : ''}`,
-            ...indexes.map(({ index, state, reason }) => `  ${index} ${TEXTS[state]}${reason ?? ''}`),
+            ...indexes.map(
+              ({ index, state, reason }) => `  ${index} ${TEXTS[state]}${reason === null ? '' : `: ${reason}`}`,
+            ),
           ])
           .map((line) => printable(line)),
         ...skippedIndexLines(
           context.terminal.layout,
           databases.flatMap(({ skippedIndexes }) => skippedIndexes),
         ),
+        ...(hasUuidDefault
+          ? []
+          : uuidAdvice(
+              keyspace,
+              databases.flatMap(({ indexes }) => indexes),
+            )),
       ],
     )
   })
+}
+
+/** For a keyspace that began before primary keys of type uuid were exempt by default, and still claims them. */
+function uuidAdvice(keyspace: string, states: readonly ClaimState[]): string[] {
+  const keys = states.filter(({ state, isUuidKey }) => isUuidKey && (state === 'claimed' || state === 'filling'))
+  if (keys.length === 0) return []
+  const names = [...new Set(keys.map(({ index }) => shellWord(index)))].join(' ')
+  return [
+    'Away from the home, each insert with a claimed UUID primary key waits for the home. If these UUIDs are random, run:',
+    printable(`  meridian postgres claims ${keyspace} --exempt ${names}`),
+  ]
 }
 
 /** Gives all databases the same settings, also if an earlier run was interrupted. */
@@ -69,7 +93,9 @@ async function change(all: readonly Database[], { on, off, exempt = [], include 
   const before = (await Promise.all(all.map(readClaimSettings))).filter((each) => each !== undefined)
   const states = (await Promise.all(all.map(readClaimStates))).flat()
   // An index may have inherited an exemption that no agent has stored yet.
-  const inherited = states.filter(({ state }) => state === 'exempt').map(({ index }) => index)
+  const inherited = states
+    .filter(({ state, reason }) => state === 'exempt' && reason === null)
+    .map(({ index }) => index)
   const exempted = [...before.flatMap((each) => each.exempt), ...inherited]
   const known = new Set([...exempted, ...states.map(({ index }) => index)])
   const unknown = [...exempt, ...include].find((index) => !known.has(index))
@@ -79,10 +105,13 @@ async function change(all: readonly Database[], { on, off, exempt = [], include 
       `${unknown} is not an index that needs claims. Without options, this command lists them`,
     )
   const isOn = on === true || (!off && before.some((each) => each.isOn))
-  const settings = {
-    isOn,
-    wasOn: isOn || before.some(({ wasOn }) => wasOn),
-    exempt: [...new Set([...exempted, ...exempt])].filter((index) => !include.includes(index)),
-  }
+  const hadClaims = before.some(({ wasOn }) => wasOn)
+  // A keyspace that has claimed its UUID primary keys goes on doing so.
+  const hasUuidDefault = !hadClaims || before.some((each) => each.includedUuidKeys !== undefined)
+  const includedUuidKeys = before.flatMap((each) => each.includedUuidKeys ?? [])
+  const settings = withChoices(
+    { isOn, wasOn: isOn || hadClaims, exempt: exempted, ...(hasUuidDefault && { includedUuidKeys }) },
+    { exempt: exempt.filter((index) => !include.includes(index)), include },
+  )
   for (const db of all) await switchClaims(db, settings)
 }

@@ -218,7 +218,7 @@ function addClaimsCommand(postgres: Command): void {
     .option('--on', 'switch them on; all agents and proxies must be upgraded')
     .option('--off', 'switch them off: two regions may then accept the same value')
     .option('--exempt <index...>', 'do not claim the values of these indexes, such as random tokens')
-    .option('--include <index...>', 'end the exemption of these indexes')
+    .option('--include <index...>', 'claim these indexes, although they are exempt or UUID primary keys')
     .action(async (named: string[], options: ClaimsOptions, self: Command) =>
       (await import('./claims.ts')).runClaims(contextOf(self), named, options),
     )

@@ -71,6 +71,26 @@ it.each([80, Infinity])(
   },
 )
 
+it('lists the claimed indexes with the writes that pay for them, and names the unclaimed ones', () => {
+  const claims = {
+    claimed: many(30, (n) => ({ index: `t${n}_key`, writes: `INSERT on t${n}`, isUuidKey: false })),
+    unclaimed: many(30, (n) => ({ index: `t${n}_pkey`, reason: n < 29 ? 'it is a UUID' : 'it is exempt' })),
+  }
+  const linesOf = (isWhole: boolean, more = {}) => planLines(layoutOf(80), { ...proposal(300), ...more }, isWhole)
+  const whole = linesOf(true, { claims }).join('\n')
+  for (const n of [0, 28])
+    expect(whole).toMatch(new RegExp(`t${n}_key: INSERT on t${n}\n[^]*t${n}_pkey.*: it is a UUID`))
+  expect(linesOf(false, { claims }).filter((line) => !linesOf(false).includes(line))).toEqual([
+    'claimed indexes: outside the home, these writes wait for it, and fail without it',
+    ...many(3, (n) => `  t${n}_key: INSERT on t${n}`),
+    expect.stringMatching(/^ {2}and 27 more: t3_key, t4_key/),
+    '  if values are random, list their index in the tables file under claims.exempt',
+    'not claimed: two regions can accept the same value, which status then names',
+    '  t0_pkey and 28 more: it is a UUID',
+    '  t29_pkey: it is exempt',
+  ])
+})
+
 it('leaves nothing out on request', () => {
   const text = planLines(layoutOf(80), proposal(300), true).join('\n')
   for (const part of [

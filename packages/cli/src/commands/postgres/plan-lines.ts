@@ -20,17 +20,21 @@ type Planned = AdoptionPlan['databases'][number]
 
 const ROWS_MAX = 32
 /** Of each part of a plan that does not fit. */
-const ROWS = { reviews: 8, warnings: 4, steps: 8 }
+const ROWS = { reviews: 8, warnings: 4, claimed: 4, unclaimed: 2, steps: 8 }
 
 /** The plan, with the dangerous things first. Unless it `isWhole`, it is cut down to a screen. */
 export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): string[] {
   const { reviews, findings, databases, source } = plan
+  const { claimed = [], unclaimed = [] } = plan.claims ?? {}
   const width = Math.min(layout.width, WIDTH_MAX)
+  const byReason = [...Map.groupBy(unclaimed, ({ reason }) => reason).values()]
   const whole = arranged(plan, {
     reviews: reviews.map(({ list, table, doubt }) => printable(`  ${table} (${list}): ${doubt}`)),
     warnings: reportLines(layout, [{ database: source, findings }])
       .slice(1)
       .filter(Boolean),
+    claimed: claimed.map(({ index, writes }) => printable(`  ${index}: ${writes}`)),
+    unclaimed: byReason.map((same) => printable(`  ${indexesOf(same)}: ${same[0]?.reason}`)),
     steps: databases.flatMap(stepLines),
   })
   const rows = whole.reduce((sum, { length }) => sum + (Math.ceil(length / width) || 1), 0)
@@ -42,14 +46,27 @@ export function planLines(layout: Layout, plan: Proposal, isWhole: boolean): str
   const brief = arranged(plan, {
     reviews: briefReviews(reviews),
     warnings: briefWarnings(findings),
+    claimed: inRows(
+      claimed.map((each) => [each]),
+      ROWS.claimed,
+      (one) => `${indexesOf(one)}: ${one[0]?.writes}`,
+      (rest) => `and ${rest.length} more: ${indexesOf(rest)}`,
+    ),
+    unclaimed: inRows(
+      byReason,
+      ROWS.unclaimed,
+      (same) => `${namesOf(same.map(({ index }) => index))}: ${same[0]?.reason}`,
+      (rest) => `and ${rest.length} more: ${indexesOf(rest)}`,
+    ),
     steps: briefSteps(databases, width),
   })
   const cut = brief.map((line) => cutTo(printable(line), width))
-  return [...cut, 'This is a summary. --all prints every mark, warning and statement.', ...byHand, '']
+  return [...cut, 'This is a summary. --all prints every mark, warning, index and statement.', ...byHand, '']
 }
 
 function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly string[]>): string[] {
   const { keyspace, source, file, reviews, warnings, limits } = plan
+  const { claimed = [], unclaimed = [] } = plan.claims ?? {}
   const section = (count: number, head: string, lines: readonly string[]): string[] =>
     count === 0 ? [] : [printable(head), ...lines]
   return [
@@ -62,6 +79,19 @@ function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly stri
     ...limits.map((limit) => `  ${limit}`),
     '  once the keyspace is open, writes need the agent of their owner',
     '  after a move, a transaction cannot write for two owners, nor pass a row between them',
+    ...section(
+      claimed.length,
+      'claimed indexes: outside the home, these writes wait for it, and fail without it',
+      parts.claimed,
+    ),
+    ...(claimed.length === 0
+      ? []
+      : ['  if values are random, list their index in the tables file under claims.exempt']),
+    ...section(
+      unclaimed.length,
+      'not claimed: two regions can accept the same value, which status then names',
+      parts.unclaimed,
+    ),
     ...section(warnings, `${counted(warnings, 'warning')}: see meridian postgres check`, parts.warnings),
     ...parts.steps,
     'the cluster',
@@ -91,6 +121,8 @@ function inRows<T>(
   const rest = groups.slice(shown).flat()
   return [...groups.slice(0, shown).map(rowOf), ...(rest.length === 0 ? [] : [restOf(rest)])].map((row) => `  ${row}`)
 }
+
+const indexesOf = (some: readonly { readonly index: string }[]): string => some.map(({ index }) => index).join(', ')
 
 const namesOf = (names: readonly string[]): string =>
   names.length <= 2 ? names.join(', ') : `${names[0]} and ${names.length - 1} more`

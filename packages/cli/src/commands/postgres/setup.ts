@@ -1,4 +1,4 @@
-import { check, hasDdlGuard, installSteps, runSteps } from '@meridian/postgres'
+import { check, CLAIMS_ON, hasDdlGuard, installSteps, readClaimSettings, runSteps } from '@meridian/postgres'
 import type { Checked, Database, DatabaseAddress, Step } from '@meridian/postgres'
 import { EXIT_CODES } from '@meridian/protocol'
 import { counted } from '@meridian/topology'
@@ -61,12 +61,16 @@ export async function runInstall(
     const isEmpty = checked.every(({ hasRows, installed }) => !hasRows && !installed)
     if (options.adopt === true && checked[0]?.installed === true)
       terminal.note('--adopt has no effect: only the first installation decides it')
+    // A file with choices about claims switches them on in a new keyspace. A database that joins follows the others.
+    const model = [...databases.values()].find((_, at) => checked[at]?.installed)
+    const claims = tables.claims && (model === undefined ? CLAIMS_ON : await readClaimSettings(model))
+    if (claims === CLAIMS_ON) terminal.note('the tables file has the key "claims", so unique values are claimed')
     const plans: (Plan & Report & { readonly adopted: boolean })[] = []
     for (const [at, [database, db]] of [...databases].entries()) {
       const report = reports[at]
       if (report?.keyType === undefined) throw new Error(`assertion: ${database} passed without a key type`)
       const adopted = !report.installed && (report.hasRows || (at === 0 && isEmpty && options.adopt === true))
-      const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted })
+      const steps = await installSteps(db, tables, { keyType: report.keyType, adopt: adopted, claims })
       const onStep = ({ title }: Step): void => terminal.progress(`${database}: ${title}`)
       if (!dryRun) await runSteps(db, steps, { timeoutMs: options.lockTimeout, onStep })
       if (!dryRun && !(await hasDdlGuard(db)))

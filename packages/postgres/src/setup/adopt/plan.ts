@@ -9,6 +9,7 @@ import type { Finding } from '../check/finding.ts'
 import { physicalStandbys } from '../check/physical-standbys.ts'
 import { serverFindings, unusableServer } from '../check/server-findings.ts'
 import { standbyFindings } from '../check/standby-findings.ts'
+import type { ClaimPlan } from '../check/unique-findings.ts'
 import { needsRestart, sortFindings } from './fixes.ts'
 import type { SortedFindings } from './fixes.ts'
 import { Connections, findMembers } from './members.ts'
@@ -51,6 +52,8 @@ export interface AdoptionPlan {
   readonly findings: readonly Finding[]
   /** What the application can no longer do after `adopt`, even while one database owns all tenants. */
   readonly limits: readonly string[]
+  /** Which unique indexes get claims, and which do not. */
+  readonly claims?: ClaimPlan | undefined
 }
 
 /** Whether a finding depends on the role that has run the check. */
@@ -119,12 +122,12 @@ export async function planAdoption(adoption: Adoption): Promise<AdoptionPlan> {
     databases.push({ database: member.name, steps, ...(await restartOf(member, sorted)) })
     obstacles.push(...[...ofMemberships, ...sorted.obstacles].map((each) => ({ database: member.name, ...each })))
   }
-  const { findings: found = [], keyType } = checked[filled.indexOf(source)] ?? {}
+  const { findings: found = [], keyType, claims } = checked[filled.indexOf(source)] ?? {}
   const findings = found.filter(({ severity }) => severity === 'warning')
   for (const { db, name } of members.filter((each) => each !== source))
     findings.push(...(await standbyFindings(db)).map((each) => ({ ...each, subject: `${each.subject} of ${name}` })))
   const limits = limitsOf(adoption.tables, keyType)
-  return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits }
+  return { source: source.name, databases, obstacles, warnings: findings.length, findings, limits, claims }
 }
 
 async function restartOf(

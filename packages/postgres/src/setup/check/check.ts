@@ -36,6 +36,7 @@ import type { StreamTrial } from './stream-findings.ts'
 import { findReplicatedTable, findTable, tableFindings } from './table-findings.ts'
 import { uncopiedFindings } from './uncopied-findings.ts'
 import { checkUniqueIndexes } from './unique-findings.ts'
+import type { ClaimPlan } from './unique-findings.ts'
 
 // The entry point of `meridian postgres check`, which `install` and `adopt` also run first. It examines each region's
 // database, and then compares them. The result is a list of findings: warnings, and refusals that block the installation,
@@ -54,8 +55,9 @@ export interface Checked {
   readonly keyType: KeyType | undefined
   /** The findings, in the order in which their fixes must run. */
   readonly findings: readonly Finding[]
-  /** The unique indexes of tenant tables that get no claims, whatever the settings are. */
+  /** The unique indexes of tenant tables that get no claims by default, or whatever the settings are. */
   readonly skippedIndexes?: readonly SkippedIndex[]
+  readonly claims?: ClaimPlan
 }
 
 interface Inspected extends WithTables, Omit<Checked, 'findings'> {
@@ -122,12 +124,13 @@ export async function check(
   return {
     tables,
     streamsTried,
-    databases: inspected.map(({ installed, hasRows, keyType, findings, skippedIndexes = [] }) => ({
+    databases: inspected.map(({ installed, hasRows, keyType, findings, skippedIndexes = [], claims }) => ({
       installed,
       hasRows,
       keyType,
       findings,
       skippedIndexes,
+      ...(claims && { claims }),
     })),
   }
 }
@@ -175,7 +178,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
   const encoding = await value<string>(db, 'show server_encoding')
   if (keyType === 'text' && encoding !== 'UTF8')
     findings.push(refused('encoding', 'database', `has the encoding ${encoding}. Keys of text need UTF8.`))
-  const unique = await checkUniqueIndexes(db, sharded)
+  const unique = await checkUniqueIndexes(db, sharded, file, installation !== undefined)
   findings.push(
     ...unique.findings,
     ...(await extensionFindings(db, file.keyspace, copied)),
@@ -210,6 +213,7 @@ async function inspect(db: Database, file: Tables, onProgress: OnProgress): Prom
     keyType,
     copied,
     skippedIndexes: unique.skipped,
+    claims: unique.plan,
     findings: findings.map((each) =>
       installation?.isOutdated === true && PASSED_BY_UPGRADES.includes(each.code) ? asWarning(each) : each,
     ),

@@ -2,12 +2,27 @@ import { rows } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable, quoteTable } from '../../db/quoting.ts'
 import type { QualifiedName } from '../../db/quoting.ts'
-import { claimedIndexNames, readClaimSettings } from '../../stored/claims/settings.ts'
-import { SKIP_REASONS, spanningIndexesSql, uniqueIndexesSql } from '../../stored/claims/unique-index-sql.ts'
+import type { Tables } from '../../db/tables-file.ts'
+import { claimedWritesSql } from '../../stored/claims/claimed-writes.ts'
+import type { ClaimedIndex } from '../../stored/claims/claimed-writes.ts'
+import {
+  choicesOf,
+  claimedIndexNames,
+  CLAIMS_ON,
+  readClaimSettings,
+  withChoices,
+} from '../../stored/claims/settings.ts'
+import type { ClaimChoices, ClaimSettings } from '../../stored/claims/settings.ts'
+import {
+  SKIP_REASONS,
+  spanningIndexesSql,
+  uniqueIndexesSql,
+  UUID_KEY_REASON,
+} from '../../stored/claims/unique-index-sql.ts'
 import type { SkipCause, SkippedIndex } from '../../stored/claims/unique-index-sql.ts'
-import { oidsOf } from '../catalog.ts'
+import { LISTED_IN_PARAMETERS as LISTED } from '../catalog.ts'
 import type { Sharded } from '../catalog.ts'
-import { inGeneral, warning } from './finding.ts'
+import { inGeneral, refused, warning } from './finding.ts'
 import type { Finding } from './finding.ts'
 import { readUniqueRules } from './unique-rules.ts'
 
@@ -15,7 +30,14 @@ import { readUniqueRules } from './unique-rules.ts'
 // replicates them to other regions, their standbys. So with `UNIQUE (email)`, two regions can each accept the same address, and
 // then cannot apply each other's row. The indexes are judged by the queries that also choose which of them are claimed.
 
-interface UniqueIndex {
+/** What claims will do once the tables file is installed. */
+export interface ClaimPlan {
+  readonly claimed: readonly ClaimedIndex[]
+  /** The indexes without claims in which two regions can accept the same value, if the application gives it twice. */
+  readonly unclaimed: readonly SkippedIndex[]
+}
+
+interface UniqueIndex extends Omit<ClaimedIndex, 'index'> {
   /** As `postgres claims` shows it. */
   readonly name: string
   /** The name without schema and quotes. */
@@ -30,35 +52,88 @@ interface UniqueIndex {
   readonly obstacle: string | null
 }
 
-const LISTED = `select relation::regclass, tenant_column, position from unnest($1::text[], $2::name[]) with ordinality t (name, tenant_column, position),
-  lateral (${oidsOf('array[t.name]')}) found (relation)`
-
 const INDEXES = `select u.name, x.relname as "bareName", json_build_object('schema', nspname, 'name', c.relname) as table, position::int,
-    not indimmediate as "isDeferrable", skipped, obstacle
+    not indimmediate as "isDeferrable", skipped, obstacle, ${claimedWritesSql('pg_index')}
   from (${uniqueIndexesSql(LISTED)}) u join (${LISTED}) listed using (relation) left join (${spanningIndexesSql(LISTED)}) s using (name)
     join pg_index using (indexrelid) join pg_class x on x.oid = indexrelid join pg_class c on c.oid = indrelid
     join pg_namespace n on n.oid = c.relnamespace order by position, x.relname`
 
-/** Warns of the unique indexes and exclusion constraints that two regions can violate together, and names those that need no claims. */
+/**
+ * Warns of the unique indexes and exclusion constraints that two regions can violate together, names those that need no claims,
+ * and tells which will be claimed. A database that is not installed yet is taken for the first of a new keyspace.
+ */
 export async function checkUniqueIndexes(
   db: Database,
   tables: readonly Sharded[],
-): Promise<{ findings: Finding[]; skipped: SkippedIndex[] }> {
+  file: Tables,
+  isInstalled: boolean,
+): Promise<{ findings: Finding[]; skipped: SkippedIndex[]; plan: ClaimPlan }> {
   const indexes = await rows<UniqueIndex>(db, INDEXES, [
     tables.map(quoteTable),
     tables.map(({ tenant }) => tenant.name),
   ])
-  const [claimed, settings] = [await claimedIndexNames(db), await readClaimSettings(db)]
-  const [findings, skipped]: [Finding[], SkippedIndex[]] = [[], []]
+  const [claimedNow, choices] = [await claimedIndexNames(db), await choicesOf(db, file)]
+  const stored = isInstalled ? await readClaimSettings(db) : CLAIMS_ON
+  const settings = stored && withChoices(stored, choices)
+  // `hasGlobalRows` decides this at the installation. It needs privileges that the checking role may still lack.
+  const hasHome =
+    (file.global ?? []).length > 0 || tables.some(({ tenant, via }) => via === undefined && !tenant.notNull)
+  const findings = tables.length === file.tables.length ? choiceFindings(choices, indexes, stored) : []
+  const [skipped, unclaimed, claimed]: [SkippedIndex[], SkippedIndex[], ClaimedIndex[]] = [[], [], []]
   for (const index of indexes) {
+    const { name, writes, isUuidKey } = index
     const table = tables[index.position - 1]
-    if (table === undefined || (index.skipped === null && claimed.includes(index.name))) continue
-    const cause = index.skipped ?? ((await hasPlannedParent(db, table, index)) ? 'parent' : null)
-    if (cause !== null) skipped.push({ index: index.name, reason: SKIP_REASONS[cause] })
-    if (cause === null || cause === 'exclusion')
-      findings.push(unprotectedFinding(table, index, settings?.exempt.includes(index.name) === true))
+    if (table === undefined) continue
+    const isClaimedNow = claimedNow.includes(name)
+    const cause = index.skipped ?? (!isClaimedNow && (await hasPlannedParent(db, table, index)) ? 'parent' : null)
+    if (cause !== null) {
+      skipped.push({ index: name, reason: SKIP_REASONS[cause] })
+      if (cause === 'uuid') unclaimed.push({ index: name, reason: SKIP_REASONS[cause] })
+      if (cause === 'exclusion') findings.push(unprotectedFinding(table, index, false))
+      continue
+    }
+    const reason = whyUnclaimed(index, settings, hasHome)
+    if (reason === undefined) claimed.push({ index: name, writes, isUuidKey })
+    else unclaimed.push({ index: name, reason })
+    if (reason === UUID_KEY_REASON) skipped.push({ index: name, reason })
+    else if (reason !== undefined || !isClaimedNow) findings.push(unprotectedFinding(table, index, reason === EXEMPT))
   }
-  return { findings, skipped }
+  return { findings, skipped, plan: { claimed, unclaimed } }
+}
+
+const EXEMPT = 'it is exempt'
+
+function whyUnclaimed(
+  { name, isUuidKey, obstacle }: UniqueIndex,
+  settings: ClaimSettings | undefined,
+  hasHome: boolean,
+): string | undefined {
+  if (settings?.exempt.includes(name)) return EXEMPT
+  if (isUuidKey && settings?.includedUuidKeys?.includes(name) === false) return UUID_KEY_REASON
+  if (settings?.isOn !== true) return 'claims are off'
+  return obstacle ?? (hasHome ? undefined : 'the keyspace has no global table')
+}
+
+/** Refuses a choice of the tables file that would have no effect, because its author relies on it. */
+function choiceFindings(
+  { exempt, include }: ClaimChoices,
+  indexes: readonly UniqueIndex[],
+  stored: ClaimSettings | undefined,
+): Finding[] {
+  // A name that the database has stored already may be that of an index which a migration has since renamed or dropped.
+  const known = [...(stored?.exempt ?? []), ...(stored?.includedUuidKeys ?? [])]
+  return [...exempt, ...include].flatMap((name) => {
+    const refuse = (why: string): Finding[] => [refused('claims', name, `is listed under "claims", but ${why}.`)]
+    const index = indexes.find((each) => each.name === name)
+    if (stored === undefined)
+      return refuse(
+        'this keyspace has never had claims. Remove that key, and run meridian postgres claims with --on and --exempt',
+      )
+    if (index === undefined)
+      return known.includes(name) ? [] : refuse('no tenant table has a unique index of that name. Correct the name')
+    const obstacle = index.skipped === null ? index.obstacle : SKIP_REASONS[index.skipped]
+    return include.includes(name) && obstacle !== null ? refuse(`it cannot be claimed, because ${obstacle}`) : []
+  })
 }
 
 /** Whether the index includes the foreign key of a child table, whose parent may still lack its tenant column. */

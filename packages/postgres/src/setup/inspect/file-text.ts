@@ -16,7 +16,7 @@ const SECTIONS = [
 const ENTRY_CHARS_MAX = 56
 
 /** The tables file, with the reason for each table in a comment. */
-export function tablesFileText({ keyspace, tenant, column, tables }: Inspection): string {
+export function tablesFileText({ keyspace, tenant, column, tables, randomKeys }: Inspection): string {
   const sections = SECTIONS.flatMap(([kind, key, meaning]) => {
     const entries = tables
       .filter((table) => table.kind === kind)
@@ -29,16 +29,29 @@ export function tablesFileText({ keyspace, tenant, column, tables }: Inspection)
     ])
     return lines.length === 0 ? [] : ['', comment(meaning), `${key}:`, ...lines]
   })
+  const exempt = randomKeys.map((index) => `    - ${entryOf(index, column)} ${comment(index.reason)}`)
+  const why = comment(
+    'These keys look random, so they get no claims. Delete a line if clients or imports choose its values.',
+  )
+  const claims = exempt.length === 0 ? [] : ['', why, 'claims:', '  exempt:', ...exempt]
   const head = comment(
     `Written by meridian postgres inspect, with the tenant ${tenant}. Read it, and change what is wrong.`,
   )
   const marks = tables.some(({ doubt }) => doubt !== undefined)
     ? [comment('adopt asks about the marked tables. Delete a mark when you have decided.')]
     : []
-  return [head, ...marks, `keyspace: ${scalar(keyspace)}`, `column: ${scalar(column)}`, ...sections, ''].join('\n')
+  return [
+    head,
+    ...marks,
+    `keyspace: ${scalar(keyspace)}`,
+    `column: ${scalar(column)}`,
+    ...sections,
+    ...claims,
+    '',
+  ].join('\n')
 }
 
-function entryOf(table: TableKind, usual: string): string {
+function entryOf(table: Pick<TableKind, 'schema' | 'name' | 'column' | 'via'>, usual: string): string {
   const { schema, name, column = usual, via } = table
   if (column === usual && via === undefined && !`${schema}${name}`.includes('.')) return scalar(formatTable(table))
   const fields = {

@@ -92,6 +92,43 @@ it('follows foreign keys to the tenants under any name, and down to children', a
   expect(kindsOf(await inspect(db, 'organizations'))).toEqual(kindsOf(found))
 })
 
+it('proposes to exempt the primary keys of text whose values are random, and no others', async () => {
+  const keys = {
+    Uuids: 'gen_random_uuid()',
+    compact: `replace(gen_random_uuid()::text, '-', '')`,
+    ulids: `'01ARZ3NDEKTSV4RRFFQ69G5FA' || n`,
+    cuids: `'cjld2cjxh0000qzrmn831i7r' || n`,
+    digests: 'md5(n::text)',
+    named: `'886313e1-3b8a-5372-9b90-0c9aee199e5' || n`,
+    mixed: `case n when 9 then 'admin' else gen_random_uuid()::text end`,
+  }
+  const db = await withSchema(`create table tenants (id int primary key);
+    ${Object.entries(keys)
+      .map(
+        ([
+          name,
+          key,
+        ]) => `create table "${name}" (id varchar(36) primary key, tenant_id int not null, token text unique);
+          insert into "${name}" select ${key}, 1, gen_random_uuid() from generate_series(1, 9) n;`,
+      )
+      .join('')}
+    create table empty (id text primary key, tenant_id int not null);
+    create table generated (id text primary key default gen_random_uuid()::text, tenant_id int not null);
+    create table users (id text primary key default gen_random_uuid()); insert into users default values;
+    create table profiles (id text primary key references users, tenant_id int not null); insert into profiles select id, 1 from users`)
+  const text = tablesFileText(await inspect(db, 'tenant_id'))
+  expect(text.slice(text.indexOf('claims:')).split('\n')).toEqual([
+    'claims:',
+    '  exempt:',
+    '    - Uuids_pkey # id has UUIDs in all rows that were read',
+    '    - compact_pkey # id has UUIDs in all rows that were read',
+    '    - cuids_pkey # id has CUIDs in all rows that were read',
+    '    - generated_pkey # the default of id is a UUID',
+    '    - ulids_pkey # id has ULIDs in all rows that were read',
+    '',
+  ])
+})
+
 it('takes no rows from a tenant for the name of their table, and marks each guess that can lose or spread rows', async () => {
   const db = await withSchema(`
     create table tenants (id int primary key);

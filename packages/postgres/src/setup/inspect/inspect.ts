@@ -2,6 +2,8 @@ import { MeridianError } from '@meridian/topology'
 import { value } from '../../db/connection.ts'
 import type { Database } from '../../db/connection.ts'
 import { formatTable } from '../../db/quoting.ts'
+import { findRandomKeys } from './random-keys.ts'
+import type { RandomKey } from './random-keys.ts'
 import { readSchemaGraph } from './schema-graph.ts'
 import { tableKinds } from './table-kinds.ts'
 import type { TableKind } from './table-kinds.ts'
@@ -20,6 +22,8 @@ export interface Inspection {
   readonly tenant: string
   readonly column: string
   readonly tables: readonly TableKind[]
+  /** The primary keys that the file exempts from claims. */
+  readonly randomKeys: readonly RandomKey[]
 }
 
 const KEYSPACE_CHARS_MAX = 30
@@ -30,7 +34,7 @@ export async function proposeTenants(db: Database): Promise<{ candidates: Candid
 }
 
 /**
- * Gives every table a kind. It reads only the catalog.
+ * Gives every table a kind. Besides the catalog, it reads only some values of the primary keys of text.
  *
  * @param name the name of the tenants' table or of the tenant column
  * @param keyspace default: derived from the database's name
@@ -45,11 +49,15 @@ export async function inspect(db: Database, name: string, keyspace?: string): Pr
     const lines = [`with --tenant ${name}, no table would belong to tenants. Choose another tenant:`, ...reasons]
     throw new MeridianError('INVALID_ARGUMENT', lines.join('\n'))
   }
+  const ofTenants = tables.flatMap(({ schema, name, kind, column = tenant.column }) =>
+    kind === 'tenant' ? { schema, name, column } : [],
+  )
   return {
     keyspace: keyspace ?? keyspaceOf((await value<string>(db, 'select current_database()')) ?? ''),
     tenant: tenant.registry === undefined ? tenant.column : formatTable(tenant.registry.table),
     column: tenant.column,
     tables,
+    randomKeys: await findRandomKeys(db, ofTenants, graph.relations),
   }
 }
 

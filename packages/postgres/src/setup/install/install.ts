@@ -8,7 +8,7 @@ import type { QualifiedName } from '../../db/quoting.ts'
 import { copiedTables } from '../../db/tables-file.ts'
 import type { ShardedTable, Tables } from '../../db/tables-file.ts'
 import { agentSql } from '../../stored/agent-sql.ts'
-import { readClaimSettings, storeClaimSettingsSql } from '../../stored/claims/settings.ts'
+import { choicesOf, readClaimSettings, storeClaimSettingsSql, withChoices } from '../../stored/claims/settings.ts'
 import type { ClaimSettings } from '../../stored/claims/settings.ts'
 import {
   fenceSql,
@@ -83,7 +83,8 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
     values (${SCHEMA_VERSION}, ${quoteText(file.keyspace)}, '${keyType}');`
   const unclaimed = `insert into meridian.shard (start_key, end_key, low, layout)
     values ('', '', ${quoteText(homeTenant(keyType))}, 1);`
-  const claims = before === undefined ? options.claims : await readClaimSettings(db)
+  const settings = before === undefined ? options.claims : await readClaimSettings(db)
+  const claims = settings && withChoices(settings, await choicesOf(db, file))
   const initialRows =
     before === undefined
       ? [insertInstallation, ...(adopt ? [unclaimed] : []), ...(claims ? [storeClaimSettingsSql(claims)] : [])]
@@ -134,9 +135,11 @@ export async function installSteps(db: Database, file: Tables, options: InstallO
   // An upgrade changes triggers. Otherwise the next check of the tables could put the copies in doubt for that, and the agents
   // of the previous release can no longer connect to compare them.
   const forgetTableStates = before?.isOutdated ? 'delete from meridian.seen;\n' : ''
+  // The choices commit together with the list of tables, so the agent never claims an exempt index of a new table.
+  const storeChoices = claims && file.claims ? `${storeClaimSettingsSql(claims)}\n` : ''
   steps.push({
     title: 'record the tables',
-    sql: `${forgetTableStates}delete from meridian.listed_table;
+    sql: `${forgetTableStates}${storeChoices}delete from meridian.listed_table;
 insert into meridian.listed_table values ${listed.join(', ')};
 delete from meridian.local_table;
 insert into meridian.local_table select ${texts((file.local ?? []).map(quoteTable))}::regclass;

@@ -1,4 +1,4 @@
-import { keyOf, SAME_TEXT } from './unique-index-sql.ts'
+import { claimName, isUuidKey, keyOf, SAME_TEXT } from './unique-index-sql.ts'
 
 // Keeps the values of an exempt index from becoming claims when the index is renamed or replaced. Example: the operator exempts
 // `patients_phone_key`, so that no hash of a phone number leaves its region. A migration then builds `patients_phone_new` beside
@@ -6,13 +6,18 @@ import { keyOf, SAME_TEXT } from './unique-index-sql.ts'
 //
 // So a database with exemptions records the indexes that it has seen. A new index on the same table and key columns as a recorded
 // one inherits its state, and its name is added to `claim_settings.exempt`. Regions that join later copy those names.
+//
+// A keyspace may also exempt its primary keys of type uuid by default. The keys that the operator includes nevertheless pass
+// that choice to their successors in the same way.
 
 /** The text of a parsed expression, which has the numbers of its columns in place of their names. */
 const treeOf = (expression: string): string => `regexp_replace(${expression}::text, ' :location -?[0-9]+', '', 'g')`
 
 /** The script is idempotent. */
 export const EXEMPTION_SQL = `
--- The rows of meridian.index_keys at the last refresh, and those of exempt indexes that were dropped without a successor.
+-- Has a row if primary keys of type uuid are exempt, except those that are included. Keyspaces that had claims in 0.7.0 have none.
+create table if not exists meridian.uuid_key_rule (single boolean primary key default true check (single), included text[] not null);
+-- The rows of meridian.index_keys at the last refresh, and those of exempt or included indexes that were dropped without a successor.
 create table if not exists meridian.known_index (name text collate "C" primary key, keys text[] not null, predicate text not null);
 
 -- "keys" identifies the table and the key columns of an index twice: by names, which outlast a restore, and by numbers, which
@@ -26,11 +31,9 @@ begin
   from meridian.spanning_indexes() s join pg_index i on i.indexrelid = s.index, pg_control_system();
 end $$;
 
--- The names of the exempt indexes, including those that have inherited an exemption since the last refresh. Among several
--- indexes on the same columns, the one with the same WHERE clause is the predecessor, and otherwise an exempt one.
-create or replace function meridian.exempt_names() returns text[] language plpgsql stable set search_path = pg_catalog, pg_temp as $$
-declare
-  names text[] := (select exempt from meridian.claim_settings);
+-- These names, and those of the indexes that have succeeded one of them since the last refresh. Among several indexes on the
+-- same columns, the one with the same WHERE clause is the predecessor, and otherwise one of these.
+create or replace function meridian.with_successors(names text[]) returns text[] language plpgsql stable set search_path = pg_catalog, pg_temp as $$
 begin
   if (names <> '{}') is not true then return '{}'; end if;
   return names || array(select p.name from meridian.index_keys() p where p.name <> all(names) and (
@@ -38,18 +41,31 @@ begin
     order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
 end $$;
 
--- Stores the inherited exemptions, and records the present indexes.
+-- The names of the indexes that are exempt by the operator's choice, or by default.
+create or replace function meridian.exempt_names() returns text[] language plpgsql stable ${SAME_TEXT} as $$
+begin
+  return meridian.with_successors((select exempt from meridian.claim_settings)) || array(
+    select ${claimName('x.relnamespace::regnamespace', 'x.relname')}
+    from meridian.uuid_key_rule, meridian.listed_table join pg_index i on i.indrelid = relation join pg_class x on x.oid = i.indexrelid
+    where ${isUuidKey('i')} except select unnest(meridian.with_successors(included)) from meridian.uuid_key_rule);
+end $$;
+
+-- Stores the inherited exemptions and inclusions, and records the present indexes.
 create or replace function meridian.follow_exemptions() returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
 begin
-  if not exists (select from meridian.claim_settings where exempt <> '{}') then
+  if not exists (select from meridian.claim_settings where exempt <> '{}' union all select from meridian.uuid_key_rule where included <> '{}') then
     delete from meridian.known_index;
     return;
   end if;
-  -- This is one statement, so that no index is recorded without its inherited exemption.
-  with present as materialized (select * from meridian.index_keys()), wanted as materialized (select meridian.exempt_names() as names),
-    inherited as (update meridian.claim_settings set exempt = names from wanted where exempt <> names),
-    forgotten as (delete from meridian.known_index k using wanted where k.name not in (select name from present) and (k.name <> all(names)
-      or exists (select from present p where p.keys && k.keys and (p.predicate = k.predicate or p.name = any(names)))))
+  -- This is one statement, so that no index is recorded without what it has inherited.
+  with present as materialized (select * from meridian.index_keys()),
+    wanted as materialized (select meridian.with_successors((select exempt from meridian.claim_settings)) as exemptions,
+      meridian.with_successors((select included from meridian.uuid_key_rule)) as inclusions),
+    exempted as (update meridian.claim_settings set exempt = exemptions from wanted where exempt <> exemptions),
+    kept_included as (update meridian.uuid_key_rule set included = inclusions from wanted where included <> inclusions),
+    forgotten as (delete from meridian.known_index k using (select exemptions || inclusions from wanted) chosen (names)
+      where k.name not in (select name from present) and (k.name <> all(names)
+        or exists (select from present p where p.keys && k.keys and (p.predicate = k.predicate or p.name = any(names)))))
   insert into meridian.known_index table present except table meridian.known_index
     on conflict (name) do update set (keys, predicate) = (excluded.keys, excluded.predicate);
 end $$;

@@ -31,6 +31,20 @@ export const LISTED_TABLES = 'select relation, tenant_column from meridian.liste
 /** SQL for the numbers of the key columns of a row of `pg_index`. An expression has the number 0. */
 export const keyOf = (index: string): string => `(${index}.indkey::int2[])[0:${index}.indnkeyatts - 1]`
 
+/** SQL for the name by which claims know an index, given the quoted name of its schema and its own unquoted name. */
+export const claimName = (schema: string, name: string): string =>
+  `regexp_replace(format('%s.%I', ${schema}, ${name}), '^public[.]', '') collate "C"`
+
+/** SQL for whether a row of `pg_index` is a primary key of one column that no foreign key takes from another table. */
+export const isOwnKey = (index: string): string => `(${index}.indisprimary and ${index}.indnkeyatts = 1 and not exists (
+  select from pg_constraint where conrelid = ${index}.indrelid and contype = 'f' and ${index}.indkey[0] = any(conkey)))`
+
+/** SQL for whether it is such a key of type uuid. Applications make these at random, so new keyspaces exempt them by default. */
+export const isUuidKey = (index: string): string => `(${isOwnKey(index)} and exists (
+  select from pg_opclass where oid = ${index}.indclass[0] and opcintype = 'uuid'::regtype))`
+
+export const UUID_KEY_REASON = 'it is a primary key of type uuid. A UUID that is given twice is not refused'
+
 /** The plain columns that are equal, and not NULL, in two rows that conflict in the index `i`. */
 const EQUAL_COLUMNS = `array(select attname from generate_series(0, i.indnkeyatts - 1) k join pg_attribute on attrelid = i.indrelid and attnum = i.indkey[k]
       where (attnotnull or not i.indnullsnotdistinct or attname = t.tenant_column) and (not i.indisexclusion or exists (
@@ -83,7 +97,7 @@ const IS_TWIN = `${isTemporary('i', 'x.relname')} and exists (select from pg_ind
  */
 export const uniqueIndexesSql = (listed: string): string => `
   with listed as materialized (${listed})
-  select regexp_replace(format('%s.%I', x.relnamespace::regnamespace, x.relname), '^public[.]', '') collate "C" as name, t.relation, t.tenant_column,
+  select ${claimName('x.relnamespace::regnamespace', 'x.relname')} as name, t.relation, t.tenant_column,
     i.indexrelid, case
     when t.tenant_column = any(equal) then 'tenant'
     when not i.indisready then 'unbuilt'

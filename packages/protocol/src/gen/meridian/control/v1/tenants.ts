@@ -361,6 +361,16 @@ export interface ListClaimedIndexesRequest {
 export interface ListClaimedIndexesResponse {
   /** The unique indexes whose values are claimed. Every region with the global rows stores a hash of each value. */
   indexes: string[];
+  /** The same indexes, with what they cost. An agent of 0.7.0 sends none. */
+  claimed: ClaimedIndex[];
+}
+
+export interface ClaimedIndex {
+  index: string;
+  /** For people: the statements that change its claims, such as "INSERT and DELETE on events, and UPDATE of slug". */
+  writes: string;
+  /** It is a primary key of type uuid, which a new keyspace would not claim by default. */
+  isUuidKey: boolean;
 }
 
 export interface FindLocalDataRequest {
@@ -3229,13 +3239,16 @@ export const ListClaimedIndexesRequest: MessageFns<ListClaimedIndexesRequest> = 
 };
 
 function createBaseListClaimedIndexesResponse(): ListClaimedIndexesResponse {
-  return { indexes: [] };
+  return { indexes: [], claimed: [] };
 }
 
 export const ListClaimedIndexesResponse: MessageFns<ListClaimedIndexesResponse> = {
   encode(message: ListClaimedIndexesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.indexes) {
       writer.uint32(10).string(v!);
+    }
+    for (const v of message.claimed) {
+      ClaimedIndex.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -3259,6 +3272,82 @@ export const ListClaimedIndexesResponse: MessageFns<ListClaimedIndexesResponse> 
             }
 
             message.indexes.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.claimed.push(ClaimedIndex.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseClaimedIndex(): ClaimedIndex {
+  return { index: "", writes: "", isUuidKey: false };
+}
+
+export const ClaimedIndex: MessageFns<ClaimedIndex> = {
+  encode(message: ClaimedIndex, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== "") {
+      writer.uint32(10).string(message.index);
+    }
+    if (message.writes !== "") {
+      writer.uint32(18).string(message.writes);
+    }
+    if (message.isUuidKey !== false) {
+      writer.uint32(24).bool(message.isUuidKey);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimedIndex {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimedIndex();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.index = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.writes = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isUuidKey = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,38 @@
+import { rows } from '../../db/connection.ts'
+import type { Database } from '../../db/connection.ts'
+import { indexNamed } from './index-sql.ts'
+import { readClaimSettings } from './settings.ts'
+import { isUuidKey, keyOf } from './unique-index-sql.ts'
+
+// Says which writes pay for the claims of an index, so that an operator can decide whether to exempt it.
+
+export interface ClaimedIndex {
+  readonly index: string
+  /** The statements that change its claims, such as `INSERT and DELETE on events, and UPDATE of slug`. */
+  readonly writes: string
+  /** It is a primary key of type uuid, which a new keyspace would not claim by default. */
+  readonly isUuidKey: boolean
+}
+
+/**
+ * SQL for the columns `writes` and `isUuidKey` of a {@link ClaimedIndex}. The columns in the expressions and the predicate of
+ * an index are known only from its dependencies.
+ *
+ * @param index the alias of a row of `pg_index`
+ */
+export const claimedWritesSql = (index: string): string => `
+  concat('INSERT and DELETE on ', regexp_replace(${index}.indrelid::regclass::text, '^public[.]', ''), ', and UPDATE of ' || (
+    select string_agg(quote_ident(attname), ', ' order by attnum) from pg_attribute
+    where attrelid = ${index}.indrelid and (attnum = any(${keyOf(index)}) or attnum <> all(${index}.indkey) and attnum in (
+      select refobjsubid from pg_depend where classid = 'pg_class'::regclass and objid = ${index}.indexrelid and refobjid = attrelid))
+  )) as writes, ${isUuidKey(index)} is true as "isUuidKey"`
+
+/** The indexes whose values are claimed. Every region stores the hashes of these values. */
+export async function readClaimedIndexes(db: Database): Promise<ClaimedIndex[]> {
+  if ((await readClaimSettings(db))?.isOn !== true) return []
+  return rows(
+    db,
+    `select c.name as index, ${claimedWritesSql('i')}
+     from meridian.claimed_index c left join pg_index i on i.indexrelid = ${indexNamed('c.name')} order by 1`,
+  )
+}
