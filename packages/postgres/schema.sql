@@ -1554,14 +1554,22 @@ end $$;
 CREATE FUNCTION meridian.exempt_names() RETURNS text[]
     LANGUAGE plpgsql STABLE
     SET search_path TO 'pg_catalog', 'pg_temp'
+    SET "TimeZone" TO 'UTC'
+    SET "DateStyle" TO 'ISO, MDY'
+    SET "IntervalStyle" TO 'postgres'
+    SET bytea_output TO 'hex'
+    SET extra_float_digits TO '3'
+    SET quote_all_identifiers TO 'off'
+    SET standard_conforming_strings TO 'on'
+    SET jit TO 'off'
     AS $$
-declare
-  names text[] := (select exempt from meridian.claim_settings);
 begin
-  if (names <> '{}') is not true then return '{}'; end if;
-  return names || array(select p.name from meridian.index_keys() p where p.name <> all(names) and (
-    select k.name = any(names) from meridian.known_index k where k.keys && p.keys
-    order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
+  return meridian.with_successors((select exempt from meridian.claim_settings)) || array(
+    select regexp_replace(format('%s.%I', x.relnamespace::regnamespace, x.relname), '^public[.]', '') collate "C"
+    from meridian.uuid_key_rule, meridian.listed_table join pg_index i on i.indrelid = relation join pg_class x on x.oid = i.indexrelid
+    where ((i.indisprimary and i.indnkeyatts = 1 and not exists (
+  select from pg_constraint where conrelid = i.indrelid and contype = 'f' and i.indkey[0] = any(conkey))) and exists (
+  select from pg_opclass where oid = i.indclass[0] and opcintype = 'uuid'::regtype)) except select unnest(meridian.with_successors(included)) from meridian.uuid_key_rule);
 end $$;
 
 CREATE FUNCTION meridian.fence_changes(seen integer) RETURNS jsonb
@@ -1633,15 +1641,19 @@ CREATE FUNCTION meridian.follow_exemptions() RETURNS void
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
 begin
-  if not exists (select from meridian.claim_settings where exempt <> '{}') then
+  if not exists (select from meridian.claim_settings where exempt <> '{}' union all select from meridian.uuid_key_rule where included <> '{}') then
     delete from meridian.known_index;
     return;
   end if;
-  -- This is one statement, so that no index is recorded without its inherited exemption.
-  with present as materialized (select * from meridian.index_keys()), wanted as materialized (select meridian.exempt_names() as names),
-    inherited as (update meridian.claim_settings set exempt = names from wanted where exempt <> names),
-    forgotten as (delete from meridian.known_index k using wanted where k.name not in (select name from present) and (k.name <> all(names)
-      or exists (select from present p where p.keys && k.keys and (p.predicate = k.predicate or p.name = any(names)))))
+  -- This is one statement, so that no index is recorded without what it has inherited.
+  with present as materialized (select * from meridian.index_keys()),
+    wanted as materialized (select meridian.with_successors((select exempt from meridian.claim_settings)) as exemptions,
+      meridian.with_successors((select included from meridian.uuid_key_rule)) as inclusions),
+    exempted as (update meridian.claim_settings set exempt = exemptions from wanted where exempt <> exemptions),
+    kept_included as (update meridian.uuid_key_rule set included = inclusions from wanted where included <> inclusions),
+    forgotten as (delete from meridian.known_index k using (select exemptions || inclusions from wanted) chosen (names)
+      where k.name not in (select name from present) and (k.name <> all(names)
+        or exists (select from present p where p.keys && k.keys and (p.predicate = k.predicate or p.name = any(names)))))
   insert into meridian.known_index table present except table meridian.known_index
     on conflict (name) do update set (keys, predicate) = (excluded.keys, excluded.predicate);
 end $$;
@@ -4254,6 +4266,17 @@ begin
   return true;
 end $$;
 
+CREATE FUNCTION meridian.with_successors(names text[]) RETURNS text[]
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  if (names <> '{}') is not true then return '{}'; end if;
+  return names || array(select p.name from meridian.index_keys() p where p.name <> all(names) and (
+    select k.name = any(names) from meridian.known_index k where k.keys && p.keys
+    order by k.name = p.name desc, k.predicate = p.predicate desc, 1 desc limit 1) order by 1);
+end $$;
+
 CREATE FUNCTION meridian.write_as_application(statement text, keys jsonb, tenant bigint) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -5419,6 +5442,12 @@ CREATE TABLE meridian.unrecorded (
     completed integer NOT NULL
 );
 
+CREATE TABLE meridian.uuid_key_rule (
+    single boolean DEFAULT true NOT NULL,
+    included text[] NOT NULL,
+    CONSTRAINT uuid_key_rule_single_check CHECK (single)
+);
+
 CREATE SEQUENCE meridian.versions
     START WITH 1
     INCREMENT BY 1
@@ -5632,6 +5661,9 @@ ALTER TABLE ONLY meridian.unread_copy
 
 ALTER TABLE ONLY meridian.unrecorded
     ADD CONSTRAINT unrecorded_pkey PRIMARY KEY (completed);
+
+ALTER TABLE ONLY meridian.uuid_key_rule
+    ADD CONSTRAINT uuid_key_rule_pkey PRIMARY KEY (single);
 
 ALTER TABLE ONLY meridian.worker_restart
     ADD CONSTRAINT worker_restart_pkey PRIMARY KEY (stream, from_lsn);
@@ -5915,6 +5947,10 @@ ALTER TABLE meridian.unread_copy ENABLE ALWAYS TRIGGER only_agent;
 CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.unrecorded FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
 
 ALTER TABLE meridian.unrecorded ENABLE ALWAYS TRIGGER only_agent;
+
+CREATE TRIGGER only_agent BEFORE INSERT OR DELETE OR UPDATE OR TRUNCATE ON meridian.uuid_key_rule FOR EACH STATEMENT WHEN ((NOT has_schema_privilege('meridian'::text, 'create'::text))) EXECUTE FUNCTION meridian.only_agent();
+
+ALTER TABLE meridian.uuid_key_rule ENABLE ALWAYS TRIGGER only_agent;
 
 ALTER TABLE ONLY meridian.schema_step
     ADD CONSTRAINT schema_step_version_fkey FOREIGN KEY (version) REFERENCES meridian.schema_version(version) ON DELETE CASCADE;

@@ -26,7 +26,7 @@ export const FULL: Sizes = {
   moves: 5,
   commits: 100,
   updates: 5,
-  migrations: 3,
+  migrations: 2,
 }
 export const QUICK: Sizes = {
   idleSeconds: 10,

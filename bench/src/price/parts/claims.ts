@@ -35,11 +35,11 @@ export async function measureClaims(trial: Trial, cluster: Cluster): Promise<Mea
 
   const sessions = [first]
   while (sessions.length < MANY_CLIENTS) sessions.push(open.use(await openSession(cluster.far.app)))
-  // A session's first statement fills the caches of its backend.
-  for (const db of sessions) await db.query('select from orders where tenant_id = $1 limit 1', [TENANTS.distant])
+  // The first insert of a session costs much more than the others, because its backend compiles the triggers.
+  const warmed = (await Promise.allSettled(sessions.map(insertOrder))).filter(({ status }) => status === 'fulfilled')
   const few = await load(trial, cluster, sessions.slice(0, FEW_CLIENTS))
   const many = await load(trial, cluster, sessions)
-  const acknowledged = inserts.length + 1 + few.acknowledged + many.acknowledged
+  const acknowledged = inserts.length + 1 + warmed.length + few.acknowledged + many.acknowledged
   const stored = Number(await value(first, `select count(*) from orders where tenant_id = ${TENANTS.distant}`))
   if (stored < acknowledged) throw new Error(`${acknowledged} inserts were acknowledged, but ${stored} are stored`)
   return {

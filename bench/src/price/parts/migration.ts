@@ -31,7 +31,11 @@ export async function measureMigration(trial: Trial, cluster: Cluster): Promise<
   while (seconds.length < trial.migrations) {
     const gaps = await writeDuring(trial, write, async () => {
       const begunMs = Date.now()
-      const { pausedMs } = await runMigration(trial, cluster.farthest, `alter table accounts add note_${seconds.length} text`)
+      const { pausedMs } = await runMigration(
+        trial,
+        cluster.farthest,
+        `alter table accounts add note_${seconds.length} text`,
+      )
       seconds.push((Date.now() - begunMs) / 1000)
       reportedMs.push(pausedMs)
     })

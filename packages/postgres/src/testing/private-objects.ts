@@ -27,7 +27,7 @@ export const PRIVATE_FUNCTIONS = namesIn(`
   swept
   table_states take_packet take_pending_claims tell_ids timeline try_cascade
   unseen
-  write_as_application write_claim write_claim_briefly
+  with_successors write_as_application write_claim write_claim_briefly
   xor`)
 
 export const PRIVATE_RELATIONS = namesIn(`
@@ -51,6 +51,6 @@ export const PRIVATE_RELATIONS = namesIn(`
   schema schema_step schema_version seen seen_before seen_catalog seen_n_seq signal stamp stream stuck_cascade
   successor
   taken tenant_change_count tentative_image tombstone
-  unchecked unclaimed_write unread_at unread_copy unrecorded
+  unchecked unclaimed_write unread_at unread_copy unrecorded uuid_key_rule
   versions
   willing_until worker_restart`)

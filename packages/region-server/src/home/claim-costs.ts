@@ -43,7 +43,7 @@ function costLines(
 ): string[] {
   const details = new Map(claimed.map((each) => [each.index, each]))
   return [
-    `away from the home, a transaction that changes a claimed unique value waits for ${home} at its commit, and fails while ${home} is unreachable:`,
+    `away from the home, a transaction that changes a claimed unique value needs two round trips to ${home} for its commit, and fails while ${home} is unreachable:`,
     ...indexes.map((index) => {
       const { writes = 'each write of its values', isUuidKey = false } = details.get(index) ?? {}
       return `  ${index}: ${writes}${isUuidKey ? '. It is a UUID primary key, which rarely needs claims' : ''}`

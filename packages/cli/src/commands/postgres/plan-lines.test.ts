@@ -81,7 +81,7 @@ it('lists the claimed indexes with the writes that pay for them, and names the u
   for (const n of [0, 28])
     expect(whole).toMatch(new RegExp(`t${n}_key: INSERT on t${n}\n[^]*t${n}_pkey.*: it is a UUID`))
   expect(linesOf(false, { claims }).filter((line) => !linesOf(false).includes(line))).toEqual([
-    'claimed indexes: outside the home, these writes wait for it, and fail without it',
+    'claimed indexes: away from the home, these writes take two round trips to it',
     ...many(3, (n) => `  t${n}_key: INSERT on t${n}`),
     expect.stringMatching(/^ {2}and 27 more: t3_key, t4_key/),
     '  if values are random, list their index in the tables file under claims.exempt',

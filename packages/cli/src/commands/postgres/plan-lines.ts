@@ -81,7 +81,7 @@ function arranged(plan: Proposal, parts: Record<keyof typeof ROWS, readonly stri
     '  after a move, a transaction cannot write for two owners, nor pass a row between them',
     ...section(
       claimed.length,
-      'claimed indexes: outside the home, these writes wait for it, and fail without it',
+      'claimed indexes: away from the home, these writes take two round trips to it',
       parts.claimed,
     ),
     ...(claimed.length === 0
